@@ -44,6 +44,8 @@ usage: cargo xtask COMMAND
                     `--links` of two linked brokers
   bench [compare] [--quick] [--data-dir DIR] [--only LINE]…
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
+  bench against PROGRAM [--quick] [--only LINE]…
+                    this build and another `postroad` in turns, 5 rounds; fails where this one is a tenth slower
   instructions [--bless]
                     instructions of the hot paths against crates/bench/instructions.toml (needs valgrind)
   ci                verify, deny, instructions, interop and short soaks

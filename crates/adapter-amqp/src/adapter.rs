@@ -77,7 +77,7 @@ pub struct Adapter {
     /// True if it has sent large messages: the engine's answers are looked at for them.
     pub(crate) sends_large: bool,
     /// Where the heads of deliveries are written.
-    pub(crate) scratch: BytesMut,
+    pub(crate) scratch: Vec<u8>,
     pub(crate) stage: Stage,
     pub(crate) peer_address: String,
     pub(crate) user: String,
@@ -117,7 +117,7 @@ impl Adapter {
             speaks_for: (!config.anyone_may_link).then(Arc::default),
             config,
             sends_large: false,
-            scratch: BytesMut::new(),
+            scratch: Vec::new(),
             stage: Stage::Fresh,
             peer_address,
             user: String::from(ANONYMOUS),
@@ -243,6 +243,9 @@ impl Adapter {
         }
         self.flush_accepted();
         self.amqp.poll_output(out);
+        // An idle connection keeps nothing of a message with many annotations.
+        self.scratch.clear();
+        self.scratch.shrink_to(256);
         self.outgoing.polled(self.amqp.waiting_bytes());
     }
 

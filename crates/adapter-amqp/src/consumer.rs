@@ -209,13 +209,14 @@ impl Adapter {
         let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else { return };
         let id = link.id;
         let Some((consumer, _)) = link.consumer_mut() else { return };
-        let payload = deliver::payload(delivery, &self.config, &mut self.scratch);
+        self.scratch.clear();
+        let from = deliver::write_front(delivery, &self.config, &mut self.scratch);
         let head = Sent {
             tag: DeliveryTag::from_number(delivery.tag),
             settled: delivery.settled,
             ..Sent::default()
         };
-        match self.amqp.send(id, &head, &payload) {
+        match self.amqp.send_stored(id, &head, &self.scratch, (delivery.message.bytes(), from)) {
             Ok(number) => {
                 debug_assert_eq!(number, delivery.tag, "deliveries are numbered alike on both sides");
             }

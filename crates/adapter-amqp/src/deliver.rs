@@ -3,12 +3,14 @@
 //! the header of a dead letter, where that is wanted (DLQ-6).
 
 use crate::config::{AdapterConfig, DeadLetterCompat};
-use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::{Header, write_application_properties, write_message_annotations};
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{Buffer, Encode, Symbol};
 use postroad_engine::{Annotations, DeadLetter, Delivery, HeaderValue};
 use postroad_model::message::Message;
+
+const CHANNEL: &str = "x-opt-postroad-channel";
+const EVENT_ID: &str = "x-opt-postroad-event-id";
 
 /// The value of an annotation or a property.
 #[derive(Clone, Copy, Debug)]
@@ -39,35 +41,33 @@ impl Encode for Note<'_> {
     }
 }
 
-/// The payload of a delivery: what stands before the stored bytes, and those bytes, which are shared. `scratch` is kept
-/// from delivery to delivery for its memory.
-pub(crate) fn payload(delivery: &Delivery, config: &AdapterConfig, scratch: &mut BytesMut) -> [Bytes; 2] {
-    write_header(delivery, scratch);
+/// Writes what stands before the stored bytes of a delivery, and says from which offset on these follow.
+pub(crate) fn write_front(delivery: &Delivery, config: &AdapterConfig, out: &mut Vec<u8>) -> usize {
+    write_header(delivery, out);
     let message = &delivery.message;
-    let merged = write_annotations(&delivery.annotations, config, message.annotations(), scratch);
+    let merged = write_annotations(&delivery.annotations, config, message.annotations(), out);
     let exposed =
         delivery.annotations.dead.as_deref().filter(|_| merged && config.dead_letters.expose_properties);
     let begins_group = delivery.annotations.begins_group;
-    let stored = if exposed.is_some() || begins_group {
+    if exposed.is_some() || begins_group {
         let dead = exposed.into_iter().flat_map(|dead| dead_letter_properties(dead, &config.broker));
         let first = begins_group.then_some(("JMSXGroupFirstForConsumer", Note::Bool(true)));
-        write_properties(dead.chain(first), message, merged, scratch)
+        write_properties(dead.chain(first), message, merged, out)
     } else if merged {
-        message.bare()
+        message.annotations_len() as usize
     } else {
-        message.bytes().clone()
-    };
-    [scratch.split().freeze(), stored]
+        0
+    }
 }
 
-/// Writes the message up to its application properties, and these with the broker's; what comes behind them. Its
+/// Writes the message up to its application properties, and these with the broker's; the offset behind them. Its
 /// annotations are written already if they were `merged` with the broker's.
 fn write_properties<'a>(
     added: impl Iterator<Item = (&'static str, Note<'a>)> + Clone,
     message: &Message,
     merged: bool,
-    out: &mut BytesMut,
-) -> Bytes {
+    out: &mut Vec<u8>,
+) -> usize {
     let (before, behind) = message.around_application_properties();
     let start = out.len();
     if !merged {
@@ -78,9 +78,9 @@ fn write_properties<'a>(
     // The client's properties were read when they came in, so this fails for damage in memory only.
     if write_application_properties(out, sent, added).is_err() {
         out.truncate(start);
-        return if merged { message.bare() } else { message.bytes().clone() };
+        return if merged { message.annotations_len() as usize } else { 0 };
     }
-    behind
+    message.len() - behind.len()
 }
 
 /// A dead letter's header as properties (DLQ-6).
@@ -99,7 +99,7 @@ fn dead_letter_properties<'a>(
     })
 }
 
-fn write_header(delivery: &Delivery, out: &mut BytesMut) {
+fn write_header(delivery: &Delivery, out: &mut Vec<u8>) {
     let header = Header {
         durable: delivery.durable,
         priority: delivery.priority,
@@ -117,10 +117,18 @@ fn write_annotations(
     added: &Annotations,
     config: &AdapterConfig,
     sent: Option<&[u8]>,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
 ) -> bool {
     let Some(dead) = added.dead.as_deref() else {
-        return write_section(sent, usual(added).into_iter().flatten(), out);
+        return match &added.channel {
+            _ if has_rare_notes(added) => write_section(sent, usual(added).into_iter().flatten(), out),
+            Some((name, id)) => write_section(
+                sent,
+                [(CHANNEL, Note::Text(name)), (EVENT_ID, Note::Ulong(*id))].iter().copied(),
+                out,
+            ),
+            None => false,
+        };
     };
     let queue = dead.named_object.as_ref().map(|object| format!("{}::{object}", dead.dest));
     let original = (config.dead_letters.compat == Some(DeadLetterCompat::Artemis)).then(|| {
@@ -144,7 +152,7 @@ fn write_annotations(
 fn write_section<'a>(
     sent: Option<&[u8]>,
     added: impl Iterator<Item = (&'static str, Note<'a>)> + Clone,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
 ) -> bool {
     if added.clone().next().is_none() {
         return false;
@@ -153,13 +161,33 @@ fn write_section<'a>(
     write_message_annotations(out, sent, added).is_ok()
 }
 
+/// Whether there is more to say than where an event lies.
+const fn has_rare_notes(added: &Annotations) -> bool {
+    let Annotations {
+        origin,
+        archive_duplicate,
+        in_delivery,
+        events_skipped,
+        topic,
+        dead,
+        channel: _,
+        begins_group: _,
+    } = added;
+    origin.is_some()
+        || *archive_duplicate
+        || *in_delivery
+        || events_skipped.is_some()
+        || topic.is_some()
+        || dead.is_some()
+}
+
 /// The notes that not only dead letters have.
 fn usual(added: &Annotations) -> [Option<(&'static str, Note<'_>)>; 9] {
     let channel = added.channel.as_ref();
     let origin = added.origin.as_ref();
     [
-        channel.map(|(name, _)| ("x-opt-postroad-channel", Note::Text(name))),
-        channel.map(|&(_, id)| ("x-opt-postroad-event-id", Note::Ulong(id))),
+        channel.map(|(name, _)| (CHANNEL, Note::Text(name))),
+        channel.map(|&(_, id)| (EVENT_ID, Note::Ulong(id))),
         origin.map(|(place, _, _)| ("x-opt-postroad-origin-place", Note::Text(place))),
         origin.map(|(_, store, _)| ("x-opt-postroad-origin-store", Note::Text(store))),
         origin.map(|&(_, _, id)| ("x-opt-postroad-origin-id", Note::Ulong(id))),

@@ -8,6 +8,7 @@ use crate::encode::Encode;
 use crate::performative::{Performative, Transfer};
 use crate::reader::Reader;
 use crate::sasl::SaslBody;
+use crate::usual;
 use crate::writer::{Buffer, saturate, write_at};
 
 /// The smallest limit on frame sizes that a peer may set, and the limit before there is another, in bytes (part 2,
@@ -217,8 +218,13 @@ pub fn decode_frame(mut frame: Bytes) -> Result<Frame, DecodeError> {
         }
         FrameType::Amqp if body.is_empty() => Ok(Frame { channel: header.channel, body: FrameBody::Empty }),
         FrameType::Amqp => {
-            let performative = Performative::decode(&mut reader)?;
-            let payload_start = reader.offset();
+            let (performative, payload_start) = match usual::transfer(body) {
+                Some((transfer, payload)) => {
+                    debug_assert_eq!(Transfer::decode(&mut reader).as_ref(), Ok(&transfer));
+                    (Performative::Transfer(transfer), frame.len() - payload)
+                }
+                None => (Performative::decode(&mut reader)?, reader.offset()),
+            };
             frame.advance(payload_start);
             Ok(Frame { channel: header.channel, body: FrameBody::Amqp { performative, payload: frame } })
         }

@@ -39,6 +39,7 @@ mod check;
 mod format;
 #[cfg(test)]
 mod tests;
+mod usual;
 
 pub use decode::Decode;
 pub use decode_error::{DecodeError, DecodeErrorKind};

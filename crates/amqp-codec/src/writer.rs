@@ -1,6 +1,6 @@
 //! Where encoded bytes go, and the heads of lists, maps and arrays, whose size is known only at their end.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 
 use crate::format;
 
@@ -43,10 +43,12 @@ impl Buffer for Vec<u8> {
         Vec::len(self)
     }
 
+    #[inline]
     fn truncate(&mut self, len: usize) {
         Vec::truncate(self, len);
     }
 
+    #[inline]
     fn bytes_mut(&mut self) -> &mut [u8] {
         self
     }
@@ -60,7 +62,7 @@ impl Buffer for BytesMut {
 
     #[inline]
     fn push(&mut self, byte: u8) {
-        self.put_u8(byte);
+        self.extend_from_slice(&[byte]);
     }
 
     #[inline]
@@ -68,10 +70,12 @@ impl Buffer for BytesMut {
         BytesMut::len(self)
     }
 
+    #[inline]
     fn truncate(&mut self, len: usize) {
         BytesMut::truncate(self, len);
     }
 
+    #[inline]
     fn bytes_mut(&mut self) -> &mut [u8] {
         self
     }
@@ -154,6 +158,7 @@ impl Compound {
 }
 
 /// Overwrites bytes that are there.
+#[inline]
 pub(crate) fn write_at(bytes: &mut [u8], at: usize, new: &[u8]) {
     if let Some(slot) = bytes.get_mut(at..).and_then(|rest| rest.get_mut(..new.len())) {
         slot.copy_from_slice(new);

@@ -5,6 +5,7 @@ use postroad_amqp_codec::Encode;
 use postroad_amqp_codec::frame::{write_empty_frame, write_frame, write_sasl_frame, write_transfer};
 use postroad_amqp_codec::performative::Transfer;
 use postroad_wire::Output;
+use std::ops::Range;
 
 /// Payloads of this many bytes and more are passed on as they are; smaller ones are copied between the frames around
 /// them, since a copy costs less than an entry of its own in a vectored write.
@@ -114,14 +115,17 @@ impl Outbox {
     }
 
     fn payload(&mut self, payload: &mut Payload<'_>, count: usize) {
-        let mut left = count;
-        while let Some(piece) = payload.take(left) {
+        let (front, rest) = payload.front.split_at(count.min(payload.front.len()));
+        self.tail.extend_from_slice(front);
+        (payload.front, payload.left) = (rest, payload.left - front.len());
+        let mut left = count - front.len();
+        while let Some((chunk, piece)) = payload.take(left) {
             left -= piece.len();
             if piece.len() < SHARE_FROM {
-                self.tail.extend_from_slice(&piece);
+                self.tail.extend_from_slice(chunk.get(piece).unwrap_or_default());
             } else {
                 self.chunks.push(self.tail.split().freeze());
-                self.chunks.push(piece);
+                self.chunks.push(chunk.slice(piece));
             }
         }
     }
@@ -137,6 +141,8 @@ pub(crate) struct Place {
 /// The rest of a payload that is being written.
 #[derive(Debug)]
 pub(crate) struct Payload<'a> {
+    /// Bytes before the chunks.
+    front: &'a [u8],
     chunks: &'a [Bytes],
     place: Place,
     left: usize,
@@ -147,7 +153,14 @@ impl<'a> Payload<'a> {
     pub(crate) fn new(chunks: &'a [Bytes], place: Place) -> Self {
         let rest = chunks.get(place.index..).unwrap_or_default();
         let left = rest.iter().map(Bytes::len).sum::<usize>().saturating_sub(place.offset);
-        Self { chunks, place, left }
+        Self { front: &[], chunks, place, left }
+    }
+
+    /// `front`, then the bytes of `stored` from the offset `from` on.
+    pub(crate) fn behind(front: &'a [u8], stored: &'a Bytes, from: usize) -> Self {
+        let (place, left) =
+            (Place { index: 0, offset: from }, front.len() + stored.len().saturating_sub(from));
+        Self { front, chunks: std::slice::from_ref(stored), place, left }
     }
 
     /// How many bytes are left.
@@ -163,7 +176,10 @@ impl<'a> Payload<'a> {
             0 => chunk.slice(offset.min(chunk.len())..),
             _ => chunk.clone(),
         });
-        rest.filter(|chunk| !chunk.is_empty()).collect()
+        std::iter::once(Bytes::copy_from_slice(self.front))
+            .chain(rest)
+            .filter(|chunk| !chunk.is_empty())
+            .collect()
     }
 
     /// Where the rest starts.
@@ -172,7 +188,7 @@ impl<'a> Payload<'a> {
     }
 
     /// The next piece, `max` bytes at the most; `None` when that is nothing.
-    fn take(&mut self, max: usize) -> Option<Bytes> {
+    fn take(&mut self, max: usize) -> Option<(&'a Bytes, Range<usize>)> {
         if max == 0 {
             return None;
         }
@@ -183,9 +199,9 @@ impl<'a> Payload<'a> {
                 let start = self.place.offset;
                 self.place.offset += max;
                 self.left -= max;
-                return Some(chunk.slice(start..start + max));
+                return Some((chunk, start..start + max));
             }
-            let piece = chunk.slice(chunk.len() - rest..);
+            let piece = (chunk, chunk.len() - rest..chunk.len());
             self.place = Place { index: self.place.index + 1, offset: 0 };
             self.left -= rest;
             if rest > 0 {

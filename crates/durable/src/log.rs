@@ -139,7 +139,11 @@ impl Log {
         steps: impl Iterator<Item = StepBytes>,
         mut placed: impl FnMut(StepBytes, FramePlace),
     ) -> Result<(), DurableError> {
+        let waited = self.waiting.len();
         self.waiting.extend(steps.map(Pending::Step));
+        self.journal.reserve(
+            self.waiting.range(waited..).filter_map(Pending::frame).map(|(_, payload)| payload.len()),
+        );
         let mut last = None;
         while let Some(pending) = self.waiting.front() {
             let Some((kind, payload)) = pending.frame() else {

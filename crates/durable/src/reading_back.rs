@@ -4,16 +4,32 @@ use bytes::Bytes;
 use postroad_engine::{Loaded, Wanted};
 use postroad_journal::{Error, Location, Read, Reader, SegmentNumber};
 
+/// Bytes of frames that are in memory at once, unless one is larger.
+const AT_ONCE: u64 = 4 << 20;
+
 /// Reads messages. Each frame's checksum is looked at, so what is damaged is never served; then the reason names the file
 /// and the place in it.
 pub fn read_messages(reader: &Reader, wanted: &[Wanted]) -> Vec<Loaded> {
-    let locations: Vec<_> = wanted.iter().map(location).collect();
-    let frames = reader.read_all(&locations);
-    let loaded = |(wanted, frame): (&Wanted, Result<Read, Error>)| Loaded {
-        body: wanted.body,
-        bytes: frame.map_err(|error| error.to_string()).and_then(|frame| cut_out(&frame, wanted)),
-    };
-    wanted.iter().zip(frames).map(loaded).collect()
+    // A frame may hold thousands of messages, and is read once for all of them.
+    let by_frame: Vec<&[Wanted]> = wanted.chunk_by(|one, next| one.place.frame == next.place.frame).collect();
+    let (mut loaded, mut rest) = (Vec::with_capacity(wanted.len()), by_frame.as_slice());
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fits = |location: &Location| {
+            let before = bytes;
+            bytes += u64::from(location.length);
+            before < AT_ONCE
+        };
+        let locations: Vec<_> = rest.iter().map(|messages| location(&messages[0])).take_while(fits).collect();
+        for (messages, frame) in rest.iter().zip(reader.read_all(&locations)) {
+            loaded.extend(messages.iter().map(|wanted| Loaded {
+                body: wanted.body,
+                bytes: frame.as_ref().map_err(Error::to_string).and_then(|frame| cut_out(frame, wanted)),
+            }));
+        }
+        rest = &rest[locations.len()..];
+    }
+    loaded
 }
 
 fn location(wanted: &Wanted) -> Location {

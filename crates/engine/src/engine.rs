@@ -61,6 +61,8 @@ impl Engine {
         self.storage().ring_timers();
         self.broker.feed_starved();
         self.broker.watch_memory();
+        let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
+        key_memory.count(stores, *now);
         self.state().bodies.begin_turn();
         let left_out = self.state().bodies.take_left_out();
         if left_out > 0 {

@@ -63,7 +63,7 @@ pub(crate) enum Task {
     Request(u64),
     /// Open routes for a new queue that has consumers at other brokers.
     PlanRoutes(StoreKey),
-    /// Write stragglers again.
+    /// Copy the live messages of almost empty segments.
     Compact,
     /// Write messages that are in memory only, where they take too much of it.
     Spill,
@@ -128,6 +128,10 @@ pub(crate) struct Work {
     pub(crate) queued: BTreeSet<Task>,
     pub(crate) wall_timers: BTreeSet<(WallMs, Task)>,
     pub(crate) mono_timers: BTreeSet<(u64, Task)>,
+    /// The last step that is durable.
+    pub(crate) durable: Step,
+    /// Tasks that wait until more is durable.
+    syncing: BTreeSet<Task>,
     /// Records of the step under way, encoded.
     pub(crate) pending: Vec<u8>,
     pub(crate) last_step: Step,
@@ -147,6 +151,8 @@ impl Work {
             queued: BTreeSet::new(),
             wall_timers: BTreeSet::new(),
             mono_timers: BTreeSet::new(),
+            durable: Step(0),
+            syncing: BTreeSet::new(),
             pending: Vec::new(),
             last_step: Step(0),
             whole: false,
@@ -171,6 +177,19 @@ impl Work {
     /// Schedules a task for a wall-clock time in milliseconds.
     pub(crate) fn wake_at_wall(&mut self, wall: WallMs, task: Task) {
         self.wall_timers.insert((wall, task));
+    }
+
+    /// Schedules a task for when further steps are durable.
+    pub(crate) fn wake_when_durable(&mut self, task: Task) {
+        self.syncing.insert(task);
+    }
+
+    /// Every step up to this one is durable.
+    pub(crate) fn became_durable(&mut self, step: Step) {
+        if step > self.durable {
+            self.durable = step;
+            std::mem::take(&mut self.syncing).into_iter().for_each(|task| self.schedule(task));
+        }
     }
 
     /// The step that whatever happens now must wait for: the one under way if it has records.

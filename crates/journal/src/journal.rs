@@ -191,6 +191,17 @@ impl Journal {
         self.append_unchecked(label, parts, length)
     }
 
+    /// Makes room in the batch for frames with payloads of these lengths, so that it is not copied while it grows.
+    pub fn reserve(&mut self, lengths: impl Iterator<Item = usize>) {
+        let bytes: usize = lengths.map(|length| FRAME_HEADER + length + ALIGNMENT).sum();
+        if let Some(current) = &mut self.current {
+            let bytes = bytes.min(MAX_BUFFER);
+            if current.frames.is_empty() && current.frames.capacity() < bytes {
+                current.frames = BytesMut::with_capacity(bytes);
+            }
+        }
+    }
+
     /// Appends one frame whose payload `encode` puts into the buffer, straight into the batch.
     ///
     /// # Errors

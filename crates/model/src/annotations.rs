@@ -123,7 +123,7 @@ pub fn merge(before: Option<&[u8]>, added: &[u8]) -> Result<Bytes, DecodeError> 
 }
 
 /// Writes those of a client's annotations that it may set.
-pub(crate) fn keep_allowed(annotations: &[u8], out: &mut BytesMut) -> Result<(), DecodeError> {
+pub(crate) fn keep_allowed(annotations: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
     merge_message_annotations(out, None, annotations, is_allowed)
 }
 

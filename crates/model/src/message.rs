@@ -277,6 +277,9 @@ impl Message {
     pub fn group_id(&self) -> Option<ValueRef<'_>> {
         /// Where it stands among the properties (part 3, section 3.2.4).
         const PLACE: u32 = 10;
+        if self.properties.is_empty() {
+            return None;
+        }
         // Each delivery from a queue asks for it, and the properties of most messages end before it.
         let mut reader = Reader::new(self.properties.of(&self.bytes));
         reader.descriptor().ok()?;
@@ -389,10 +392,9 @@ impl Incoming {
             );
             return Err(Refusal::new(Code::MsgTooBig, "message", text));
         }
-        let (may_retain, asks_for_reports) = check_maps(sent, sections)?;
+        let (may_retain, asks_for_reports) = check_maps(sent, sections, trusted)?;
         let header = match sections.header {
-            Some(span) => decode_composite::<Header>(&mut Reader::at(span.of(sent), span.range().start))
-                .map_err(bad_message)?,
+            Some(span) => Header::read(sent, span).map_err(bad_message)?,
             None => Header::default(),
         };
         let annotations = sections.message_annotations.map_or(&[][..], |span| span.of(sent));
@@ -443,19 +445,22 @@ fn is_set(message: &Message, name: &str) -> bool {
 
 /// Checks what consumers will read of the message besides its body. Whether it has one of [`RETAINS`], and
 /// whether its properties ask for reports.
-fn check_maps(sent: &[u8], sections: &Sections) -> Result<(bool, bool), Refusal> {
-    let annotations = [sections.delivery_annotations, sections.message_annotations, sections.footer];
+fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<(bool, bool), Refusal> {
+    // The link reads the delivery annotations of a neighbour itself, and they end there.
+    let delivery = sections.delivery_annotations.filter(|_| !from_neighbour);
+    let annotations = [delivery, sections.message_annotations, sections.footer];
     for section in annotations.into_iter().flatten() {
         check_annotations(sent, section).map_err(bad_message)?;
     }
     let Some(section) = sections.application_properties else { return Ok((false, false)) };
     let (mut repeats, mut may_retain, mut asks_for_reports) = (None, false, false);
     check_application_properties(sent, section, |key| {
-        if key.starts_with(SCHEDULE_PREFIX) {
-            repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| *name == key));
+        if key.starts_with(SCHEDULE_PREFIX.as_bytes()) {
+            repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
         }
-        may_retain |= RETAINS.contains(&key);
-        asks_for_reports |= key == report::PROPERTY || key.starts_with(report::MQ_PREFIX);
+        may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
+        asks_for_reports |=
+            key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
     })
     .map_err(bad_message)?;
     let Some(name) = repeats else { return Ok((may_retain, asks_for_reports)) };
@@ -481,7 +486,7 @@ fn store_form(
         return Ok(Message::laid_out(kept, annotations.len(), sections, bare));
     }
     let behind = sent.get(bare_at..).unwrap_or_default();
-    let mut bytes = BytesMut::with_capacity(annotations.len() + behind.len());
+    let mut bytes = Vec::with_capacity(annotations.len() + behind.len());
     if is_forged {
         annotations::keep_allowed(annotations, &mut bytes)?;
     } else {
@@ -489,7 +494,7 @@ fn store_form(
     }
     let length = bytes.len();
     bytes.extend_from_slice(behind);
-    Ok(Message::laid_out(bytes.freeze(), length, sections, bare))
+    Ok(Message::laid_out(bytes.into(), length, sections, bare))
 }
 
 /// A message-id as text that is equal exactly for equal ids of one type.
@@ -499,7 +504,8 @@ fn id_text(id: ValueRef<'_>) -> String {
         ValueRef::Uint(number) => format!("ulong:{number}"),
         ValueRef::Uuid(bytes) => format!("uuid:{}", uuid::Uuid::from_bytes(bytes)),
         ValueRef::Binary(bytes) => {
-            bytes.iter().fold(String::from("binary:"), |text, b| format!("{text}{b:02x}"))
+            let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+            "binary:".chars().chain(digits.filter_map(|digit| char::from_digit(digit.into(), 16))).collect()
         }
         other => format!("{other:?}"),
     }

@@ -66,8 +66,34 @@ pub fn append(record: &Record, step: &mut Vec<u8>) {
         return;
     }
     // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
-    let taken = std::mem::take(step);
-    *step = postcard::to_extend(record, taken).expect("a record always has a byte form");
+    postcard::serialize_with_flavor(record, Behind(step)).expect("a record always has a byte form");
+}
+
+/// Lets postcard write behind what a step has.
+struct Behind<'a>(&'a mut Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Behind<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            // Most numbers are short, and a call to copy them costs more than they do.
+            [_] | [_, _] | [_, _, _] => bytes.iter().for_each(|byte| self.0.push(*byte)),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
 }
 
 /// Reads the records of a step in order.

@@ -6,7 +6,7 @@
 use crate::adapter::Adapters;
 use crate::clock::Clock;
 use crate::cluster::Part;
-use crate::connection::Shared;
+use crate::connection::{Shared, Turns};
 use crate::define::{define, made_users, redefine};
 use crate::dial::answer_dials;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
@@ -155,6 +155,7 @@ impl Broker {
             logins: logins.clone(),
             certificates: certificates.clone(),
             engine: to_engine.clone(),
+            turns: Turns::default(),
             clock,
             stop: stopped.clone(),
         };

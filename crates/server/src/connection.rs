@@ -18,8 +18,10 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
+/// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
+const READS_PER_TURN: usize = 4;
 /// Chunks written in one call.
 const WRITE_SLICES: usize = 64;
 /// Milliseconds that a client may take nothing of what waits for it, where no idle time-out says less.
@@ -38,10 +40,30 @@ pub(crate) struct Shared {
     pub certificates: Certificates,
     /// The way to the engine loop.
     pub engine: mpsc::UnboundedSender<Input>,
+    /// The order in which busy connections are read.
+    pub turns: Turns,
     /// The clocks.
     pub clock: Clock,
     /// Turns true when the broker stops.
     pub stop: watch::Receiver<bool>,
+}
+
+/// Lets a few busy connections be read before each turn of the engine, in the order in which they asked. So their messages
+/// are still in the processor's cache when they are stored and delivered.
+#[derive(Clone, Debug)]
+pub(crate) struct Turns(Arc<Semaphore>);
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(READS_PER_TURN)))
+    }
+}
+
+impl Turns {
+    /// Waits for a turn, which lasts until the result is dropped.
+    async fn take(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.0).acquire_owned().await.ok()
+    }
 }
 
 /// Somebody who has connected, and has not opened yet.
@@ -193,8 +215,9 @@ enum Read {
 impl<S: Stream> Connection<S> {
     async fn run(&mut self) -> io::Result<()> {
         let mut stopping = false;
+        let mut is_busy = false;
         loop {
-            let mut crowded = false;
+            let (mut crowded, mut turn) = (false, None);
             if self.output.is_empty() {
                 self.adapter.output(&mut self.output, &mut self.commands);
             }
@@ -206,11 +229,15 @@ impl<S: Stream> Connection<S> {
             match self.wait(stopping).await {
                 Woken::Readable(ready) => {
                     ready?;
+                    if is_busy {
+                        turn = self.shared.turns.take().await;
+                    }
                     match self.read()? {
                         Read::End => return Ok(()),
                         Read::All => {}
                         Read::Part => crowded = true,
                     }
+                    is_busy = crowded;
                 }
                 // Frames that came while this process stood still count as in time.
                 Woken::Deadline if self.reads() => {
@@ -246,6 +273,7 @@ impl<S: Stream> Connection<S> {
                 // would build up a backlog that the consumers are too late for.
                 tokio::task::yield_now().await;
             }
+            drop(turn);
         }
     }
 

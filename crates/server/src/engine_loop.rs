@@ -102,6 +102,8 @@ pub(crate) struct EngineLoop {
     admin: mpsc::Receiver<AdminCall>,
     journal_events: mpsc::UnboundedReceiver<Event>,
     calls: BTreeMap<u64, oneshot::Sender<Result<Response, Refusal>>>,
+    /// An operator asked something in this turn.
+    was_asked: bool,
     /// The operator was told that the disk is full.
     disk_full: bool,
     shutdown: Shutdown,
@@ -140,6 +142,7 @@ impl EngineLoop {
             admin,
             journal_events,
             calls: BTreeMap::new(),
+            was_asked: false,
             disk_full: false,
             shutdown: Shutdown::Running,
             part: None,
@@ -164,6 +167,8 @@ impl EngineLoop {
             }
             self.take_inputs(&mut inputs)?;
             more = self.turn(&mut inputs)?;
+            // Operators who page through a store have their next request ready at once.
+            more |= std::mem::take(&mut self.was_asked);
             if self.advance_shutdown()? {
                 if let Some(part) = &mut self.part {
                     part.leave(&mut self.engine, self.clock).await;
@@ -316,6 +321,7 @@ impl EngineLoop {
     fn admin_call(&mut self, (request, answer): AdminCall) {
         let reply = self.engine.ask(self.clock.now(), request);
         self.calls.insert(reply, answer);
+        self.was_asked = true;
     }
 
     /// Gives the disk what is to be written, and everybody else what they may know.

@@ -12,7 +12,7 @@ pub struct Outgoing {
 }
 
 /// So many bytes are worth a word to the engine. It holds connections at more than twice as many.
-const TOLD_FROM: u64 = 64 * 1024;
+const TOLD_FROM: u64 = 24 * 1024;
 
 impl Outgoing {
     /// The engine has sent a message of so many bytes.

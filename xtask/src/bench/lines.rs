@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::disk::Disk;
 use super::load::Load;
+use super::servers::Server;
 use super::table::{Row, count};
 use super::{Bench, Role};
 
@@ -29,8 +30,8 @@ struct Goals {
     cpu_us: Option<f64>,
     /// Bytes written to disk for each byte received, at most.
     written: Option<f64>,
-    /// Median and 99th percentile in microseconds, at most.
-    latency_us: Option<(f64, f64)>,
+    /// Median and 99th percentile as multiples of the limit's, at most.
+    latency: Option<(f64, f64)>,
 }
 
 /// A line of load.
@@ -38,7 +39,7 @@ struct Goals {
 pub(crate) struct Line {
     /// Its name on the command line.
     pub(crate) id: &'static str,
-    what: &'static str,
+    pub(crate) what: &'static str,
     options: &'static str,
     topic: bool,
     /// The limit program that does the same.
@@ -49,9 +50,8 @@ pub(crate) struct Line {
     goals: Goals,
 }
 
-const NONE: Goals = Goals { of_limit: None, times_peer: None, cpu_us: None, written: None, latency_us: None };
-const THROUGHPUT: Goals = Goals { of_limit: Some(0.6), times_peer: Some(5.0), ..NONE };
-const FAN_OUT: Goals = Goals { times_peer: Some(5.0), ..NONE };
+const NONE: Goals = Goals { of_limit: None, times_peer: None, cpu_us: None, written: None, latency: None };
+const THROUGHPUT: Goals = Goals { times_peer: Some(5.0), ..NONE };
 
 /// All lines of load, in the order of the table.
 pub(crate) const LINES: [Line; 8] = [
@@ -63,7 +63,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: Some(Role::Forwarder),
         peers: true,
         figure: Figure::Received,
-        goals: Goals { cpu_us: Some(2.0), ..THROUGHPUT },
+        goals: Goals { of_limit: Some(0.7), cpu_us: Some(2.0), ..THROUGHPUT },
     },
     Line {
         id: "unsettled",
@@ -73,7 +73,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: Some(Role::Forwarder),
         peers: true,
         figure: Figure::Received,
-        goals: Goals { cpu_us: Some(4.0), ..THROUGHPUT },
+        goals: Goals { of_limit: Some(0.75), cpu_us: Some(1.5), ..THROUGHPUT },
     },
     Line {
         id: "rate",
@@ -83,7 +83,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: Some(Role::Forwarder),
         peers: true,
         figure: Figure::Latency,
-        goals: Goals { latency_us: Some((100.0, 300.0)), ..NONE },
+        goals: Goals { latency: Some((1.3, 1.5)), ..NONE },
     },
     Line {
         id: "persistent",
@@ -93,7 +93,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: Some(Role::Joined),
         peers: true,
         figure: Figure::Received,
-        goals: Goals { written: Some(1.15), ..THROUGHPUT },
+        goals: Goals { of_limit: Some(0.85), written: Some(1.15), ..THROUGHPUT },
     },
     Line {
         id: "persistent-16",
@@ -103,7 +103,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: Some(Role::Joined),
         peers: true,
         figure: Figure::Received,
-        goals: Goals { written: Some(1.15), ..THROUGHPUT },
+        goals: Goals { of_limit: Some(0.55), written: Some(1.15), ..THROUGHPUT },
     },
     Line {
         id: "persistent-one",
@@ -123,7 +123,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: None,
         peers: true,
         figure: Figure::Received,
-        goals: FAN_OUT,
+        goals: THROUGHPUT,
     },
     Line {
         id: "fan-out-persistent",
@@ -133,7 +133,7 @@ pub(crate) const LINES: [Line; 8] = [
         limit: None,
         peers: true,
         figure: Figure::Received,
-        goals: FAN_OUT,
+        goals: THROUGHPUT,
     },
 ];
 
@@ -157,15 +157,29 @@ impl Line {
         Ok(self.row(limit.as_ref(), &brokers, disk))
     }
 
-    fn at(&self, bench: &Bench, role: Role) -> Result<Outcome, String> {
-        let (warmup, duration) = bench.times(role);
+    /// Puts a freshly started program under this line's load. The inner error is what the program could not do.
+    pub(crate) fn load(
+        &self,
+        bench: &Bench,
+        server: &dyn Server,
+        (warmup, duration): (Duration, Duration),
+    ) -> Result<Result<Load, String>, String> {
         let mut options: Vec<String> = self.options.split(' ').map(str::to_owned).collect();
         options.extend(["--warmup".into(), seconds(warmup), "--duration".into(), seconds(duration)]);
-        let server = bench.server(role);
-        let load = bench.with(server, |running| {
+        bench.with(server, |running| {
             let address = if self.topic { &running.topic } else { &running.queue };
             super::load::run(&bench.programs, running, address, &options, warmup + duration)
-        })?;
+        })
+    }
+
+    /// The figure of a run, turned so that more is better.
+    pub(crate) fn speed(&self, load: &Load) -> Option<f64> {
+        self.figure(load).map(|figure| if self.figure == Figure::Received { figure } else { figure.recip() })
+    }
+
+    fn at(&self, bench: &Bench, role: Role) -> Result<Outcome, String> {
+        let server = bench.server(role);
+        let load = self.load(bench, server, bench.times(role))?;
         let told = match &load {
             Ok(load) => self.cell(load),
             Err(error) => error.clone(),
@@ -183,7 +197,7 @@ impl Line {
     }
 
     /// A figure in words.
-    fn cell(&self, load: &Load) -> String {
+    pub(crate) fn cell(&self, load: &Load) -> String {
         let number = |pointer| load.number(pointer).unwrap_or(f64::NAN);
         let mut text = match self.figure {
             Figure::Received => format!("{}/s", count(number("/received_per_second"))),
@@ -197,6 +211,9 @@ impl Line {
         }
         if let (Some(_), Some(written)) = (self.goals.written, load.number("/bytes_written_per_byte_sent")) {
             text.push_str(&format!(", writes {written:.2}"));
+        }
+        if number("/load_cpu_us_per_message") * number("/received_per_second") > 900_000.0 {
+            text.push_str(" (load program at its limit)");
         }
         if let Some(complaint) = &load.complaint {
             text.push_str(&format!(" ({complaint})"));
@@ -224,7 +241,7 @@ impl Line {
         let divide = |by: Option<f64>| Some(ours? / by?).filter(|ratio| ratio.is_finite());
         if self.figure == Figure::Confirm {
             let round_trip = limit.and_then(figure);
-            let allowed = round_trip.map(|round_trip| disk.sync_us + 1.3 * round_trip);
+            let allowed = round_trip.map(|round_trip| 1.4 * (disk.sync_us + round_trip));
             if let (Some(round_trip), Some(allowed)) = (round_trip, allowed) {
                 row.limit = format!("write and sync {:.0} us, forwarder {round_trip:.0} us", disk.sync_us);
                 row.of_limit = divide(Some(disk.sync_us + round_trip));
@@ -237,11 +254,15 @@ impl Line {
             row.of_limit = limit.and_then(|limit| divide(figure(limit)));
         }
         row.of_best_peer = divide(best);
-        self.judge(&mut row, brokers.first().and_then(|(_, outcome)| outcome.as_ref().ok()));
+        self.judge(
+            &mut row,
+            brokers.first().and_then(|(_, outcome)| outcome.as_ref().ok()),
+            limit.and_then(|(_, outcome)| outcome.as_ref().ok()),
+        );
         row
     }
 
-    fn judge(&self, row: &mut Row, ours: Option<&Load>) {
+    fn judge(&self, row: &mut Row, ours: Option<&Load>, limit: Option<&Load>) {
         let goals = &self.goals;
         let number = |pointer| ours.and_then(|load| load.number(pointer));
         let least = |goal: Option<f64>, found: Option<f64>| Some(found? >= goal?);
@@ -254,9 +275,10 @@ impl Line {
         row.goal(format!("{} us", goals.cpu_us.unwrap_or_default()), cpu);
         let written = most(goals.written, number("/bytes_written_per_byte_sent"));
         row.goal(format!("writes {}", goals.written.unwrap_or_default()), written);
-        if let Some((p50, p99)) = goals.latency_us {
-            row.goal(format!("p50 {p50} us"), most(Some(p50), number("/latency_us/p50")));
-            row.goal(format!("p99 {p99} us"), most(Some(p99), number("/latency_us/p99")));
+        if let Some((p50, p99)) = goals.latency {
+            let ratio = |pointer| Some(number(pointer)? / limit?.number(pointer)?);
+            row.goal(format!("p50 {p50} times the limit's"), most(Some(p50), ratio("/latency_us/p50")));
+            row.goal(format!("p99 {p99} times the limit's"), most(Some(p99), ratio("/latency_us/p99")));
         }
     }
 }

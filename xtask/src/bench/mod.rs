@@ -17,6 +17,7 @@ mod rabbitmq;
 mod servers;
 mod stores;
 mod table;
+mod turns;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,7 +31,8 @@ use crate::workspace::Workspace;
 use servers::{Limit, Postroad, Programs, Running, Server};
 use table::Row;
 
-const USAGE: &str = "say `cargo xtask bench [compare] [--quick] [--data-dir DIR] [--only LINE]…`";
+const USAGE: &str =
+    "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
 const OTHER_LINES: [&str; 3] = ["joins", "links", "store"];
@@ -39,6 +41,8 @@ const OTHER_LINES: [&str; 3] = ["joins", "links", "store"];
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Options {
     compare: bool,
+    /// Another build of Postroad, to be run in turns with this one.
+    against: Option<PathBuf>,
     quick: bool,
     data_dir: Option<PathBuf>,
     /// Only these lines; all if there are none.
@@ -85,6 +89,12 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, S
         .unwrap_or_else(|| output.clone())
         .join(format!("data-{}", std::process::id()));
     std::fs::create_dir_all(&data).map_err(|e| format!("{}: {e}", data.display()))?;
+    if let Some(other) = &options.against {
+        disk::refuse_memory(&data)?;
+        let bench = Bench::new(build(workspace)?, Vec::new(), &data, options.quick);
+        let passes = turns::compare(&bench, other, lines::LINES.iter().filter(|line| options.wants(line.id)));
+        return bench.remove(&data).and(passes);
+    }
     let result = disk::refuse_memory(&data).and_then(|kind| measure(workspace, &options, &data, &kind));
     // What failed is worth more than the data it left.
     let removed = std::fs::remove_dir_all(&data).map_err(|e| format!("{}: {e}", data.display()));
@@ -114,15 +124,7 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
     let peers = if options.compare { peers::install(workspace, only_links)? } else { Vec::new() };
-    let bench = Bench {
-        forwarder: Limit { programs: programs.clone(), joined: false },
-        joined: Limit { programs: programs.clone(), joined: true },
-        postroad: Postroad { programs: programs.clone() },
-        programs,
-        peers,
-        data: data.to_owned(),
-        quick: options.quick,
-    };
+    let bench = Bench::new(programs, peers, data, options.quick);
     let mut brokers = vec![&bench.postroad as &dyn Server];
     brokers.extend(bench.peers.iter().map(AsRef::as_ref));
     let versions: Vec<_> = brokers.iter().map(|broker| (broker.name(), broker.version())).collect();
@@ -164,6 +166,7 @@ impl Options {
         while let Some(argument) = arguments.next() {
             match argument {
                 "compare" => options.compare = true,
+                "against" => options.against = Some(arguments.next().ok_or(USAGE)?.into()),
                 "--quick" => options.quick = true,
                 "--data-dir" => options.data_dir = Some(arguments.next().ok_or(USAGE)?.into()),
                 "--only" => options.only.push(arguments.next().ok_or(USAGE)?.to_owned()),
@@ -188,6 +191,18 @@ impl Options {
 }
 
 impl Bench {
+    fn new(programs: Programs, peers: Vec<Box<dyn Server>>, data: &Path, quick: bool) -> Self {
+        Self {
+            forwarder: Limit { programs: programs.clone(), joined: false },
+            joined: Limit { programs: programs.clone(), joined: true },
+            postroad: Postroad { programs: programs.clone() },
+            programs,
+            peers,
+            data: data.to_owned(),
+            quick,
+        }
+    }
+
     fn rows(&self, options: &Options, disk: &disk::Disk) -> Result<Vec<Row>, String> {
         let mut rows = Vec::new();
         for line in lines::LINES.iter().filter(|line| options.wants(line.id)) {

@@ -1,7 +1,6 @@
 //! The facts that travel with a message over a link: the delivery annotation `x-opt-postroad`, and header and stored
 //! bytes round it (docs/internals/link-protocol.md, "Transfer").
 
-use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::composite::{FieldWriter, encode_fields};
 use postroad_amqp_codec::message::{Header, ValueRef, map_entries, write_delivery_annotations};
 use postroad_amqp_codec::performative::DeliveryTag;
@@ -50,9 +49,8 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// The payload of a transfer: header and annotation, then the stored bytes, which are shared. `scratch` is kept from
-    /// message to message for its memory.
-    pub(crate) fn payload(&mut self, transfer: &Transfer, scratch: &mut BytesMut) -> [Bytes; 2] {
+    /// Writes what stands before the stored bytes of a transfer: header and annotation.
+    pub(crate) fn write_front(&mut self, transfer: &Transfer, out: &mut Vec<u8>) {
         let header = Header {
             durable: transfer.durable,
             priority: transfer.priority,
@@ -60,12 +58,11 @@ impl Writer {
             ..Header::default()
         };
         if header != Header::default() {
-            header.encode(scratch);
+            header.encode(out);
         }
         let carried = &transfer.carried;
         let transit = carried.transit.as_ref().map(|transit| self.encoded(transit));
-        write_delivery_annotations(scratch, [(KEY, Form { carried, transit })]);
-        [scratch.split().freeze(), transfer.message.bytes().clone()]
+        write_delivery_annotations(out, [(KEY, Form { carried, transit })]);
     }
 
     fn encoded(&mut self, transit: &Arc<Transit>) -> &[u8] {

@@ -133,9 +133,10 @@ impl Adapter {
         let Some(peer) = &mut self.peer else { return };
         // The flow has ended, and the engine hears of it.
         let Some(&link) = peer.outflows.links.get(&transfer.attach) else { return };
-        let payload = peer.writer.payload(transfer, &mut self.scratch);
+        self.scratch.clear();
+        peer.writer.write_front(transfer, &mut self.scratch);
         let head = Delivery { tag: tag(transfer.number, transfer.stored), ..Delivery::default() };
-        match self.amqp.send(link, &head, &payload) {
+        match self.amqp.send_stored(link, &head, &self.scratch, (transfer.message.bytes(), 0)) {
             Ok(_) | Err(ApiMisuse::LinkGone | ApiMisuse::ConnectionGone | ApiMisuse::SessionGone) => {}
             Err(ApiMisuse::MessageTooLarge) => {
                 let limit = peer.outflows.attaches.get(&link).map_or(0, |outflow| outflow.max_message_size);

@@ -6,6 +6,7 @@ use crate::format;
 use crate::message::lookup::ValueRef;
 use crate::message::sections::Span;
 use crate::reader::Reader;
+use crate::usual;
 
 /// Checks a section of annotations (delivery annotations, message annotations, footer): its keys are symbols or
 /// `ulong`s (part 3, section 3.2.10), its values are whole. Offsets in errors count from the start of `message`.
@@ -13,6 +14,14 @@ use crate::reader::Reader;
 /// # Errors
 /// When a key has another type, or something in the map is no value.
 pub fn check_annotations(message: &[u8], section: Span) -> Result<(), DecodeError> {
+    if usual::simple_map(section.of(message), format::SYMBOL_8, |_| ()).is_none() {
+        return check_any_annotations(message, section);
+    }
+    debug_assert_eq!(check_any_annotations(message, section), Ok(()));
+    Ok(())
+}
+
+fn check_any_annotations(message: &[u8], section: Span) -> Result<(), DecodeError> {
     let (mut entries, count) = open_map(message, section)?;
     for _ in 0..count / 2 {
         match entries.peek_code()? {
@@ -30,18 +39,30 @@ pub fn check_annotations(message: &[u8], section: Span) -> Result<(), DecodeErro
 
 /// Checks an application-properties section: its keys are strings, its values are of simple types (part 3, section
 /// 3.2.5). Described values are let through when what they describe is simple, since widespread clients send such.
-/// `see` is shown every key. Offsets in errors count from the start of `message`.
+/// `see` is shown every key, some of them twice. Offsets in errors count from the start of `message`.
 ///
 /// # Errors
 /// When a key is no string, a value is a list, a map or an array, or something in the map is no value.
 pub fn check_application_properties(
     message: &[u8],
     section: Span,
-    mut see: impl FnMut(&str),
+    mut see: impl FnMut(&[u8]),
+) -> Result<(), DecodeError> {
+    if usual::simple_map(section.of(message), format::STRING_8, &mut see).is_none() {
+        return check_any_properties(message, section, see);
+    }
+    debug_assert_eq!(check_any_properties(message, section, |_| ()), Ok(()));
+    Ok(())
+}
+
+fn check_any_properties(
+    message: &[u8],
+    section: Span,
+    mut see: impl FnMut(&[u8]),
 ) -> Result<(), DecodeError> {
     let (mut entries, count) = open_map(message, section)?;
     for _ in 0..count / 2 {
-        see(entries.str()?);
+        see(entries.str()?.as_bytes());
         match entries.peek_code()? {
             format::DESCRIBED => check_described(&mut entries)?,
             code if is_compound(code) => return Err(not_simple(&mut entries)),

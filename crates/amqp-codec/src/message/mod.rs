@@ -28,6 +28,7 @@ use crate::encode::{Encode, put_uuid};
 use crate::format;
 use crate::reader::Reader;
 use crate::symbol::Symbol;
+use crate::usual;
 use crate::value::{Timestamp, Value};
 use crate::writer::Buffer;
 
@@ -50,6 +51,18 @@ composite! {
 impl Header {
     /// The priority of a message that states none (part 3, section 3.2.1).
     pub const DEFAULT_PRIORITY: u8 = 4;
+
+    /// Reads the header section of an encoded message.
+    ///
+    /// # Errors
+    /// When the section is no header. Offsets count from the start of `message`.
+    pub fn read(message: &[u8], section: Span) -> Result<Self, DecodeError> {
+        let bytes = section.of(message);
+        let general = || Self::decode(&mut Reader::at(bytes, section.range().start));
+        let Some(header) = usual::header(bytes) else { return general() };
+        debug_assert_eq!(general().as_ref(), Ok(&header));
+        Ok(header)
+    }
 }
 
 composite! {

@@ -6,6 +6,7 @@ use crate::decode_error::{DecodeError, DecodeErrorKind};
 use crate::descriptor;
 use crate::format;
 use crate::reader::Reader;
+use crate::usual::Described;
 
 /// A range of bytes of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -83,6 +84,28 @@ impl Sections {
     /// # Errors
     /// When something is no section, or stands where it does not belong, or ends too early.
     pub fn scan(message: &[u8]) -> Result<Self, DecodeError> {
+        let Some(sections) = Self::scan_usual(message) else { return Self::scan_any(message) };
+        debug_assert_eq!(Self::scan_any(message), Ok(sections));
+        Ok(sections)
+    }
+
+    /// The sections of a message that has each kind once, in its usual encoding.
+    #[inline]
+    pub(crate) fn scan_usual(message: &[u8]) -> Option<Self> {
+        let mut sections = Self { len: u32::try_from(message.len()).ok()?, ..Self::default() };
+        let (mut rest, mut start, mut place) = (message, 0, 0);
+        while !rest.is_empty() {
+            let Described { descriptor, value, behind } = Described::read(rest)?;
+            let kind = SectionKind::from_code(descriptor).filter(|kind| kind.place() >= place)?;
+            kind.check_code(*value.first()?).ok()?;
+            let end = u32::try_from(message.len() - behind.len()).ok()?;
+            sections.add(kind, Span { start, end });
+            (rest, start, place) = (behind, end, kind.place() + 1);
+        }
+        Some(sections)
+    }
+
+    pub(crate) fn scan_any(message: &[u8]) -> Result<Self, DecodeError> {
         let mut sections = Self { len: message_len(message)?, ..Self::default() };
         let mut reader = Reader::new(message);
         let mut last = None;
@@ -248,6 +271,11 @@ impl SectionKind {
 
     fn check_type(self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let code = reader.code()?;
+        self.check_code(code).map_err(|expected| reader.unexpected(expected, code))
+    }
+
+    /// Checks the format code of the section's value; the error says what is expected.
+    const fn check_code(self, code: u8) -> Result<(), &'static str> {
         let (expected, fits) = match self {
             Self::Header | Self::Properties | Self::Sequence => {
                 ("a section with a list", matches!(code, format::LIST_0 | format::LIST_8 | format::LIST_32))
@@ -256,7 +284,7 @@ impl SectionKind {
             Self::Value => return Ok(()),
             _ => ("a section with a map", matches!(code, format::MAP_8 | format::MAP_32)),
         };
-        if fits { Ok(()) } else { Err(reader.unexpected(expected, code)) }
+        if fits { Ok(()) } else { Err(expected) }
     }
 }
 

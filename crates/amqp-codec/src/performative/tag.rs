@@ -6,7 +6,7 @@ use crate::decode::Decode;
 use crate::decode_error::{DecodeError, DecodeErrorKind};
 use crate::encode::{Encode, put_binary};
 use crate::reader::Reader;
-use crate::writer::Buffer;
+use crate::writer::{Buffer, write_at};
 
 /// A delivery tag: at most 32 bytes, held inline (section 2.8.7).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,9 +38,10 @@ impl DeliveryTag {
     /// The shortest tag that holds a number, big-endian without leading zeros.
     #[must_use]
     pub fn from_number(number: u64) -> Self {
-        let all = number.to_be_bytes();
-        let start = (usize::try_from(number.leading_zeros()).unwrap_or(0) / 8).min(all.len() - 1);
-        Self::new(all.get(start..).unwrap_or_default()).unwrap_or_default()
+        let zeros = u8::try_from(number.leading_zeros() / 8).unwrap_or(0).min(7);
+        let mut bytes = [0; Self::MAX_LEN];
+        write_at(&mut bytes, 0, &(number << (8 * zeros)).to_be_bytes());
+        Self { bytes, len: 8 - zeros }
     }
 
     /// The bytes of the tag.

@@ -8,6 +8,7 @@ mod hostile;
 mod messages;
 mod oracles;
 mod round_trips;
+mod usual;
 mod vectors;
 
 use proptest::test_runner::{Config, RngSeed};

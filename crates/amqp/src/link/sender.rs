@@ -209,6 +209,29 @@ impl Connection {
     /// [`ApiMisuse::DeliveryOpen`] while another delivery waits for pieces, [`ApiMisuse::MessageTooLarge`] for the
     /// peer, [`ApiMisuse::FrameTooLarge`] for a state of more than 256 bytes.
     pub fn send(&mut self, link: LinkId, delivery: &Delivery, payload: &[Bytes]) -> Result<u64, ApiMisuse> {
+        self.send_payload(link, delivery, Payload::new(payload, Place::default()))
+    }
+
+    /// As [`Connection::send`], for a message that is passed on: `front`, then the bytes of `stored` from the offset `from`.
+    ///
+    /// # Errors
+    /// As [`Connection::send`].
+    pub fn send_stored(
+        &mut self,
+        link: LinkId,
+        delivery: &Delivery,
+        front: &[u8],
+        (stored, from): (&Bytes, usize),
+    ) -> Result<u64, ApiMisuse> {
+        self.send_payload(link, delivery, Payload::behind(front, stored, from))
+    }
+
+    fn send_payload(
+        &mut self,
+        link: LinkId,
+        delivery: &Delivery,
+        mut payload: Payload<'_>,
+    ) -> Result<u64, ApiMisuse> {
         if delivery.state.as_ref().is_some_and(|state| encoded_len(state) > MAX_STATE) {
             return Err(ApiMisuse::FrameTooLarge);
         }
@@ -225,13 +248,12 @@ impl Connection {
         if sender.queue.back().is_some_and(|last| !last.head.complete) {
             return Err(ApiMisuse::DeliveryOpen);
         }
-        let size = payload_len(payload);
+        let size = payload.left() as u64;
         sender.check_size(size)?;
         let mut head = Head::new(handle, sender.accepted, size, delivery);
         sender.accepted += 1;
         let number = head.number;
         let mut progress = Progress::Window;
-        let mut payload = Payload::new(payload, Place::default());
         if sender.queue.is_empty() && number < sender.limit {
             let mut wire = Wire { session, out, max: peer.max_frame_size.min(own_max), link };
             progress = wire.write(sender, &mut head, &mut payload);

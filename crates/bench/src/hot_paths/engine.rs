@@ -24,26 +24,37 @@ const SUBSCRIBERS: u32 = 100;
 pub(super) fn persistent(count: u32) {
     let mut bench = Bench::new(&["q"], &[]);
     let (producer, consumer) = (bench.producer("q"), bench.consumer("q"));
-    bench.carry(count, &message(true), producer, &[consumer]);
+    bench.carry(count, &message(true), &[producer], &[consumer]);
 }
 
 pub(super) fn non_persistent(count: u32) {
     let mut bench = Bench::new(&["q"], &[]);
     let (producer, consumer) = (bench.producer("q"), bench.consumer("q"));
-    bench.carry(count, &message(false), producer, &[consumer]);
+    bench.carry(count, &message(false), &[producer], &[consumer]);
+}
+
+/// Sixteen producers and sixteen consumers: each run goes round all of these.
+pub(super) fn many(count: u32) {
+    let mut bench = Bench::new(&["q"], &[]);
+    let producers: Vec<_> = (0..16).map(|_| bench.producer("q")).collect();
+    let consumers: Vec<_> = (0..16).map(|_| bench.consumer("q")).collect();
+    bench.carry(count, &message(true), &producers, &consumers);
+}
+
+pub(super) fn fan_out(count: u32) {
+    publish(count, &message(false));
+}
+
+pub(super) fn fan_out_persistent(count: u32) {
+    publish(count, &message(true));
 }
 
 /// One unit is one delivery, so a hundredth of a message.
-pub(super) fn fan_out(count: u32) {
-    let mut bench = Bench::new(&[], &["c"]);
+fn publish(count: u32, message: &Bytes) {
+    let mut bench = Bench { copies: SUBSCRIBERS.into(), ..Bench::new(&[], &["c"]) };
     let producer = bench.producer("c");
     let consumers: Vec<_> = (0..SUBSCRIBERS).map(|_| bench.consumer("c")).collect();
-    bench.carry(
-        count.next_multiple_of(SUBSCRIBERS * BATCH) / SUBSCRIBERS,
-        &message(false),
-        producer,
-        &consumers,
-    );
+    bench.carry(count.next_multiple_of(SUBSCRIBERS * BATCH) / SUBSCRIBERS, message, &[producer], &consumers);
 }
 
 pub(super) fn join(count: u32) {
@@ -56,7 +67,7 @@ pub(super) fn join(count: u32) {
     };
     bench.ask(Request::CreateJoin { name: None, settings });
     let (producer, consumer) = (bench.producer("c"), bench.consumer("q"));
-    bench.carry(count, &message(true), producer, &[consumer]);
+    bench.carry(count, &message(true), &[producer], &[consumer]);
 }
 
 /// Every step of a turn has a place, and is durable.
@@ -79,13 +90,14 @@ struct Bench {
     engine: Engine,
     out: Output,
     next_link: u32,
+    /// Deliveries of each message.
+    copies: u64,
 }
 
-/// A consumer, and how many deliveries it had.
+/// A consumer and its link.
 struct Consumer {
     key: ConsumerKey,
     link: LinkNo,
-    had: u64,
 }
 
 const CONN: ConnId = ConnId(1);
@@ -96,7 +108,7 @@ impl Bench {
         let mut engine = Engine::new(settings, [7; 16]);
         engine.recovered(false);
         engine.bootstrap(0);
-        let mut bench = Self { engine, out: Output::default(), next_link: 0 };
+        let mut bench = Self { engine, out: Output::default(), next_link: 0, copies: 1 };
         for name in queues {
             let settings = QueueSettings::default();
             bench.ask(Request::PutQueue { name: (*name).into(), settings, force: true });
@@ -154,25 +166,24 @@ impl Bench {
         let key = opened.expect("a consumer of a defined store is taken");
         self.engine.handle(NOW, Command::Credit { consumer: key, limit: u64::from(u32::MAX), drain: false });
         self.work();
-        Consumer { key, link, had: 0 }
+        Consumer { key, link }
     }
 
-    /// Publishes `count` messages, each batch in one turn, and settles what comes of it.
-    fn carry(&mut self, count: u32, sent: &Bytes, producer: ProducerKey, consumers: &[Consumer]) {
-        let mut had: Vec<u64> = consumers.iter().map(|consumer| consumer.had).collect();
+    /// Publishes `count` messages, each batch in one turn and by the next producer, and settles what comes of it.
+    fn carry(&mut self, count: u32, sent: &Bytes, producers: &[ProducerKey], consumers: &[Consumer]) {
+        let (mut had, mut settled) = (vec![0; consumers.len()], vec![0; consumers.len()]);
         let mut confirmed = 0;
         let first_link = consumers.first().map_or(0, |consumer| consumer.link.0);
-        let mut tag = 0;
-        while tag < u64::from(count) {
-            for _ in 0..BATCH {
+        for (batch, &producer) in (0..u64::from(count / BATCH)).zip(producers.iter().cycle()) {
+            let first = batch / producers.len() as u64 * u64::from(BATCH);
+            for tag in first..first + u64::from(BATCH) {
                 let message = Box::new(Incoming::parse(sent).expect("what was written is a message"));
                 self.engine
                     .handle(NOW, Command::Publish { producer, tag, message, settled: false, txn: None });
-                tag += 1;
             }
             confirmed += self.deliver(first_link, &mut had);
-            for (consumer, had) in consumers.iter().zip(&had) {
-                let (first, last) = (tag - u64::from(BATCH), had - 1);
+            for ((consumer, had), settled) in consumers.iter().zip(&had).zip(&mut settled) {
+                let (first, last) = (std::mem::replace(settled, *had), had - 1);
                 let outcome = Settlement::Accepted;
                 let settle = Command::Settle {
                     consumer: consumer.key,
@@ -186,8 +197,9 @@ impl Bench {
             }
             confirmed += self.deliver(first_link, &mut had);
         }
-        assert_eq!(confirmed, tag, "every message was confirmed");
-        assert!(had.iter().all(|had| *had == tag), "every message came: {had:?} of {tag}");
+        assert_eq!(confirmed, u64::from(count), "every message was confirmed");
+        let share = confirmed * self.copies / consumers.len() as u64;
+        assert!(had.iter().all(|had| *had == share), "every message came: {had:?}, each of {share}");
     }
 
     /// Works, and takes what comes of it as a client that reads at once, until nothing more comes. Counts the deliveries of
@@ -207,7 +219,7 @@ impl Bench {
                     _ => {}
                 }
             }
-            if bytes == 0 {
+            if bytes == 0 && self.engine.next_deadline() != Some(NOW.mono) {
                 return confirmed;
             }
             self.engine.handle(NOW, Command::Written { conn: CONN, bytes });

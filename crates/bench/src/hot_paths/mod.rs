@@ -57,6 +57,16 @@ impl HotPath {
             run: engine::non_persistent,
         },
         Self { name: "channel-100", unit: "delivery to one of 100 subscribers", run: engine::fan_out },
+        Self {
+            name: "channel-100-persistent",
+            unit: "delivery to one of 100 subscribers",
+            run: engine::fan_out_persistent,
+        },
+        Self {
+            name: "queue-16",
+            unit: "persistent message of 16 producers to 16 consumers, in runs",
+            run: engine::many,
+        },
         Self { name: "join", unit: "message over a join with a filter, and settled", run: engine::join },
         Self { name: "way", unit: "message that one of three links is chosen for", run: ways::choose },
         Self { name: "round-trip-persistent", unit: "message from client to client", run: pipes::persistent },

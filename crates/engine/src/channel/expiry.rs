@@ -52,8 +52,7 @@ impl Broker {
     /// A subscription whose consumer left before begins to expire.
     pub(crate) fn expire_subscription(&mut self, conn: ConnId, name: &str) {
         let Some(client) = self.clients.conns.get(&conn).map(|conn| conn.client.id.clone()) else { return };
-        let found =
-            self.storage.state.find_object(postroad_model::id::StoreKey(0), &Owner::Client(client), name);
+        let found = self.storage.state.find_durable(&Owner::Client(client), name);
         if let Some(object) = found.filter(|object| self.storage.state.consumer_of(*object).is_none()) {
             self.begin_expiry(object);
         }

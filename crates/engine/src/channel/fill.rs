@@ -95,10 +95,10 @@ impl Storage {
     /// doubles it.
     pub(super) fn fill(&mut self, key: ReaderKey, queue: StoreKey, id: EventId) {
         let reader = &self.state.readers[key];
-        let Some(object) = reader.who.object().and_then(|object| self.state.objects.get(&object)) else {
-            return;
-        };
-        let Some(entry) = self.state.store(reader.store).and_then(|store| store.log.get(id)) else { return };
+        // Invariant: only the reader of a named object has a queue.
+        let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
+        // What an earlier reader did with the event may have evicted it.
+        let Some(entry) = self.state.stores[reader.store].log.get(id) else { return };
         let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
         let (mut event, after) = (entry.event.clone(), entry.after);
         if reader.is_session() {

@@ -11,6 +11,7 @@ pub(crate) mod reader;
 
 use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending, Position, Reader, ReaderKey, Readers, Who};
+use crate::client::run;
 use crate::command::ConsumerKey;
 use crate::message::bodies::Sight;
 use crate::message::looked::CHEAP;
@@ -29,8 +30,13 @@ use postroad_record::Removal;
 
 /// Events that one task of fan-out offers at most.
 const OFFERS_PER_TASK: usize = 64;
-/// Events that one task reads for a reader behind at most. There may be thousands of them, and others wait for all.
-const READS_PER_TASK: usize = 64;
+/// Events that one task reads for a reader behind at most. There may be thousands of them, and others wait for all. One
+/// more than a task offers, so that a reader reaches the tail again.
+const READS_PER_TASK: usize = OFFERS_PER_TASK + 1;
+/// New events from which on readers at the tail get them in runs.
+const RUN_FROM: u64 = 8;
+/// Readers that one task of fan-out serves in runs at most.
+const RUNS_PER_TASK: usize = 128;
 /// Events that one task looks at to remove what nobody needs.
 const TRIMMED_PER_TASK: usize = 512;
 
@@ -72,7 +78,26 @@ impl Channel {
 impl Broker {
     /// Offers new events to the readers at the tail; whether there is more to do.
     pub(crate) fn fan_out(&mut self, key: StoreKey) -> bool {
-        self.offer_events(key, true)
+        let store = &self.storage.state.stores[key];
+        let channel = store.expect_channel();
+        let next = channel.offered + 1;
+        if store.next_id < next + RUN_FROM {
+            return self.offer_events(key, true);
+        }
+        // Readers that take everything leave the tail for a moment, and then read all that was offered in one run.
+        let takes_all = |reader: &ReaderKey| {
+            self.storage.state.readers[*reader].begin <= next && run::ready_consumer(self, *reader).is_some()
+        };
+        let plain = channel.readers.plain.iter().copied().take(RUNS_PER_TASK);
+        let in_runs: Vec<ReaderKey> = plain.filter(takes_all).collect();
+        in_runs.iter().for_each(|&reader| self.storage.fall_behind(reader, next));
+        let more = self.offer_events(key, true);
+        for reader in in_runs {
+            if self.feed(reader) {
+                self.storage.work.schedule(Task::Feed(reader));
+            }
+        }
+        more
     }
 
     /// As [`Self::fan_out`], for what can't wait for messages to be read: such an event is one that every reader wants.
@@ -243,7 +268,9 @@ impl Broker {
     }
 
     fn feed_some(&mut self, key: ReaderKey) -> bool {
-        for _ in 0..READS_PER_TASK {
+        let mut left = READS_PER_TASK;
+        while left > 0 {
+            left -= 1;
             let next = self.next_for(key);
             if let Next::Unread(id) = next {
                 let store = self.storage.state.readers.get(key).map(|reader| reader.store);
@@ -260,7 +287,7 @@ impl Broker {
             match (next, consumer) {
                 (Next::Looked, _) if self.storage.state.bodies.have_looked_enough() => return true,
                 (Next::Looked, _) => {}
-                (Next::Gone(id), _) => self.storage.finish_for_reader(key, &[(u64::MAX, id)]),
+                (Next::Gone(id), _) => self.storage.finish_undelivered(key, id),
                 (Next::New(id) | Next::Again(id), Some(consumer))
                     if !is_paused && self.has_window(consumer) =>
                 {
@@ -269,6 +296,7 @@ impl Broker {
                         return false;
                     }
                     self.send_or_pass(key, consumer, id);
+                    left -= run::to_reader(self, key, left);
                 }
                 (Next::End, _) if self.storage.awaits_offers(key) => return false,
                 (next, consumer) => {
@@ -295,7 +323,7 @@ impl Broker {
             reader.position = Position::Behind(id + 1);
         }
         match self.storage.state.sight_of(store, id) {
-            None => self.storage.finish_for_reader(key, &[(u64::MAX, id)]),
+            None => self.storage.finish_undelivered(key, id),
             Some(Sight::Lost) => self.dead_letter_from_reader(key, id, Code::MessageDamaged, DAMAGED),
             Some(_) if self.consumer_wants(consumer, store, id) => self.send_to_reader(key, consumer, id),
             Some(_) => {

@@ -12,12 +12,18 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
+use crate::store::sent_marks::SentMarks;
 use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{AckPolicy, NamedObjectSettings, ObjectType, Start};
 use postroad_record::{IdRange, MadeBy, Owner, Record};
 use std::fmt::Write as _;
+
+/// Stands for the number of a delivery where an event is finished without one: that finishes no earlier event (EX-4).
+pub(crate) const NO_DELIVERY: u64 = u64::MAX;
+/// Stands for the channel in the names of clients' subscriptions, which hold for the whole broker.
+const ANY_CHANNEL: StoreKey = StoreKey(0);
 
 /// Events that a look at an object counts as stranded at most.
 const STRANDED_LOOKS: usize = 10_000;
@@ -49,8 +55,8 @@ pub(crate) struct Object {
     pub skipped_untold: u64,
     /// Deliveries up to this id may have been sent.
     pub sent_up_to: EventId,
-    /// The step of that mark: what it covers leaves when it is durable.
-    pub marked: Step,
+    /// The steps that moved that mark lately.
+    pub marked: SentMarks,
     /// The mark as the last run left it.
     pub sent_before_start: EventId,
     /// Its position.
@@ -122,7 +128,7 @@ impl Object {
             skipped: 0,
             skipped_untold: 0,
             sent_up_to: 0,
-            marked: Step(0),
+            marked: SentMarks::default(),
             sent_before_start: 0,
             reader,
             unused_since: None,
@@ -250,7 +256,7 @@ impl Broker {
 
     fn subscription(&self, conn: ConnId, name: &str, global: bool) -> Result<ObjectKey, Refusal> {
         if global {
-            return self.storage.state.find_object(StoreKey(0), &Owner::Global, name).ok_or_else(|| {
+            return self.storage.state.find_durable(&Owner::Global, name).ok_or_else(|| {
                 let text = format!("clients without an id have no durable subscription named '{name}'");
                 Refusal::new(Code::ObjectNotFound, name, text)
             });
@@ -258,7 +264,7 @@ impl Broker {
         let client = self.clients.conns.get(&conn).map_or_else(String::new, |c| c.client.id.clone());
         let owner = Owner::Client(client.clone());
         // A client's names do not depend on a channel.
-        self.storage.state.find_object(StoreKey(0), &owner, name).ok_or_else(|| {
+        self.storage.state.find_durable(&owner, name).ok_or_else(|| {
             let text = format!("client id '{client}' has no durable subscription named '{name}'");
             Refusal::new(Code::ObjectNotFound, name, text)
         })
@@ -467,6 +473,11 @@ impl Storage {
         self.move_object(object, key, &finished);
     }
 
+    /// A reader is done with an event that no consumer acknowledged.
+    pub(crate) fn finish_undelivered(&mut self, key: ReaderKey, id: EventId) {
+        self.finish_for_reader(key, &[(NO_DELIVERY, id)]);
+    }
+
     /// Records the new position of an object after `finished` events, ascending.
     pub(crate) fn move_object(&mut self, object: ObjectKey, key: ReaderKey, finished: &[EventId]) {
         let reader = &self.state.readers[key];
@@ -522,9 +533,14 @@ impl State {
         self.object_names.get(&ObjectName::new(store, owner, name)).copied()
     }
 
+    /// A client's durable subscription.
+    pub(crate) fn find_durable(&self, owner: &Owner, name: &str) -> Option<ObjectKey> {
+        self.find_object(ANY_CHANNEL, owner, name)
+    }
+
     /// A client's shared subscription that is not durable.
     pub(crate) fn find_volatile(&self, owner: &Owner, name: &str) -> Option<ObjectKey> {
-        let name = ObjectName { volatile: true, ..ObjectName::new(StoreKey(0), owner, name) };
+        let name = ObjectName { volatile: true, ..ObjectName::new(ANY_CHANNEL, owner, name) };
         self.object_names.get(&name).copied()
     }
 
@@ -533,7 +549,7 @@ impl State {
         let reader = &mut self.readers[key];
         let mut finished: Vec<EventId> = closed.iter().map(|&(_, id)| id).collect();
         // Cumulative: everything at or below it, but nothing that came back since and is out again (EX-4).
-        let upper = closed.iter().copied().filter(|&(tag, _)| tag != u64::MAX).max_by_key(|&(_, id)| id);
+        let upper = closed.iter().copied().filter(|&(tag, _)| tag != NO_DELIVERY).max_by_key(|&(_, id)| id);
         if let (true, Some((tag, upper))) = (cumulative, upper) {
             let lower = reader.pending().range(..=upper);
             finished.extend(

@@ -112,7 +112,7 @@ impl Storage {
         }
         if reader.who == Who::Volatile {
             // Nobody comes after the consumer of such a subscription.
-            return self.finish_for_reader(key, &[(u64::MAX, id)]);
+            return self.finish_undelivered(key, id);
         }
         if let Some(reader) = self.state.readers.get_mut(key) {
             reader.refuse(id);

@@ -219,6 +219,13 @@ impl Reader {
             && self.done.is_empty()
     }
 
+    /// Whether its consumer gets each new event as it comes, so that a run can deliver them.
+    pub(crate) fn takes_runs(&self) -> bool {
+        let picks = self.is_selective() || self.no_local.is_some() || !self.done.is_empty();
+        let repeats = !self.returned.is_empty() || !self.attempts.is_empty();
+        !(picks || repeats || self.is_paused || self.fills_queue || self.backlog.is_some())
+    }
+
     /// Says what became of an event that it owes.
     pub(crate) fn set_pending(&mut self, id: EventId, owed: Pending) {
         self.pending.insert(id, owed);

@@ -99,8 +99,8 @@ impl Broker {
             return Step(0);
         }
         let takes_commands = self.storage.state.takes_commands(key);
-        let (is_hidden, name) = (store.is_hidden, store.name.clone());
-        let name = topic.map_or(name, |topic| topic.name.clone());
+        let name = topic.as_ref().map_or(&store.name, |topic| &topic.name);
+        let retained = retain.then(|| name.clone());
         // The publisher matters only where a reader leaves out what its own client published (AM-10). Who is a reader when a
         // message is due is not known yet.
         let named = store.channel().is_some_and(|channel| due.is_some() || channel.readers.no_local > 0)
@@ -114,7 +114,7 @@ impl Broker {
             let user = Some(self.user_of(conn).to_owned());
             extra.get_or_insert_default().transit = Some(Arc::new(Transit { user, ..Transit::default() }));
         }
-        if is_hidden {
+        if store.is_hidden {
             extra.get_or_insert_default().topic = Some(name.clone());
         }
         if !report.is_empty() {
@@ -126,7 +126,7 @@ impl Broker {
         }
         self.storage.prove_identity(key);
         let body = self.storage.state.bodies.take_in(sent);
-        if retain {
+        if let Some(name) = retained {
             self.retain(&name, body, &facts);
         }
         if is_wanted {
@@ -180,6 +180,9 @@ impl State {
         let mut facts = self.facts(store, options, message);
         facts.expires = self.capped(facts.expires, topic.as_ref().map_or(0, |topic| topic.max_expiry));
         let repeats = self.repeats(store, message.message_id.as_deref());
+        if repeats.is_none() {
+            self.key_memory.check(store, message, self.settings.memory)?;
+        }
         let due = self.due_later(message);
         match repeats {
             Some(0) => {}
@@ -206,6 +209,7 @@ impl State {
         let values = match admitted.due {
             // A scheduled message takes room now, and replaces others only when it is due.
             Some(_) => Vec::new(),
+            None if !store.has_publish_keys() => Vec::new(),
             None => {
                 let event = self.event(store.next_id, BodyId(0), &admitted.facts, None);
                 self.values_for_room(store, Some(message), &event)

@@ -9,6 +9,7 @@ pub(crate) mod place;
 pub(crate) mod post;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
+pub(crate) mod run;
 pub(crate) mod settle;
 pub(crate) mod withheld;
 

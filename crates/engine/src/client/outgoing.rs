@@ -2,7 +2,8 @@
 //! credit it gave.
 
 use crate::broker::Broker;
-use crate::client::consumer::Source;
+use crate::client::Clients;
+use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey};
 use crate::work::Task;
 
@@ -10,7 +11,7 @@ use crate::work::Task;
 /// reader busy while the next turn is made.
 const HELD_FROM: i64 = 1024 * 1024;
 /// The same while many connections do not read: more than twice what is told of at once.
-const HELD_IN_CROWD: i64 = 160 * 1024;
+const HELD_IN_CROWD: i64 = 56 * 1024;
 /// Bytes on the way to all connections from which on that holds.
 const CROWD: i64 = 64 * 1024 * 1024;
 /// A consumer's own count is added to its connection's when it has reached this, so that small messages cost no look
@@ -22,25 +23,40 @@ const fn held_from(to_all: i64) -> i64 {
     if to_all >= CROWD { HELD_IN_CROWD } else { HELD_FROM }
 }
 
+impl Consumer {
+    /// Whether it is time to add its bytes to the count of its connection.
+    pub(crate) const fn has_much_uncounted(&self) -> bool {
+        self.uncounted >= COUNTED_FROM
+    }
+}
+
+impl Clients {
+    /// Adds what a consumer was sent to the count of its connection. That connection, if its consumers are to be held now.
+    pub(crate) fn count_on_the_way(&mut self, key: ConsumerKey) -> Option<ConnId> {
+        let consumer = self.consumers.get_mut(key)?;
+        let (conn, bytes) = (consumer.conn, std::mem::take(&mut consumer.uncounted));
+        let state = self.conns.get_mut(&conn)?;
+        state.on_the_way = state.on_the_way.saturating_add_unsigned(bytes);
+        self.on_the_way = self.on_the_way.saturating_add_unsigned(bytes);
+        let is_too_much = !state.held && state.on_the_way >= held_from(self.on_the_way);
+        state.held |= is_too_much;
+        is_too_much.then_some(conn)
+    }
+}
+
 impl Broker {
     /// Notes a message that was just sent to a consumer.
     pub(crate) fn note_on_the_way(&mut self, key: ConsumerKey, bytes: usize) {
         let consumer = &mut self.clients.consumers[key];
         consumer.uncounted += bytes as u64;
-        if consumer.uncounted >= COUNTED_FROM {
+        if consumer.has_much_uncounted() {
             self.count_on_the_way(key);
         }
     }
 
     /// Adds what a consumer was sent to the count of its connection, and holds that if it is too much.
     pub(crate) fn count_on_the_way(&mut self, key: ConsumerKey) {
-        let Some(consumer) = self.clients.consumers.get_mut(key) else { return };
-        let (conn, bytes) = (consumer.conn, std::mem::take(&mut consumer.uncounted));
-        let Some(state) = self.clients.conns.get_mut(&conn) else { return };
-        state.on_the_way = state.on_the_way.saturating_add_unsigned(bytes);
-        self.clients.on_the_way = self.clients.on_the_way.saturating_add_unsigned(bytes);
-        if !state.held && state.on_the_way >= held_from(self.clients.on_the_way) {
-            state.held = true;
+        if let Some(conn) = self.clients.count_on_the_way(key) {
             self.hold_consumers(conn, true);
         }
     }
@@ -59,7 +75,7 @@ impl Broker {
     }
 
     /// Stops or wakes all consumers of a connection. It happens once for many messages, so it may look at each.
-    fn hold_consumers(&mut self, conn: ConnId, hold: bool) {
+    pub(crate) fn hold_consumers(&mut self, conn: ConnId, hold: bool) {
         let Some(state) = self.clients.conns.get(&conn) else { return };
         let consumers: Vec<ConsumerKey> = state.consumers.iter().copied().collect();
         for key in consumers {

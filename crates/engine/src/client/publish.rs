@@ -25,6 +25,8 @@ use std::sync::Arc;
 
 /// Deliveries that a producer may have unanswered: its link credit.
 const PRODUCER_WINDOW: u64 = 2_048;
+/// The same while its messages wait for no disk: more would only wait in the socket.
+const MEMORY_WINDOW: u64 = 512;
 /// The same for a neighbour broker: what a line of 100 ms holds.
 const FLOW_WINDOW: u64 = 16_384;
 /// The same, while consumers make up for what waits.
@@ -47,6 +49,8 @@ pub(crate) struct Producer {
     options: Options,
     received: u64,
     granted: u64,
+    /// False if its last message was answered without the disk.
+    needs_disk: bool,
     /// The flow of a neighbour that sends on it.
     inflow: Option<InflowKey>,
     /// That neighbour, and how many of its messages may lie here, if it sends what consumers ask for.
@@ -76,7 +80,20 @@ impl Producer {
         let options = address.map(|address| address.options.clone()).unwrap_or_default();
         let address = address.cloned().map(Arc::new);
         let (placed_by, received, granted, inflow, demand) = (0, 0, 0, None, None);
-        Self { key, conn, link, placed, address, placed_by, options, received, granted, inflow, demand }
+        Self {
+            key,
+            conn,
+            link,
+            placed,
+            address,
+            placed_by,
+            options,
+            received,
+            granted,
+            needs_disk: true,
+            inflow,
+            demand,
+        }
     }
 
     /// The neighbour's flow that it belongs to.
@@ -101,7 +118,11 @@ impl Producer {
 
     /// Deliveries that may be unanswered, on a long line with much to send.
     const fn window(&self) -> u64 {
-        if self.inflow.is_some() { FLOW_WINDOW } else { PRODUCER_WINDOW }
+        match self.inflow {
+            Some(_) => FLOW_WINDOW,
+            None if self.needs_disk => PRODUCER_WINDOW,
+            None => MEMORY_WINDOW,
+        }
     }
 
     /// Where its messages go, if not each to an address of its own, and what its address says of them.
@@ -231,7 +252,7 @@ impl Broker {
     pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
         let now = self.storage.state.definitions_changed;
         let Some(producer) = self.clients.producers.get(key) else { return Ok(()) };
-        let Some(address) = producer.address.clone().filter(|_| producer.placed_by != now) else {
+        let Some(address) = producer.address.as_ref().filter(|_| producer.placed_by != now).cloned() else {
             return Ok(());
         };
         let (before, conn) = (producer.store(), producer.conn);
@@ -319,6 +340,9 @@ impl Broker {
         }
         if let Some(store) = store {
             self.storage.state.note_arrival(store);
+        }
+        if let Some(producer) = self.clients.producers.get_mut(key) {
+            producer.needs_disk = after > Step(0);
         }
         self.replenish(key, after);
         is_accepted
@@ -527,7 +551,8 @@ impl Storage {
         if id <= store.sent_up_to {
             return;
         }
-        let ahead = store.queue().filter(|queue| queue.ready.is_empty()).map_or(0, Queue::window);
+        let ahead =
+            store.queue().filter(|queue| queue.keeps_up || queue.ready.is_empty()).map_or(0, Queue::window);
         if ahead > 0 {
             let up_to = id + ahead.min(1_024) - 1;
             self.record(Record::Sent { place: Place::Store(key), up_to }, true);

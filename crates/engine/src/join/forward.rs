@@ -156,7 +156,7 @@ impl Broker {
             return Forwarded::Settled;
         }
         let extra = self.storage.state.joined_extra(source, event, origin, hops);
-        let arrival = self.arrive(target, parcel(event, extra));
+        let arrival = self.arrive(target, &mut parcel(event, extra));
         self.forwarded(key, (source, event), target, arrival)
     }
 
@@ -314,7 +314,7 @@ impl Broker {
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
         extra.archived = true;
         extra.archive_duplicate = duplicate;
-        let arrival = self.arrive_in_archive(target, parcel(event, extra));
+        let arrival = self.arrive_in_archive(target, &mut parcel(event, extra));
         self.forwarded(key, (source, event), target, arrival)
     }
 }
@@ -430,8 +430,9 @@ impl State {
             path.push(store.uid);
             origin_store = origin_store.or_else(|| Some(store.name.to_string()));
         }
-        let over = path.len().saturating_sub(PATH_LENGTH);
-        path.drain(..over);
+        if path.len() > PATH_LENGTH {
+            path.drain(..path.len() - PATH_LENGTH);
+        }
         Extra {
             origin: Some(origin),
             origin_store,

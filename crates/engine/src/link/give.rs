@@ -191,8 +191,7 @@ impl Broker {
         let Some(outflow) = self.storage.state.links.outflows.get(&flow) else { return };
         let Some(line) = outflow.line else { return };
         let number = outflow.next;
-        let (limit, to) = (line.max_message_size, Arc::clone(&outflow.to));
-        let behind = outflow.behind.clone();
+        let (limit, to) = (line.max_message_size, &outflow.to);
         let entry = &self.storage.state.stores[queue].log[id];
         let (durable, size) = (entry.on_disk, self.storage.state.bodies.size(entry.event.body));
         if limit > 0 && size > limit {
@@ -215,16 +214,18 @@ impl Broker {
         let message = self.storage.state.bodies.get(entry.event.body).expect("the message is in memory");
         let (message, added) = self.storage.state.with_added(message, store, id, Source::Queue);
         let (leaves, now) = (store.leaves_at(&entry.event), self.storage.state.now.wall);
-        let (origin, extra) = (store.origin_of(&entry.event), entry.event.extra.clone().unwrap_or_default());
+        let none = Extra::default();
+        let (origin, extra) = (store.origin_of(&entry.event), entry.event.extra.as_deref().unwrap_or(&none));
         let after = entry.after.max(if durable { under_way } else { Step(0) }).max(consumer.after).max(added);
         let (durable_event, priority) = (entry.event.durable, entry.event.priority);
-        let message = self.storage.state.answerable(message, &extra);
-        let transit = self.storage.state.onward(&extra, behind);
+        let message = self.storage.state.answerable(message, extra);
+        let here = (BrokerId(self.storage.state.broker_id), self.storage.state.settings.name.as_str());
+        let transit = self.storage.state.links.onward(here, flow, extra);
         let carried = Carried {
             origin: Some(origin),
             hops_left: extra.hops_left,
             archived: extra.archived.then_some(extra.archive_duplicate),
-            path: extra.path,
+            path: extra.path.clone(),
             transit: Some(transit),
             interest_hops: extra.interest_hops,
             topic: extra.topic.as_ref().map(ToString::to_string),
@@ -609,18 +610,20 @@ impl State {
         };
         Some(Address { name, broker: Some(broker), ..address }.to_string())
     }
+}
 
-    /// Facts that a message takes along to the next broker.
-    fn onward(&mut self, extra: &Extra, behind: Option<Destination>) -> Arc<Transit> {
-        let id = BrokerId(self.broker_id);
-        let Links { onward, .. } = &mut self.links;
+impl Links {
+    /// Facts that a message takes along on a flow from this broker to the next.
+    fn onward(&mut self, (id, name): (BrokerId, &str), flow: FlowKey, extra: &Extra) -> Arc<Transit> {
+        let Self { onward, outflows, .. } = self;
+        let behind = outflows.get(&flow).and_then(|flow| flow.behind.as_ref());
         let same = |known: &&Onward| {
             let same_transit = match (&known.before, &extra.transit) {
                 (Some(known), Some(now)) => Arc::ptr_eq(known, now),
                 (None, None) => true,
                 _ => false,
             };
-            same_transit && known.store == extra.origin_store && known.behind == behind
+            same_transit && known.store == extra.origin_store && known.behind.as_ref() == behind
         };
         if let Some(known) = onward.as_ref().filter(same) {
             return Arc::clone(&known.after);
@@ -628,16 +631,16 @@ impl State {
         let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
         transit.path.push(id);
         if behind.is_some() {
-            transit.destination.clone_from(&behind);
+            transit.destination = behind.cloned();
         }
         if transit.from.is_none()
             && let Some(store) = &extra.origin_store
         {
-            transit.from = Some(Destination { store: store.clone(), broker: self.settings.name.clone() });
+            transit.from = Some(Destination { store: store.clone(), broker: name.to_owned() });
         }
         let after = Arc::new(transit);
         let (before, store) = (extra.transit.clone(), extra.origin_store.clone());
-        *onward = Some(Onward { before, store, behind, after: Arc::clone(&after) });
+        *onward = Some(Onward { before, store, behind: behind.cloned(), after: Arc::clone(&after) });
         after
     }
 }

@@ -221,20 +221,21 @@ impl Engine {
             self.state().check_room_for_origin(store, origin.store)?;
         }
         let archived = carried.archived.is_some();
-        let event = self.broker.storage.state.arriving_event(store, &message, carried, transit);
-        if message.ttl_ms == Some(0) {
+        let is_expired = message.ttl_ms == Some(0);
+        let event = self.broker.storage.state.arriving_event(store, message, carried, transit);
+        if is_expired {
             // Its time was over on the way (ARR-7).
             self.broker.storage.state.count(store, |c| c.expired_total += 1);
             Reporter::new(&mut self.broker).owe(&event, event.report_options(), Feedback::Expired);
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
-        let (store, event) = self.state().place_by_topic(store, event);
-        let (body, parcel) = (event.body, event.clone());
+        let (store, mut event) = self.state().place_by_topic(store, event);
+        let body = event.body;
         let arrival = if archived {
-            self.broker.arrive_in_archive(store, parcel)
+            self.broker.arrive_in_archive(store, &mut event)
         } else {
-            self.broker.arrive(store, parcel)
+            self.broker.arrive(store, &mut event)
         };
         if let (Arrival::Known { .. }, Some(inflow)) =
             (&arrival, self.broker.storage.state.links.inflows.get_mut(&inflow))
@@ -289,7 +290,7 @@ impl Engine {
         let queue = self.storage().dead_letter_queue();
         let Arriving { message, carried, conn } = arriving;
         let transit = carried.transit.clone();
-        let event = self.broker.storage.state.arriving_event(queue, &message, carried, transit);
+        let event = self.broker.storage.state.arriving_event(queue, message, carried, transit);
         let taken = self.dead_letter_arrived(&event, queue, conn, refusal);
         self.broker.storage.state.bodies.release(event.body, false);
         taken
@@ -394,14 +395,14 @@ impl Storage {
         else {
             return Way::Dead(Refusal::new(Code::BadAddress, "", "the message names no destination"));
         };
-        let shown = format!("{}@{}", shorten(&to.store), shorten(&to.broker));
+        let shown = || format!("{}@{}", shorten(&to.store), shorten(&to.broker));
         if self.state.is_on_path(transit) {
-            let text = format!("the message for {shown} came back to this broker: check its ways");
-            return Way::Dead(Refusal::new(Code::RouteLoop, shown, text));
+            let text = format!("the message for {} came back to this broker: check its ways", shown());
+            return Way::Dead(Refusal::new(Code::RouteLoop, shown(), text));
         }
         if transit.path.len() > usize::from(self.state.settings.max_hops) {
-            let text = format!("the message for {shown} has passed {} brokers", transit.path.len());
-            return Way::Dead(Refusal::new(Code::HopLimit, shown, text));
+            let text = format!("the message for {} has passed {} brokers", shown(), transit.path.len());
+            return Way::Dead(Refusal::new(Code::HopLimit, shown(), text));
         }
         let ask = Ask {
             queue: &to.store,
@@ -447,17 +448,17 @@ impl State {
     fn arriving_event(
         &mut self,
         store: StoreKey,
-        message: &Incoming,
+        mut message: Incoming,
         carried: Carried,
         transit: Option<Arc<Transit>>,
     ) -> StoredEvent {
-        let body = self.bodies.next_id();
-        self.bodies.insert(body, message.message.clone());
-        self.bodies.hold(body, false);
-        // Clocks differ: only the life that is left counts.
-        let relative = Incoming { absolute_expiry: None, ..message.clone() };
+        // Clocks differ: only the time to live that is left counts.
+        message.absolute_expiry = None;
         let expires =
-            self.store(store).map_or(0, |store| self.facts(store, &Options::default(), &relative).expires);
+            self.store(store).map_or(0, |store| self.facts(store, &Options::default(), &message).expires);
+        let body = self.bodies.next_id();
+        self.bodies.insert(body, message.message);
+        self.bodies.hold(body, false);
         let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
         let extra = Extra {
             origin: carried.origin,

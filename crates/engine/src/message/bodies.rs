@@ -578,12 +578,15 @@ impl Bodies {
         let page = self.pages.make(number(id));
         let at = slot(id.0);
         page.first = id.0 - at as u64;
-        if page.slots.len() <= at {
-            page.slots.resize_with(at + 1, || None);
+        if page.slots.len() < at {
+            page.slots.resize_with(at, || None);
         }
         page.live += 1;
         page.busy += u32::from(body.is_busy());
-        page.slots[at] = Some(body);
+        match page.slots.get_mut(at) {
+            Some(slot) => *slot = Some(body),
+            None => page.slots.push(Some(body)),
+        }
         self.len += 1;
     }
 

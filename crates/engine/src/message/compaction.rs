@@ -1,4 +1,4 @@
-//! Stragglers: messages that outlive their neighbours in a segment of the journal. They are written again at its end, so
+//! Compaction: messages that outlive their neighbours in a segment of the journal. They are written again at its end, so
 //! that one old message does not hold the disk space of thousands ("the journal").
 
 use crate::broker::Broker;
@@ -31,7 +31,7 @@ impl Engine {
 }
 
 impl Broker {
-    /// Moves some stragglers; whether there is more to do.
+    /// Moves some messages; whether there is more to do.
     pub(crate) fn compact(&mut self) -> bool {
         let mut bytes = 0;
         while bytes < BYTES_PER_TASK {

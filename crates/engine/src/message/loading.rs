@@ -139,6 +139,7 @@ impl Engine {
     /// Every step up to this one is durable.
     pub fn became_durable(&mut self, step: Step) {
         self.broker.storage.state.bodies.became_durable(step);
+        self.broker.storage.work.became_durable(step);
         self.broker.note_spilled(step);
     }
 }

@@ -56,10 +56,19 @@ impl<P: Freeze + Default> Leaf<P> {
 
     /// The page, to change it. `became_hot` is called if it was cold.
     fn change(&mut self, became_hot: impl FnOnce()) -> &mut P {
+        self.used.set(true);
+        if self.cold.is_some() || self.hot.get().is_none() {
+            self.drop_cold(became_hot);
+        }
+        // Invariant: it was hot, or has just been made so.
+        self.hot.get_mut().expect("the page is hot")
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn drop_cold(&mut self, became_hot: impl FnOnce()) {
         self.look(became_hot);
         self.cold = None;
-        // Invariant: `look` has filled it.
-        self.hot.get_mut().expect("the page is hot")
     }
 
     /// Hands the page over to be looked at once, without making it hot.
@@ -108,6 +117,8 @@ impl<P: Freeze + Default> Leaf<P> {
 pub(crate) struct Pages<P> {
     /// Ascending by number.
     pages: VecDeque<(u64, Leaf<P>)>,
+    /// The number of the first of them.
+    first: u64,
     hot: Hot,
     /// Hot pages that are kept.
     limit: usize,
@@ -128,21 +139,23 @@ impl Hot {
 impl<P: Freeze + Default> Pages<P> {
     /// No pages, of which `limit` are kept hot.
     pub(crate) const fn new(limit: usize) -> Self {
-        Self { pages: VecDeque::new(), hot: Hot(RefCell::new(VecDeque::new())), limit }
+        Self { pages: VecDeque::new(), first: 0, hot: Hot(RefCell::new(VecDeque::new())), limit }
     }
 
-    /// Where the page is, or where it would be. Most messages are in the last page.
+    /// Where the page is, or where it would be. Mostly there are no gaps before it.
     #[inline]
     fn find(&self, number: u64) -> Result<usize, usize> {
-        match self.pages.back() {
-            Some(&(last, _)) if last == number => Ok(self.pages.len() - 1),
-            Some(&(last, _)) if last > number => self.find_before(number, last),
-            _ => Err(self.pages.len()),
+        let guess = usize::try_from(number.wrapping_sub(self.first)).unwrap_or(usize::MAX);
+        match self.pages.get(guess) {
+            Some(&(found, _)) if found == number => Ok(guess),
+            _ => self.find_behind_gap(number),
         }
     }
 
+    #[cold]
     #[inline(never)]
-    fn find_before(&self, number: u64, last: u64) -> Result<usize, usize> {
+    fn find_behind_gap(&self, number: u64) -> Result<usize, usize> {
+        let Some(last) = self.last().filter(|&last| last >= number) else { return Err(self.pages.len()) };
         // Where there are no gaps, it lies as far from the end as its number says.
         let guess =
             usize::try_from(last - number).ok().and_then(|back| (self.pages.len() - 1).checked_sub(back));
@@ -153,6 +166,7 @@ impl<P: Freeze + Default> Pages<P> {
     }
 
     /// The page with this number, to look at.
+    #[inline]
     pub(crate) fn look(&self, number: u64) -> Option<&P> {
         let at = self.find(number).ok()?;
         Some(self.pages[at].1.look(|| self.hot.add(number)))
@@ -164,12 +178,14 @@ impl<P: Freeze + Default> Pages<P> {
     }
 
     /// The page with this number, if it is hot.
+    #[inline]
     pub(crate) fn look_hot(&self, number: u64) -> Option<&P> {
         let at = self.find(number).ok()?;
         self.pages[at].1.if_hot()
     }
 
     /// The page with this number, to change it.
+    #[inline]
     pub(crate) fn change(&mut self, number: u64) -> Option<&mut P> {
         let at = self.find(number).ok()?;
         Some(self.pages[at].1.change(|| self.hot.add(number)))
@@ -179,6 +195,7 @@ impl<P: Freeze + Default> Pages<P> {
     pub(crate) fn make(&mut self, number: u64) -> &mut P {
         let at = self.find(number).unwrap_or_else(|at| {
             self.pages.insert(at, (number, Leaf::default()));
+            self.note_first();
             at
         });
         self.pages[at].1.change(|| self.hot.add(number))
@@ -189,6 +206,7 @@ impl<P: Freeze + Default> Pages<P> {
         let is_last = self.pages.back().is_none_or(|&(last, _)| last < number);
         if is_last {
             self.pages.push_back((number, Leaf::of(frozen())));
+            self.note_first();
         }
         is_last
     }
@@ -197,7 +215,17 @@ impl<P: Freeze + Default> Pages<P> {
     pub(crate) fn remove(&mut self, number: u64) {
         if let Ok(at) = self.find(number) {
             self.pages.remove(at);
+            self.note_first();
         }
+    }
+
+    fn note_first(&mut self) {
+        self.first = self.pages.front().map_or(0, |&(number, _)| number);
+    }
+
+    /// From now on so many pages are kept hot.
+    pub(crate) const fn keep_hot(&mut self, limit: usize) {
+        self.limit = limit;
     }
 
     /// The number of the last page.

@@ -3,21 +3,25 @@
 use crate::broker::Broker;
 use crate::channel::reader::Attempts;
 use crate::client::consumer::Consumer;
+use crate::client::run;
 use crate::command::ConsumerKey;
 use crate::effect::{Delivery, Effect, Step};
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
+use crate::queue::browse::ttl_left;
 use crate::queue::groups::{Groups, Turns};
 use crate::queue::rings::Turn;
 use crate::slots::Slots;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::event_log::Entry;
 use crate::view::View;
-use crate::work::Task;
+use crate::work::{Task, Work};
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
+use postroad_model::message::Message;
 use postroad_model::refusal::Code;
-use postroad_record::{Place, Record, Removal};
+use postroad_record::{Place, Record, Removal, StoredEvent};
 use std::cmp::Reverse;
 
 /// Deliveries that one task of dispatch makes at most before others have a turn.
@@ -26,6 +30,10 @@ const DELIVERIES_PER_TASK: usize = 256;
 const BEHIND_FROM: u64 = 4_096;
 /// Deliverable messages from which on producers slow down for consumers that could make up for them.
 const MUCH_WAITS: u64 = 16_384;
+/// Deliverable messages from which on they wait in the queue for the disk, not at their consumers.
+const BURST: u64 = 32;
+/// Credit from which on consumers count as able to take a burst.
+const WIDE_WINDOW: u64 = 256;
 /// Messages that one task of dispatch tries against selectors at most.
 const TRIES_PER_TASK: usize = 2_000;
 
@@ -86,6 +94,8 @@ enum Done {
     Reading,
     /// Selective consumers are to be asked about more messages.
     Searching,
+    /// The next message is on its way to the disk.
+    Syncing,
 }
 
 /// Result of a look for the next delivery.
@@ -115,11 +125,19 @@ impl Broker {
     pub(crate) fn dispatch_queue(&mut self, key: StoreKey) -> bool {
         let done = self.dispatch_some(key);
         let behind = matches!(done, Done::Part | Done::Reading);
-        if let Some(queue) = self.storage.state.store_mut(key).and_then(Store::queue_mut)
-            && std::mem::replace(&mut queue.behind, behind)
-            && !behind
-        {
-            self.storage.work.schedule(Task::Release(key));
+        if let Some(store) = self.storage.state.store_mut(key) {
+            let queue = store.expect_queue_mut();
+            queue.keeps_up = match done {
+                Done::Syncing => true,
+                Done::Part => queue.keeps_up,
+                Done::All => queue.keeps_up && queue.ready.len() <= 4 * queue.window().min(1_024),
+                Done::Reading | Done::Searching => false,
+            };
+            if std::mem::replace(&mut queue.behind, behind) && !behind {
+                self.storage.work.schedule(Task::Release(key));
+            }
+            let stay = if queue.keeps_up { 0 } else { queue.ready.len() };
+            store.log.keep_hot(store.log.len().saturating_sub(stay));
         }
         matches!(done, Done::Part | Done::Searching)
     }
@@ -141,14 +159,25 @@ impl Broker {
     }
 
     fn dispatch_with(&mut self, key: StoreKey, tries: &mut usize) -> Done {
-        for _ in 0..DELIVERIES_PER_TASK {
-            if self.storage.work.is_step_long() {
-                break;
-            }
+        let mut left = DELIVERIES_PER_TASK;
+        while left > 0 && !self.storage.work.is_step_long() {
+            left -= 1;
             match self.choose(key, tries, false) {
                 Found::Choice(choice) => {
+                    let store = &self.storage.state.stores[key];
+                    // A flow waits for a record of its own, which can share the sync of its message.
+                    let is_client = self.clients.consumers[choice.consumer].flow.is_none();
+                    if is_client
+                        && store.expect_queue().waits_for_disk(&store.log[choice.event], &self.storage.work)
+                    {
+                        self.storage.work.wake_when_durable(Task::Dispatch(key));
+                        return Done::Syncing;
+                    }
                     if !self.take_choice(key, &choice) {
                         return Done::Reading;
+                    }
+                    if is_client {
+                        left -= run::from_queue(self, key, left);
                     }
                 }
                 Found::Unread(event) => {
@@ -247,28 +276,19 @@ impl Broker {
     }
 
     fn deliver_from_queue(&mut self, key: StoreKey, choice: &Choice) {
-        let (id, now) = (choice.event, self.storage.state.now.wall);
+        let id = choice.event;
         let consumer = &mut self.clients.consumers[choice.consumer];
         if let Some(flow) = consumer.flow {
             return self.give(key, choice, flow);
         }
         let (tag, presettled) = (consumer.note_sent(id), consumer.presettled);
+        self.storage.hand_out(key, choice.level, std::iter::once(id), choice.turn);
         let store = &mut self.storage.state.stores[key];
-        if !store.came_from.is_empty() {
-            // Neighbours may send more for it.
-            self.storage.work.schedule(Task::Release(key));
-        }
-        let (body, failed) = store.hold_for_consumer(id);
+        let Entry { failed, event: StoredEvent { body, .. }, .. } = store.log[id];
         let queue = store.expect_queue_mut();
-        queue.ready.remove(choice.level, id);
         // On an exclusive queue one consumer has all groups.
         let message = if queue.settings.exclusive { None } else { self.storage.state.bodies.get(body) };
         let group = message.map_or(Turns::default(), |m| queue.groups.give(id, m, choice.consumer));
-        if let Some(turn) = choice.turn {
-            queue.rings.served(turn);
-        }
-        queue.delivered += 1;
-        queue.last_read = now;
         let first = id > queue.returned_up_to;
         self.note_window(choice.consumer);
         let from = DeliveredFrom::Queue { failed, first, begins_group: group.begins };
@@ -298,51 +318,21 @@ impl Broker {
                 self.storage.mark_sent(place, key, id, window.min(1_024));
             }
         }
-        let under_way = self.storage.work.step_under_way();
-        let now = self.storage.state.now.wall;
-        let state = &self.clients.consumers[consumer];
-        let store = &self.storage.state.stores[key];
+        let Storage { state, work } = &mut self.storage;
+        let store = &state.stores[key];
         let entry = &store.log[id];
         // Invariant: a message that is not in memory is read before it is chosen for a consumer.
-        let message = self.storage.state.bodies.get(entry.event.body).expect("the message is in memory");
-        let (message, added) = self.storage.state.with_added(message, store, id, state.source);
-        let Marks { failed, first, sent_before, marked } = self.storage.state.marks(store, from);
-        let maybe_sent = id <= sent_before && entry.on_disk;
-        let leaves = store.leaves_at(&entry.event);
-        // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
-        let moved = entry.event.extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
-        let delivery = Delivery {
-            conn: state.conn,
-            link: state.link,
-            tag,
-            event: id,
-            message,
-            durable: entry.event.durable,
-            priority: entry.event.priority,
-            ttl_ms: (leaves != 0).then(|| u32::try_from(leaves.saturating_sub(now)).unwrap_or(u32::MAX)),
-            delivery_count: failed.max(u32::from(maybe_sent)),
-            first_acquirer: first && failed == 0 && !maybe_sent && !moved,
-            settled: presettled,
-            annotations: self.storage.state.annotations(store, &entry.event, from),
-        };
-        let marked = if entry.on_disk { marked } else { Step(0) };
-        let after = entry.after.max(under_way).max(state.after).max(marked).max(added);
-        self.clients.consumers[consumer].after = after;
-        let again = delivery.delivery_count > 0;
-        let bytes = delivery.message.len();
-        if let DeliveredFrom::Object { object, .. } = from {
-            let object = &mut self.storage.state.objects[&object];
-            object.redelivered += u64::from(again);
-            object.last_read = now;
-            object.skipped_untold = 0;
-        }
-        self.storage.state.count(key, |c| {
+        let message = state.bodies.get(entry.event.body).expect("the message is in memory");
+        let to = &mut self.clients.consumers[consumer];
+        let redelivered = u64::from(state.deliver(work, (to, tag), (store, entry, message), from));
+        state.note_read(from, redelivered);
+        state.count(key, |c| {
             c.delivered_total += 1;
-            c.redelivered_total += u64::from(again);
+            c.redelivered_total += redelivered;
         });
-        self.storage.work.emit(after, Effect::Deliver(Box::new(delivery)));
-        self.storage.state.bodies.note_delivery();
-        self.note_on_the_way(consumer, bytes);
+        if to.has_much_uncounted() {
+            self.count_on_the_way(consumer);
+        }
         if window == 0 {
             self.finish_drain(consumer);
         }
@@ -350,6 +340,32 @@ impl Broker {
 }
 
 impl Storage {
+    /// Messages of one priority are with consumers now; the last of these had `turn`.
+    pub(crate) fn hand_out(
+        &mut self,
+        key: StoreKey,
+        level: u8,
+        ids: impl Iterator<Item = EventId>,
+        turn: Option<Turn>,
+    ) {
+        let store = &mut self.state.stores[key];
+        if !store.came_from.is_empty() {
+            // Neighbours may send more for them.
+            self.work.schedule(Task::Release(key));
+        }
+        for id in ids {
+            store.hold_for_consumer(id);
+            let queue = store.expect_queue_mut();
+            queue.ready.remove(level, id);
+            queue.delivered += 1;
+        }
+        let queue = store.expect_queue_mut();
+        queue.last_read = self.state.now.wall;
+        if let Some(turn) = turn {
+            queue.rings.served(turn);
+        }
+    }
+
     /// Counts an attempt as failed on disk before it is made, where that is wanted; whether it did (AK-10).
     fn count_ahead(&mut self, place: Place, key: StoreKey, id: EventId) -> bool {
         let store = &mut self.state.stores[key];
@@ -410,14 +426,64 @@ struct Marks {
 }
 
 impl State {
-    fn marks(&self, store: &Store, from: DeliveredFrom) -> Marks {
+    /// Emits the delivery of an event under a number; whether it is flagged as a redelivery.
+    pub(crate) fn deliver(
+        &self,
+        work: &mut Work,
+        (consumer, tag): (&mut Consumer, u64),
+        (store, entry, message): (&Store, &Entry, &Message),
+        from: DeliveredFrom,
+    ) -> bool {
+        let id = entry.event.id;
+        let (message, added) = self.with_added(message, store, id, consumer.source);
+        let Marks { failed, first, sent_before, marked } = self.marks(store, id, from);
+        let maybe_sent = id <= sent_before && entry.on_disk;
+        let delivery_count = failed.max(u32::from(maybe_sent));
+        // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
+        let moved = entry.event.extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
+        let marked = if entry.on_disk { marked } else { Step(0) };
+        consumer.after = entry.after.max(work.step_under_way()).max(consumer.after).max(marked).max(added);
+        consumer.uncounted += message.len() as u64;
+        let delivery = Box::new(Delivery {
+            conn: consumer.conn,
+            link: consumer.link,
+            tag,
+            event: id,
+            message,
+            durable: entry.event.durable,
+            priority: entry.event.priority,
+            ttl_ms: ttl_left(store, entry, self.now.wall),
+            delivery_count,
+            first_acquirer: first && delivery_count == 0 && !moved,
+            settled: consumer.presettled,
+            annotations: self.annotations(store, &entry.event, from),
+        });
+        work.emit(consumer.after, Effect::Deliver(delivery));
+        self.bodies.note_delivery();
+        delivery_count > 0
+    }
+
+    /// Notes deliveries at the named object that they are from, if there is one.
+    pub(crate) fn note_read(&mut self, from: DeliveredFrom, redelivered: u64) {
+        if let DeliveredFrom::Object { object, .. } = from {
+            let object = &mut self.objects[&object];
+            object.redelivered += redelivered;
+            object.last_read = self.now.wall;
+            object.skipped_untold = 0;
+        }
+    }
+
+    fn marks(&self, store: &Store, id: EventId, from: DeliveredFrom) -> Marks {
         match from {
-            DeliveredFrom::Queue { failed, first, .. } => {
-                Marks { failed, first, sent_before: store.sent_before_start, marked: store.marked }
-            }
+            DeliveredFrom::Queue { failed, first, .. } => Marks {
+                failed,
+                first,
+                sent_before: store.sent_before_start,
+                marked: store.marked.step_for(id),
+            },
             DeliveredFrom::Object { failed, first, object, after } => {
                 let object = &self.objects[&object];
-                let marked = object.marked.max(after);
+                let marked = object.marked.step_for(id).max(after);
                 Marks { failed, first, sent_before: object.sent_before_start, marked }
             }
             DeliveredFrom::Volatile { failed, first } => {
@@ -447,6 +513,17 @@ impl State {
         if let Some(queue) = store.queue_mut() {
             queue.pace.note_arrival(queue.ready.len() > MUCH_WAITS, delivered);
         }
+    }
+}
+
+impl Queue {
+    /// Whether a message of a busy queue stays there until it is durable. It can't leave the broker before, and would use up
+    /// its consumer's credit meanwhile.
+    pub(crate) fn waits_for_disk(&self, entry: &Entry, work: &Work) -> bool {
+        entry.after > work.durable
+            && self.ready.len() >= BURST
+            && self.window() >= WIDE_WINDOW
+            && self.draining.is_empty()
     }
 }
 

@@ -21,7 +21,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::{Entry, Hold};
 use crate::work::{Task, mix};
-use postroad_model::id::{BodyId, BrokerId, EventId, StoreKey, WallMs};
+use postroad_model::id::{BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::settings::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +41,8 @@ pub(crate) struct Queue {
     pub delayed: BTreeSet<(u64, EventId)>,
     /// Consumers have window, and the broker has not sent them what is there.
     pub behind: bool,
+    /// Consumers take bursts about as fast as they become durable, so the sent mark goes ahead with each publish.
+    pub keeps_up: bool,
     /// How fast consumers take what comes, while much waits.
     pub pace: Pace,
     /// Messages with consumers.
@@ -112,6 +114,7 @@ impl Queue {
             ready: Ready::default(),
             delayed: BTreeSet::new(),
             behind: false,
+            keeps_up: false,
             pace: Pace::default(),
             delivered: 0,
             counted_ahead: BTreeSet::new(),
@@ -334,8 +337,8 @@ impl Store {
         self.unlist(entry.event.id, entry.hold, entry.event.priority, self.neighbour_of(entry));
     }
 
-    /// A message goes to a consumer. Its body, and how many attempts have failed.
-    pub(crate) fn hold_for_consumer(&mut self, id: EventId) -> (BodyId, u32) {
+    /// A message goes to a consumer.
+    pub(crate) fn hold_for_consumer(&mut self, id: EventId) {
         let entry = &mut self.log[id];
         entry.hold = Hold::Delivered;
         // Mostly no message came from another broker.
@@ -345,7 +348,6 @@ impl Store {
         {
             arrived.with_consumers += 1;
         }
-        (entry.event.body, entry.failed)
     }
 
     /// The neighbour that a message came from.

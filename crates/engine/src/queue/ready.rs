@@ -54,6 +54,15 @@ impl Ready {
         Some((u8::try_from(priority).unwrap_or(9), id))
     }
 
+    /// The deliverable ids of one priority, from one of them on.
+    pub(crate) fn from(&self, priority: u8, first: EventId) -> impl Iterator<Item = EventId> {
+        let ids = &self.levels[level(priority)];
+        std::iter::successors(
+            Some(first),
+            |id| if ids.contains(id + 1) { Some(id + 1) } else { ids.next(id + 1) },
+        )
+    }
+
     /// The oldest deliverable message, whatever its priority.
     #[must_use]
     pub(crate) fn oldest(&self) -> Option<EventId> {

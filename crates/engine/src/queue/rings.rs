@@ -37,6 +37,15 @@ impl Turn {
 }
 
 impl Rings {
+    /// The consumers with window that have the highest priority, in turn and without end.
+    pub(crate) fn round_and_round(&self) -> impl Iterator<Item = (Turn, ConsumerKey)> {
+        let highest = self.rings.iter().find(|(_, ring)| !ring.open.is_empty());
+        highest.into_iter().flat_map(|(&priority, ring)| {
+            let turns = ring.open.range(ring.next..).chain(ring.open.iter().cycle());
+            turns.map(move |(&number, &consumer)| (Turn { priority, number }, consumer))
+        })
+    }
+
     /// How many consumers with window have the priority of this turn.
     pub(crate) fn open_beside(&self, turn: Turn) -> u64 {
         self.rings.get(&turn.priority).map_or(0, |ring| ring.open.len() as u64)

@@ -22,7 +22,7 @@ pub(crate) use keeper::SessionKeeper;
 
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
-use postroad_model::id::{ObjectKey, StoreKey, WallMs};
+use postroad_model::id::{ObjectKey, WallMs};
 use postroad_record::{FilterOptions, Owner, SessionKey, Will};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,7 +102,7 @@ impl State {
     /// The named object of a client's session, if that has subscriptions.
     fn session_object(&self, session: &Session) -> Option<ObjectKey> {
         let owner = Owner::Client(session.client.clone());
-        let durable = self.find_object(StoreKey(0), &owner, OBJECT);
+        let durable = self.find_durable(&owner, OBJECT);
         durable.or_else(|| self.find_volatile(&owner, OBJECT))
     }
 }

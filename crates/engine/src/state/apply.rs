@@ -340,8 +340,8 @@ impl Storage {
             }
         };
         if let Some((mark, marked)) = mark {
+            marked.moved(under_way, *mark, self.work.durable);
             *mark = up_to.max(*mark);
-            *marked = under_way;
         }
     }
 

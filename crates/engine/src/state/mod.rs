@@ -19,6 +19,7 @@ use crate::session::Sessions;
 use crate::slots::Slots;
 use crate::store::Store;
 use crate::store::job::Job;
+use crate::store::key_memory::KeyMemory;
 use crate::store::stores::Stores;
 use crate::table::Table;
 use crate::topic::Topics;
@@ -42,6 +43,8 @@ pub(crate) struct State {
     pub(crate) queues: BTreeMap<Arc<str>, StoreKey>,
     pub(crate) channels: BTreeMap<Arc<str>, StoreKey>,
     pub(crate) bodies: Bodies,
+    /// The memory of message-ids and publish keys.
+    pub(crate) key_memory: KeyMemory,
     pub(crate) objects: Table<ObjectKey, Object>,
     pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
     pub(crate) next_object: u32,
@@ -97,6 +100,7 @@ impl State {
             queues: BTreeMap::new(),
             channels: BTreeMap::new(),
             bodies: Bodies::default(),
+            key_memory: KeyMemory::default(),
             objects: Table::default(),
             object_names: BTreeMap::new(),
             next_object: 0,

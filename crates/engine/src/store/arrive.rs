@@ -1,6 +1,7 @@
 //! Arrivals from other stores, over a join or over a link: each origin once, room, archives (DUP, ARC, FWD).
 //!
 //! A *parcel* is the event as the store will have it, but for its id: that is its number where it comes from.
+//! A parcel that is stored gives up its extra facts; any other stays whole, so that it can become a dead letter.
 
 use crate::broker::Broker;
 use crate::client::publish::Facts;
@@ -32,7 +33,7 @@ pub(crate) enum Arrival {
 
 impl Broker {
     /// Stores a parcel, unless the store has taken its origin before. Its message must be among the bodies.
-    pub(crate) fn arrive(&mut self, target: StoreKey, parcel: StoredEvent) -> Arrival {
+    pub(crate) fn arrive(&mut self, target: StoreKey, parcel: &mut StoredEvent) -> Arrival {
         let Some(origin) = parcel.extra.as_ref().and_then(|extra| extra.origin) else {
             return self.store_parcel(target, parcel, None);
         };
@@ -44,7 +45,7 @@ impl Broker {
     }
 
     /// Stores a parcel that an archive join recorded: also what the archive has already (ARC-4).
-    pub(crate) fn arrive_in_archive(&mut self, target: StoreKey, parcel: StoredEvent) -> Arrival {
+    pub(crate) fn arrive_in_archive(&mut self, target: StoreKey, parcel: &mut StoredEvent) -> Arrival {
         let size = self.storage.state.bodies.size(parcel.body);
         let store = &self.storage.state.stores[target];
         if let Err(refusal) = self.storage.state.check_size(store, size) {
@@ -54,11 +55,16 @@ impl Broker {
         if let Err(refusal) = self.make_room(target, durable, &[]) {
             return Arrival::NoRoom(refusal);
         }
-        let facts = Facts::of(&parcel);
-        Arrival::Stored(Some(self.store_event(target, parcel.body, &facts, parcel.extra)))
+        let facts = Facts::of(parcel);
+        Arrival::Stored(Some(self.store_event(target, parcel.body, &facts, parcel.extra.take())))
     }
 
-    fn store_parcel(&mut self, target: StoreKey, parcel: StoredEvent, origin: Option<Origin>) -> Arrival {
+    fn store_parcel(
+        &mut self,
+        target: StoreKey,
+        parcel: &mut StoredEvent,
+        origin: Option<Origin>,
+    ) -> Arrival {
         let size = self.storage.state.bodies.size(parcel.body);
         let store = &self.storage.state.stores[target];
         if let Err(refusal) = self.storage.state.check_size(store, size) {
@@ -66,10 +72,13 @@ impl Broker {
         }
         let durable = store.keeps_on_disk(parcel.durable);
         let remembered = store.remembers_on_disk();
-        let facts = Facts::of(&parcel);
-        let copy = self.storage.state.event(store.next_id, parcel.body, &facts, None);
-        let values =
-            self.storage.state.values_for_room(store, self.storage.state.bodies.get(parcel.body), &copy);
+        let facts = Facts::of(parcel);
+        let mut values = Vec::new();
+        if store.has_publish_keys() {
+            let state = &self.storage.state;
+            let copy = state.event(store.next_id, parcel.body, &facts, None);
+            values = state.values_for_room(store, state.bodies.get(parcel.body), &copy);
+        }
         if let Err(refusal) = self.make_room(target, durable, &values) {
             return Arrival::NoRoom(refusal);
         }
@@ -83,13 +92,13 @@ impl Broker {
         if origin.is_none() {
             self.storage.prove_identity(target);
         }
-        Arrival::Stored(needed.then(|| self.store_event(target, parcel.body, &facts, parcel.extra)))
+        Arrival::Stored(needed.then(|| self.store_event(target, parcel.body, &facts, parcel.extra.take())))
     }
 }
 
 impl Storage {
     /// A copy of what the store has: not stored, but archived (ARC-3), and it may raise the hops left (HOP-6).
-    fn arrive_again(&mut self, target: StoreKey, parcel: StoredEvent, origin: Origin) -> Arrival {
+    fn arrive_again(&mut self, target: StoreKey, parcel: &StoredEvent, origin: Origin) -> Arrival {
         let store = &self.state.stores[target];
         if let Err(refusal) = self.state.check_repeated_arrival(store, parcel.durable) {
             return Arrival::NoRoom(refusal);
@@ -100,7 +109,7 @@ impl Storage {
         let by_join = parcel.extra.as_ref().is_some_and(|extra| extra.interest_hops == 0);
         if self.state.has_archive(target) {
             let (id, arrived) = (held.unwrap_or(parcel.id), self.state.now.wall);
-            self.record_arrival(target, StoredEvent { id, arrived, ..parcel }, true);
+            self.record_arrival(target, StoredEvent { id, arrived, ..parcel.clone() }, true);
         }
         if by_join && !own {
             self.note_brought_by_join(target, held);

@@ -85,7 +85,7 @@ impl Broker {
         let is_stored = self.storage.state.store(store).is_some_and(|store| store.log.get(id).is_some());
         let Some(object) = who.object().filter(|_| is_stored) else {
             // A volatile subscription has no claim that outlives it, and there is nothing left of an event that expired.
-            return self.storage.finish_for_reader(key, &[(u64::MAX, id)]);
+            return self.storage.finish_undelivered(key, id);
         };
         let state = &self.storage.state.objects[&object];
         let named_object = Some(state.name.clone());
@@ -99,7 +99,7 @@ impl Broker {
                 state.dead_lettered += 1;
             }
             self.storage.state.count(store, |c| c.dead_lettered_total += 1);
-            self.storage.finish_for_reader(key, &[(u64::MAX, id)]);
+            self.storage.finish_undelivered(key, id);
         } else if let Some(reader) = self.storage.state.readers.get_mut(key) {
             reader.set_pending(id, Pending::Blocked(code));
             self.storage.work.wake_at(self.storage.state.now.mono + RETRY_MS, Task::Unblock(store));

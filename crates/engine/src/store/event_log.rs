@@ -13,6 +13,8 @@ use std::ops::{Index, IndexMut};
 const PAGE: u64 = SLOTS as u64;
 /// Hot pages of a store that are kept: where it is filled, where it is read, where it is acknowledged.
 const HOT_PAGES: usize = 4;
+/// Further ones at most, while many messages are under way.
+const BUSY_PAGES: usize = 48;
 
 /// State of a message in a queue. Channels leave it at `Ready`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,10 +141,7 @@ impl EventLog {
     /// The first event with this id or a higher one.
     #[must_use]
     pub(crate) fn first_from(&self, id: EventId) -> Option<&Entry> {
-        self.pages.from(id / PAGE).find_map(|(number, page)| {
-            let from = if number == id / PAGE { index(id) } else { 0 };
-            page.slots.get(from.max(page.low)..)?.iter().find_map(Option::as_ref)
-        })
+        self.get(id).or_else(|| self.from(id).next())
     }
 
     /// The oldest event.
@@ -153,7 +152,10 @@ impl EventLog {
 
     /// The events from an id on, in ascending order.
     pub(crate) fn from(&self, id: EventId) -> impl Iterator<Item = &Entry> {
-        std::iter::successors(self.first_from(id), |entry| self.first_from(entry.event.id + 1))
+        self.pages.from(id / PAGE).flat_map(move |(number, page)| {
+            let from = if number == id / PAGE { index(id) } else { 0 };
+            page.slots.get(from.max(page.low)..).unwrap_or_default().iter().flatten()
+        })
     }
 
     /// Shows every event in ascending id. Cold pages stay cold.
@@ -212,6 +214,12 @@ impl EventLog {
     pub(crate) fn is_empty_page(&self, page: u64) -> bool {
         // One that lies cold holds something, else it would have been removed.
         self.pages.leaf(page).is_none_or(|_| self.pages.look_hot(page).is_some_and(|page| page.live == 0))
+    }
+
+    /// Keeps further pages hot, for so many events that are about to leave.
+    pub(crate) fn keep_hot(&mut self, leaving: u64) {
+        self.pages
+            .keep_hot(HOT_PAGES + usize::try_from(leaving / PAGE).map_or(0, |pages| pages.min(BUSY_PAGES)));
     }
 
     /// Cools pages that nobody uses.

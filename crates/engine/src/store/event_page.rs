@@ -24,7 +24,12 @@ impl EventPage {
         if self.live == 0 {
             self.low = at;
         }
-        if self.slots.len() <= at {
+        if self.slots.len() == at {
+            self.slots.push(Some(entry));
+            self.live += 1;
+            return true;
+        }
+        if self.slots.len() < at {
             self.slots.resize_with(at + 1, || None);
         }
         self.low = self.low.min(at);

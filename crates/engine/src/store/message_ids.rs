@@ -1,5 +1,6 @@
 //! The message-ids that a store has seen lately, for `publisher_dedupe = "message-id"` (DUP-11).
 
+use crate::store::key_memory::ENTRY;
 use postroad_model::id::{EventId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,6 +13,8 @@ pub(crate) const MAX_KNOWN_ID: usize = 1_024;
 pub(crate) struct MessageIds {
     seen: BTreeMap<Arc<str>, Seen>,
     by_age: VecDeque<(WallMs, Arc<str>)>,
+    /// Bytes of memory that they take.
+    memory: u64,
 }
 
 /// The event that a message-id became.
@@ -41,12 +44,24 @@ impl MessageIds {
         }
         let message_id: Arc<str> = Arc::from(message_id);
         self.by_age.push_back((seen.at, message_id.clone()));
+        self.memory += ENTRY + message_id.len() as u64;
         self.seen.insert(message_id, seen);
+        self.forget_old(seen.at, window_ms);
+    }
+
+    /// Bytes of memory that they take.
+    pub(crate) const fn memory(&self) -> u64 {
+        self.memory
+    }
+
+    /// Forgets the ids that are older than the window before `now`.
+    pub(crate) fn forget_old(&mut self, now: WallMs, window_ms: u64) {
         while let Some((seen_at, _)) = self.by_age.front() {
-            if seen.at.saturating_sub(*seen_at) <= window_ms {
+            if now.saturating_sub(*seen_at) <= window_ms {
                 return;
             }
             let Some((seen_at, old)) = self.by_age.pop_front() else { return };
+            self.memory -= ENTRY + old.len() as u64;
             // The id may have come again since: then its newer entry stands further back.
             if self.seen.get(&old).is_some_and(|latest| latest.at == seen_at) {
                 self.seen.remove(&old);

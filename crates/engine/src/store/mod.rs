@@ -7,11 +7,13 @@ pub(crate) mod dead_letter;
 pub(crate) mod event_log;
 pub(crate) mod event_page;
 pub(crate) mod job;
+pub(crate) mod key_memory;
 pub(crate) mod keys;
 pub(crate) mod lifetimes;
 pub(crate) mod message_ids;
 pub(crate) mod origins;
 pub(crate) mod schedule;
+pub(crate) mod sent_marks;
 pub(crate) mod stores;
 pub(crate) mod temporary;
 
@@ -28,6 +30,7 @@ use crate::store::lifetimes::Lifetimes;
 use crate::store::message_ids::MessageIds;
 use crate::store::origins::Origins;
 use crate::store::schedule::Schedule;
+use crate::store::sent_marks::SentMarks;
 use crate::store::temporary::Temporary;
 use crate::topic::{RETAINED, TOPICS};
 use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey, StoreUid, WallMs};
@@ -117,8 +120,8 @@ pub(crate) struct Store {
     pub outcome_annotations: OutcomeAnnotations,
     /// Deliveries up to this id may have been sent; durable ahead of the deliveries (AK-10).
     pub sent_up_to: EventId,
-    /// The step of that mark: what it covers leaves when it is durable.
-    pub marked: Step,
+    /// The steps that moved that mark lately.
+    pub marked: SentMarks,
     /// The mark as the last run of the broker left it: what lies at or below comes flagged redelivered.
     pub sent_before_start: EventId,
     /// The latest step that an event of this store waits for: later events wait behind it.
@@ -224,7 +227,7 @@ impl Store {
             keys: Keys::default(),
             outcome_annotations: OutcomeAnnotations::new(),
             sent_up_to: 0,
-            marked: Step(0),
+            marked: SentMarks::default(),
             sent_before_start: 0,
             last_after: Step(0),
             spool: BTreeMap::new(),

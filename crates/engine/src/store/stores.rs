@@ -30,19 +30,21 @@ pub(crate) struct Stores {
 impl Stores {
     /// The store with this number.
     #[must_use]
+    #[inline]
     pub(crate) fn get(&self, key: StoreKey) -> Option<&Store> {
         match self.listed.get(key.0 as usize) {
             Some(place) => place.as_deref(),
-            None => self.others.get(&key).map(Box::as_ref),
+            None => far(&self.others, key),
         }
     }
 
     /// The store with this number, to change it.
     #[must_use]
+    #[inline]
     pub(crate) fn get_mut(&mut self, key: StoreKey) -> Option<&mut Store> {
         match self.listed.get_mut(key.0 as usize) {
             Some(place) => place.as_deref_mut(),
-            None => self.others.get_mut(&key).map(Box::as_mut),
+            None => far_mut(&mut self.others, key),
         }
     }
 
@@ -125,6 +127,17 @@ impl Stores {
     pub(crate) const fn next_key(&self) -> StoreKey {
         StoreKey(self.end)
     }
+}
+
+/// Kept out of line, so that the usual look-up is a few instructions wherever it stands.
+#[cold]
+fn far(others: &BTreeMap<StoreKey, Box<Store>>, key: StoreKey) -> Option<&Store> {
+    others.get(&key).map(Box::as_ref)
+}
+
+#[cold]
+fn far_mut(others: &mut BTreeMap<StoreKey, Box<Store>>, key: StoreKey) -> Option<&mut Store> {
+    others.get_mut(&key).map(Box::as_mut)
 }
 
 impl Index<StoreKey> for Stores {

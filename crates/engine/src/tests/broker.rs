@@ -282,6 +282,10 @@ impl Broker {
                 assert!(pieces < HUNG, "the engine never comes to rest");
             }
             self.collect();
+            if !self.engine.broker.storage.work.tasks.is_empty() {
+                // It has waited for the sync.
+                continue;
+            }
             // What is read comes when there is nothing else to do, so that it does not matter how work is cut.
             if self.slow || self.loads.is_empty() {
                 return;

@@ -31,6 +31,7 @@ mod paging;
 mod paths;
 mod queues;
 mod returns;
+mod runs;
 mod schedule;
 mod selectors;
 mod shared;

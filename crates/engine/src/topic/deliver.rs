@@ -165,7 +165,7 @@ impl Broker {
         let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
         let expires = queue
             .map_or(event.expires, |q| q.settings.expires_at(self.storage.state.now.wall, event.expires));
-        let arrival = self.arrive(placed.store, StoredEvent { expires, ..parcel });
+        let arrival = self.arrive(placed.store, &mut StoredEvent { expires, ..parcel });
         self.storage.state.bodies.release(body, false);
         match arrival {
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),

@@ -1,5 +1,6 @@
 //! Rollback: messages that were taken go back to their places, those that were sent are forgotten (TX-4, TX-5).
 
+use crate::channel::named_object::NO_DELIVERY;
 use crate::channel::reader::Pending;
 use crate::client::redelivery::Return;
 use crate::command::{ConnId, LinkNo, Settlement, TxnNo};
@@ -100,7 +101,7 @@ impl Coordinator<'_> {
         for (tag, id) in &mut enlisted.closed {
             if !is_theirs {
                 // The numbers of another consumer are not to be finished with it (EX-4).
-                *tag = u64::MAX;
+                *tag = NO_DELIVERY;
             }
             reader.set_pending(*id, Pending::Delivered(*tag));
         }

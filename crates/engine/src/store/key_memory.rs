@@ -1,0 +1,64 @@
+//! A limit for the message-ids and publish keys that stores remember. Publishers choose them, and they stay in memory when
+//! their messages lie on disk or are gone.
+
+use crate::store::Store;
+use crate::store::stores::Stores;
+use crate::work::Now;
+use postroad_model::message::Incoming;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::PublisherDedupe;
+use std::cell::Cell;
+
+/// Bytes that an entry of a map takes besides its text.
+pub(crate) const ENTRY: u64 = 128;
+/// The limit is `[limits] memory`, and at least this.
+const LEAST: u64 = 16 << 20;
+/// All stores are counted again after so many new bytes.
+const COUNT_AFTER: u64 = 2 << 20;
+/// They are also counted after so many milliseconds, if something new was sent.
+const COUNT_EVERY_MS: u64 = 1_000;
+
+/// The memory that message-ids and publish keys of all stores take.
+#[derive(Debug, Default)]
+pub(crate) struct KeyMemory {
+    /// Bytes at the last count, and its monotonic time.
+    counted: u64,
+    at: u64,
+    /// Bytes that were sent since, at most.
+    sent: Cell<u64>,
+}
+
+impl KeyMemory {
+    /// Refuses a message of which its store would remember something, while the limit is reached.
+    pub(crate) fn check(&self, store: &Store, message: &Incoming, memory: u64) -> Result<(), Refusal> {
+        let has_id = message.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId;
+        if !has_id && !store.has_publish_keys() {
+            return Ok(());
+        }
+        self.sent.set(self.sent.get() + 2 * (ENTRY + u64::from(message.message.selectable_bytes())));
+        if self.counted <= memory.max(LEAST) {
+            return Ok(());
+        }
+        let text = format!(
+            "remembered message-ids and publish keys take {} MiB, which is more than [limits] memory: raise that, shorten \
+             publisher_dedupe_window, or purge channels with publish keys",
+            self.counted >> 20
+        );
+        Err(Refusal::new(Code::LimitReached, store.name.to_string(), text))
+    }
+
+    /// Counts again if that is due. Near the limit, stores that get no messages forget their old ids, too.
+    pub(crate) fn count(&mut self, stores: &mut Stores, now: Now) {
+        let sent = self.sent.get();
+        if sent == 0 || (sent < COUNT_AFTER && now.mono < self.at + COUNT_EVERY_MS) {
+            return;
+        }
+        let of_store = |store: &mut Store| {
+            if self.counted > LEAST / 2 {
+                store.message_ids.forget_old(now.wall, store.publisher_dedupe_window());
+            }
+            store.message_ids.memory() + store.keys.memory()
+        };
+        *self = Self { counted: stores.iter_mut().map(of_store).sum(), at: now.mono, sent: Cell::new(0) };
+    }
+}

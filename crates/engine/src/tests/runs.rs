@@ -1,0 +1,108 @@
+//! Messages that come in bursts are delivered in runs, just as they would be one by one (SH-3).
+
+use super::Draft;
+use super::broker::{Broker, Fate};
+use super::script::{check, check_with, continue_with};
+use crate::{Command, ProducerTarget};
+use postroad_model::address::Address;
+use postroad_model::settings::BrokerSettings;
+
+fn producer(broker: &mut Broker, store: &str) -> String {
+    broker.producer("p", ProducerTarget::Address(Address::parse(store, None).unwrap())).unwrap()
+}
+
+/// Publishes 200 messages, a few of them unusual; with `in_one_turn` the engine does nothing else between them.
+fn publish(broker: &mut Broker, store: &str, in_one_turn: bool) {
+    let name = producer(broker, store);
+    let producer = broker.producers[&name].key.unwrap();
+    for tag in 0..200 {
+        let (group, ttl) = ((tag == 199).then(|| "g".into()), (tag % 7 == 0).then_some(60_000));
+        let draft = Draft { nondurable: tag % 5 == 0, group, ttl, ..Draft::new(&tag.to_string()) };
+        broker.handle(Command::Publish {
+            producer,
+            tag,
+            message: Box::new(draft.incoming()),
+            settled: true,
+            txn: None,
+        });
+        if !in_one_turn {
+            broker.run();
+        }
+    }
+    broker.run();
+}
+
+fn deliveries(script: &str, store: &str, in_one_turn: bool) -> Vec<Vec<String>> {
+    let mut broker = check(script);
+    publish(&mut broker, store, in_one_turn);
+    broker
+        .consumers
+        .values()
+        .map(|consumer| consumer.got.iter().map(|got| format!("{got:?}")).collect())
+        .collect()
+}
+
+#[test]
+fn consumers_of_a_queue_take_exact_turns_in_a_run() {
+    let script = "queue q
+        consume A q credit=1000
+        consume B q credit=10
+        consume C q credit=1000";
+    let in_runs = deliveries(script, "q", true);
+    assert_eq!(in_runs.iter().map(Vec::len).collect::<Vec<_>>(), [95, 10, 95]);
+    assert_eq!(in_runs, deliveries(script, "q", false));
+}
+
+#[test]
+fn readers_of_a_channel_get_the_same_in_runs() {
+    let script = "channel c
+        object c::one
+        object c::all type=shared
+        consume A c credit=1000
+        consume B c credit=70
+        consume C c::one credit=1000
+        consume D c::all credit=1000
+        consume E c::all credit=1000";
+    let in_runs = deliveries(script, "c", true);
+    assert_eq!(in_runs.iter().map(Vec::len).collect::<Vec<_>>(), [200, 70, 200, 100, 100]);
+    assert_eq!(in_runs, deliveries(script, "c", false));
+}
+
+#[test]
+fn all_that_a_run_has_sent_comes_flagged_after_a_crash() {
+    for (store, address) in [("q", "q"), ("c", "c::one")] {
+        let mut broker = check(&format!("queue q\nchannel c\nobject c::one\nconsume A {address} credit=20"));
+        publish(&mut broker, store, true);
+        continue_with(&mut broker, &format!("credit A 1000\ncrash\nconsume B {address} credit=1000"));
+        assert_eq!(broker.consumers["B"].got.iter().filter(|got| got.count > 0).count(), 160, "{address}");
+    }
+}
+
+#[test]
+fn a_burst_takes_no_credit_before_it_is_durable() {
+    let mut broker = check("queue q\nconsume A q credit=1000");
+    broker.auto_sync = false;
+    publish(&mut broker, "q", true);
+    let state = broker.engine.state();
+    assert_eq!(state.stores[state.queues["q"]].expect_queue().delivered, 0);
+    broker.auto_sync = true;
+    broker.run();
+    assert_eq!(broker.consumers["A"].got.len(), 200);
+}
+
+#[test]
+fn remembered_message_ids_have_a_limit() {
+    let settings = BrokerSettings { memory: 16 << 20, cache: 1 << 20, ..Broker::settings() };
+    let mut broker = check_with(settings, "queue q publisher_dedupe=message-id");
+    let name = producer(&mut broker, "q");
+    let is_taken = |broker: &mut Broker, number: u32| {
+        let tag = broker
+            .publish(&name, Draft { id: Some(format!("{number:01000}")), ..Draft::new("m") }.incoming());
+        broker.fate(&name, tag) == Fate::Accepted
+    };
+    let taken = (0..20_000).take_while(|number| is_taken(&mut broker, *number)).count();
+    assert!((14_000..17_000).contains(&taken), "{taken}");
+    assert!(is_taken(&mut broker, 0), "a repeated message needs no memory");
+    broker.wait(3_600_000);
+    assert!(is_taken(&mut broker, 20_000), "the old ids are forgotten");
+}
