@@ -234,6 +234,10 @@ impl World {
         while self.engine.run(now, 100) {}
         let mut out = EngineOutput::default();
         self.engine.take_output(&mut out);
+        if let Some(last) = out.steps.last() {
+            self.engine.became_durable(last.step);
+            moved = true;
+        }
         self.waiting.extend(out.effects.into_iter().map(|(_, effect)| effect));
         let due = if self.hold { Vec::new() } else { std::mem::take(&mut self.waiting) };
         moved |= !due.is_empty();

@@ -6,7 +6,7 @@ use crate::broker::Broker;
 use crate::channel::page_counts::PageCounts;
 use crate::channel::reader::{Pending, Position, Reader, ReaderKey, Who};
 use crate::command::{ConnId, ConsumerKey, LinkNo};
-use crate::effect::{Effect, Step};
+use crate::effect::Effect;
 use crate::ranges::push_id;
 use crate::state::State;
 use crate::storage::Storage;
@@ -105,7 +105,7 @@ impl Object {
     /// A new object.
     #[allow(clippy::too_many_arguments)] // the fields of its record, in their order
     #[must_use]
-    pub(crate) const fn new(
+    pub(crate) fn new(
         key: ObjectKey,
         store: StoreKey,
         owner: Owner,
