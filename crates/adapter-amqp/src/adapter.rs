@@ -32,7 +32,7 @@ const ANONYMOUS: &str = "anonymous";
 pub struct LoginRequest {
     /// The name that the client gives.
     pub user: String,
-    /// The password that is to prove it.
+    /// The password that is to prove it; empty if the certificate is the proof.
     pub password: Password,
 }
 
@@ -85,6 +85,8 @@ pub struct Adapter {
     pub(crate) client: String,
     sole: bool,
     request: Option<LoginRequest>,
+    /// The user that the client's certificate names.
+    certified: Option<Box<str>>,
     /// The brokers that it may be, by name; `None`: any.
     pub(crate) speaks_for: Option<Arc<[String]>>,
     /// Messages on their way to the client.
@@ -124,6 +126,7 @@ impl Adapter {
             client: String::new(),
             sole: false,
             request: None,
+            certified: None,
             outgoing: Outgoing::default(),
             peer: None,
         }
@@ -209,6 +212,12 @@ impl Adapter {
             Effect::Tell { conn, words } if conn == self.conn => self.tell(words, commands),
             _ => {}
         }
+    }
+
+    /// The client's certificate names this user: it may log in with SASL EXTERNAL. Call it before the first input.
+    pub fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
+        self.amqp.offer_external();
     }
 
     /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.
@@ -325,6 +334,10 @@ impl Adapter {
                 self.login_result(Login::Accepted { brokers: Arc::default() }, commands);
             }
             Event::SaslPlain { authzid, user, password } => self.on_plain(&authzid, user, password, commands),
+            Event::SaslExternal { authzid } => {
+                let user = self.certified.take().unwrap_or_default();
+                self.on_plain(&authzid, user.into(), Password::default(), commands);
+            }
             Event::Close { .. } => self.leave_connection(true, commands),
             Event::Failed(error) => {
                 self.report_failed(&error);

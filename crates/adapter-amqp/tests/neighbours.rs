@@ -379,7 +379,7 @@ fn only_some_users_may_connect_as_a_broker() {
     let reason = |pair: &mut Pair| pair.only_link(A).reason;
     assert_eq!(reason(&mut pair), "the neighbour wants a login by name and password: set 'auth' of the link");
     let login = |user: &str| {
-        let auth = LinkAuth { user: user.into(), password_env: Some("X".into()), password_file: None };
+        let auth = LinkAuth { user: user.into(), password_env: Some("X".into()), ..LinkAuth::default() };
         LinkSettings { auth: Some(auth), ..LinkSettings::default() }
     };
     pair.define(A, "B", login("clerk"));

@@ -28,6 +28,8 @@ pub struct Adapter {
     pub(crate) version: Version,
     pub(crate) stage: Stage,
     pub(crate) request: Option<LoginRequest>,
+    /// The user that the client's certificate names.
+    pub(crate) certified: Option<Box<str>>,
     /// The client id, once it has said it.
     pub(crate) client: String,
     /// When the client was last heard, in monotonic milliseconds.
@@ -55,6 +57,7 @@ impl Adapter {
             version: Version::default(),
             stage: Stage::Fresh,
             request: None,
+            certified: None,
             client: String::new(),
             heard: now_ms,
             out: Outbox::default(),

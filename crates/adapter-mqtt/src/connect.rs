@@ -77,7 +77,7 @@ impl Stage {
 }
 
 impl Adapter {
-    pub(crate) fn on_connect(&mut self, connect: Connect, commands: &mut Vec<Command>) {
+    pub(crate) fn on_connect(&mut self, mut connect: Connect, commands: &mut Vec<Command>) {
         if !matches!(self.stage, Stage::Fresh) {
             return self.misbehaved(DecodeError::Protocol("a second CONNECT"), commands);
         }
@@ -94,6 +94,9 @@ impl Adapter {
         if connect.client_id.is_empty() && connect.version == Version::V3 && !connect.clean {
             return self.turn_away(reason::BAD_CLIENT_ID, "without a client id nobody finds a session again");
         }
+        if let Some(user) = self.certified.take().filter(|_| connect.user.as_deref().is_none_or(str::is_empty)) {
+            connect.user = Some(user.into());
+        }
         let Some(user) = connect.user.clone() else {
             if !self.config.anonymous {
                 return self.turn_away(reason::NOT_AUTHORIZED, "this broker wants a login");
@@ -106,6 +109,11 @@ impl Adapter {
         };
         self.request = Some(LoginRequest { user, password: Password::new(password) });
         self.stage = Stage::LoggingIn(Box::new(connect));
+    }
+
+    /// The client's certificate names this user: a CONNECT without a user means this one. Call it before the first input.
+    pub fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
     }
 
     /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.

@@ -39,6 +39,8 @@ pub struct Adapter {
     pub(crate) version: Version,
     pub(crate) stage: Stage,
     pub(crate) request: Option<LoginRequest>,
+    /// The user that the client's certificate names.
+    pub(crate) certified: Option<Box<str>>,
     pub(crate) client: String,
     pub(crate) beats: Beats,
     /// Frames that wait for a transaction to begin.
@@ -66,6 +68,7 @@ impl Adapter {
             version: Version::default(),
             stage: Stage::Fresh,
             request: None,
+            certified: None,
             client: String::new(),
             waiting: VecDeque::new(),
             out: BytesMut::new(),

@@ -104,7 +104,8 @@ impl Adapter {
         self.version = version;
         self.beats.agree(frame.header("heart-beat"));
         self.client = frame.header("client-id").unwrap_or_default().to_owned();
-        match frame.header("login").filter(|user| !user.is_empty()) {
+        let certified = self.certified.take();
+        match frame.header("login").filter(|user| !user.is_empty()).or(certified.as_deref()) {
             Some(user) => {
                 let password = Password::new(frame.header("passcode").unwrap_or_default().to_owned());
                 self.request = Some(LoginRequest { user: user.to_owned(), password });
@@ -113,6 +114,11 @@ impl Adapter {
             None if self.config.anonymous => self.open(ANONYMOUS.to_owned(), commands),
             None => self.fail("login refused", "this broker wants a login and a passcode", None, commands),
         }
+    }
+
+    /// The client's certificate names this user: a CONNECT without a user means this one. Call it before the first input.
+    pub fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
     }
 
     /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.

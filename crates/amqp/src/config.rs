@@ -98,6 +98,11 @@ pub enum InitiateSasl {
         /// Our identity, as a hint; may be empty.
         trace: String,
     },
+    /// The mechanism EXTERNAL (RFC 4422, appendix A): the certificate that TLS has shown is the proof.
+    External {
+        /// The user; empty for the one that the certificate names.
+        authzid: String,
+    },
     /// The mechanism PLAIN (RFC 4616).
     Plain {
         /// Whom to act as; empty for the user itself.
@@ -115,6 +120,7 @@ impl std::fmt::Debug for InitiateSasl {
         match self {
             Self::Skip => f.write_str("Skip"),
             Self::Anonymous { trace } => f.debug_struct("Anonymous").field("trace", trace).finish(),
+            Self::External { authzid } => f.debug_struct("External").field("authzid", authzid).finish(),
             Self::Plain { authzid, user, .. } => {
                 f.debug_struct("Plain").field("authzid", authzid).field("user", user).finish_non_exhaustive()
             }

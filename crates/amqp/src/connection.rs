@@ -128,7 +128,7 @@ impl Connection {
     /// The accepting side: waits for the peer's protocol header.
     #[must_use]
     pub fn accept(config: Config, sasl: AcceptSasl, now_ms: u64) -> Self {
-        Self::new(config, Sasl::Accept(sasl), now_ms)
+        Self::new(config, Sasl::Accept(sasl.into()), now_ms)
     }
 
     /// The initiating side: sends its protocol header, and its open frame as soon as it may.

@@ -24,6 +24,11 @@ pub enum Event {
         /// Its own description; never proved.
         trace: String,
     },
+    /// SASL: the peer relies on its certificate. Answer with `sasl_outcome`; until then no input is taken.
+    SaslExternal {
+        /// Whom it wants to act as; empty for the one that the certificate names.
+        authzid: String,
+    },
     /// SASL: the peer names itself. Answer with `sasl_outcome`; until then no input is taken.
     SaslPlain {
         /// Whom it wants to act as; empty for itself.
@@ -195,7 +200,7 @@ pub enum Event {
 }
 
 /// A password; `Debug` does not show it.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password(pub(crate) String);
 
 impl Password {

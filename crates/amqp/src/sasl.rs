@@ -1,5 +1,5 @@
-//! Protocol headers and the SASL layer: ANONYMOUS and PLAIN (part 2, section 2.2; part 5, section 5.3; RFC 4505; RFC
-//! 4616).
+//! Protocol headers and the SASL layer: ANONYMOUS, PLAIN and EXTERNAL (part 2, section 2.2; part 5, section 5.3; RFC 4505; RFC
+//! 4616; RFC 4422).
 
 use bytes::Bytes;
 use postroad_amqp_codec::Symbol;
@@ -14,19 +14,33 @@ use crate::error::{ApiMisuse, Error, PeerIncompatible, PeerMisbehaved};
 use crate::event::{Event, Password};
 
 const ANONYMOUS: Symbol = Symbol::from_static("ANONYMOUS");
+const EXTERNAL: Symbol = Symbol::from_static("EXTERNAL");
 const PLAIN: Symbol = Symbol::from_static("PLAIN");
 
 /// Our side of the SASL layer.
 #[derive(Debug)]
 pub(crate) enum Sasl {
-    Accept(AcceptSasl),
+    Accept(Offer),
     Initiate(InitiateSasl),
 }
 
-impl AcceptSasl {
+/// The mechanisms for one peer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offer {
+    usual: AcceptSasl,
+    external: bool,
+}
+
+impl From<AcceptSasl> for Offer {
+    fn from(usual: AcceptSasl) -> Self {
+        Self { usual, external: false }
+    }
+}
+
+impl Offer {
     fn mechanisms(self) -> Vec<Symbol> {
-        let both = [(self.plain, PLAIN), (self.anonymous, ANONYMOUS)];
-        both.into_iter().filter(|(offered, _)| *offered).map(|(_, name)| name).collect()
+        let all = [(self.external, EXTERNAL), (self.usual.plain, PLAIN), (self.usual.anonymous, ANONYMOUS)];
+        all.into_iter().filter(|(offered, _)| *offered).map(|(_, name)| name).collect()
     }
 
     /// The header that a peer is told to come back with (part 2, section 2.2).
@@ -38,7 +52,7 @@ impl AcceptSasl {
     fn takes(self, header: ProtocolHeader) -> bool {
         header.is_supported()
             && match header.id {
-                ProtocolId::Amqp => self.skip,
+                ProtocolId::Amqp => self.usual.skip,
                 ProtocolId::Sasl => !self.mechanisms().is_empty(),
                 ProtocolId::Tls => false,
             }
@@ -50,6 +64,7 @@ impl InitiateSasl {
         match self {
             Self::Skip => None,
             Self::Anonymous { .. } => Some(ANONYMOUS),
+            Self::External { .. } => Some(EXTERNAL),
             Self::Plain { .. } => Some(PLAIN),
         }
     }
@@ -59,13 +74,21 @@ impl InitiateSasl {
         match self {
             Self::Skip => Bytes::new(),
             Self::Anonymous { trace } => Bytes::copy_from_slice(trace.as_bytes()),
+            Self::External { authzid } => Bytes::copy_from_slice(authzid.as_bytes()),
             Self::Plain { authzid, user, password } => format!("{authzid}\0{user}\0{password}").into(),
         }
     }
 }
 
 impl Connection {
-    /// Answers [`Event::SaslAnonymous`] or [`Event::SaslPlain`]: [`SaslCode::Ok`] lets the peer in; any other refuses
+    /// Offers EXTERNAL too: the peer has shown a certificate. Call it before the first input.
+    pub const fn offer_external(&mut self) {
+        if let Sasl::Accept(offer) = &mut self.sasl {
+            offer.external = true;
+        }
+    }
+
+    /// Answers [`Event::SaslAnonymous`], [`Event::SaslExternal`] or [`Event::SaslPlain`]: [`SaslCode::Ok`] lets the peer in; any other refuses
     /// it, and the connection ends with [`Event::Failed`]. Then call [`Connection::handle_input`] again with what was
     /// left of the input.
     ///
@@ -171,8 +194,8 @@ impl Connection {
                 Ok(())
             }
             response => {
-                let trace = String::from_utf8_lossy(&response.unwrap_or_default()).into_owned();
-                self.events.push_back(Event::SaslAnonymous { trace });
+                let text = String::from_utf8_lossy(&response.unwrap_or_default()).into_owned();
+                self.events.push_back(if init.mechanism == EXTERNAL { Event::SaslExternal { authzid: text } } else { Event::SaslAnonymous { trace: text } });
                 self.stage = Stage::SaslQuestion;
                 Ok(())
             }

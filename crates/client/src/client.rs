@@ -206,8 +206,12 @@ fn config(options: &ConnectOptions) -> Config {
 }
 
 fn sasl(options: &ConnectOptions) -> InitiateSasl {
+    let is_certified = options.url.tls && options.trust.as_ref().is_some_and(Trust::shows_certificate);
     match &options.url.user {
         _ if options.skip_sasl => InitiateSasl::Skip,
+        user if is_certified && options.url.password.is_none() => {
+            InitiateSasl::External { authzid: user.clone().unwrap_or_default() }
+        }
         None => InitiateSasl::Anonymous { trace: options.container_id.clone() },
         Some(user) => InitiateSasl::Plain {
             authzid: String::new(),

@@ -203,6 +203,7 @@ impl State {
             | Event::SenderState { .. }
             | Event::SaslAnonymous { .. }
             | Event::SaslPlain { .. }
+            | Event::SaslExternal { .. }
             | Event::TransactedDropped { .. } => {}
         }
     }

@@ -91,12 +91,12 @@ impl Config {
     /// Makes the data folder, certificates and password files, where they are relative, start at `folder`.
     pub(crate) fn anchor(&mut self, folder: &Path) {
         self.data_dir = folder.join(&self.data_dir);
-        let TlsSettings { certificate, key, ca } = &mut self.tls;
-        for path in [certificate, key, ca].into_iter().flatten() {
+        let TlsSettings { certificate, key, ca, client_ca, client_crl } = &mut self.tls;
+        for path in [certificate, key, ca, client_ca, client_crl].into_iter().flatten() {
             *path = folder.join(&*path);
         }
         for user in &mut self.users {
-            if let Password::File(path) = &mut user.password {
+            if let Some(Password::File(path)) = &mut user.password {
                 *path = folder.join(&*path);
             }
         }
@@ -107,10 +107,11 @@ impl Config {
             {
                 *path = folder.join(&*path).display().to_string();
             }
+for key in ["password_file", "certificate", "key"] {
             let auth = defined.written.settings.get_mut("auth");
-            if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut("password_file")) {
-                *path = folder.join(&*path).display().to_string();
-            }
+            if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut(key)) {
+ *path = folder.join(&*path).display().to_string();
+}            }
         }
     }
 }
@@ -243,7 +244,7 @@ pub enum SecurityMode {
     Secure,
 }
 
-/// `[tls]`: PEM files. They are read again with the configuration.
+/// `[tls]`: PEM files. A running broker notices when they change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TlsSettings {
     /// The certificate that listeners with `tls = true` show, and those between it and the root. With it there is a key.
@@ -252,6 +253,10 @@ pub struct TlsSettings {
     pub key: Option<PathBuf>,
     /// The authorities that neighbours' certificates must come from; without it, those that the system trusts.
     pub ca: Option<PathBuf>,
+    /// The authorities that clients' certificates must come from; without it, no client is asked for one.
+    pub client_ca: Option<PathBuf>,
+    /// Their lists of revoked certificates.
+    pub client_crl: Option<PathBuf>,
 }
 
 /// A protocol that a listener speaks.
@@ -429,8 +434,10 @@ impl Definition {
 pub struct User {
     /// The login name.
     pub name: String,
-    /// Where the password is.
-    pub password: Password,
+    /// Where the password is. A user with a certificate may have none.
+    pub password: Option<Password>,
+    /// `certificate`: a client certificate with this common name logs the user in.
+    pub certificate: bool,
     /// `link`: a broker may connect as this user.
     pub link: bool,
     /// `brokers`: which brokers may do so, [`Self::ANY_BROKER`] for any. None: the one that has the user's name.

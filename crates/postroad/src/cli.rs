@@ -25,6 +25,8 @@ Environment:
                      PEM file; else the system's authorities count.
   POSTROAD_USER      The user to log in as, and
   POSTROAD_PASSWORD  the password, where the broker has users.
+  POSTROAD_TLS_CERT  A client certificate to log in with instead, and
+  POSTROAD_TLS_KEY   its private key: PEM files.
   POSTROAD_CONFIG    The configuration file of 'serve'.
   POSTROAD_LOG       What 'serve' logs: error, warn, info, debug or trace, also
                      by part: info,postroad_server=debug.

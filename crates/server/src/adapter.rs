@@ -154,6 +154,10 @@ impl Adapter {
         each!(self, adapter => adapter.report_unread(bytes));
     }
 
+    pub(crate) fn certify(&mut self, user: &str) {
+        each!(self, adapter => adapter.certify(user));
+    }
+
     pub(crate) fn poll_login(&mut self) -> Option<Credentials> {
         let (user, password) = match self {
             Self::Amqp(adapter) => {

@@ -141,7 +141,7 @@ impl Broker {
             None => define(&mut engine, config, clock.now())?,
         };
         let made = made_users(&mut engine, clock.now())?;
-        let certificates = Certificates::read(&config.tls)?;
+        let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
         let (to_engine, inbox) = mpsc::unbounded_channel();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
@@ -309,7 +309,7 @@ pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
     bound.collect()
 }
 
-fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {
+pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {
     let written = listener.address();
     let refused = |source| ServeError::Bind { address: written.clone(), source };
     let mut found = written.to_socket_addrs().map_err(refused)?;
@@ -420,7 +420,7 @@ async fn serve_http(
     sockets: mpsc::UnboundedSender<Upgraded>,
     stop: watch::Receiver<bool>,
 ) {
-    tokio::task::spawn_local(info.statistics.clone().keep(handle.clone(), stop.clone()));
+    tokio::task::spawn_local(info.statistics.clone().keep(handle.clone(), certificates.clone(), stop.clone()));
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let routes = crate::http::remote_router(handle.clone(), info.clone());
     tokio::task::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));

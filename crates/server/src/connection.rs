@@ -54,6 +54,19 @@ pub(crate) struct Arrival {
     pub newcomer: Newcomer,
     /// Tells it to leave.
     pub give_way: GiveWay,
+    /// The user that its certificate names.
+    pub certified: Option<String>,
+}
+
+impl Arrival {
+    /// The client has shown a certificate with this name. If that is a user's, the client needs no password.
+    pub(crate) fn certify(&mut self, name: Option<String>, adapter: &mut Adapter, logins: &Logins) {
+        let Some(name) = name else { return };
+        if logins.by_certificate(&name, Via { protocol: adapter.protocol(), peer: self.peer }).is_some() {
+            adapter.certify(&name);
+            self.certified = Some(name);
+        }
+    }
 }
 
 /// Serves a connection until it ends; `arrival` is there unless this broker has made it. Of a call to a neighbour broker that came to nothing it says why.
@@ -355,8 +368,13 @@ impl<S: Stream> Connection<S> {
         let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &self.arrival) else { return };
         let (logins, via) =
             (self.shared.logins.clone(), Via { protocol: self.adapter.protocol(), peer: arrival.peer });
-        self.login =
-            Some(Box::pin(async move { logins.log_in(&request.user, request.password(), via).await }));
+        let is_certified = arrival.certified.as_ref() == Some(&request.user);
+        self.login = Some(Box::pin(async move {
+            if is_certified {
+                return logins.by_certificate(&request.user, via).ok_or(LoginError::Refused);
+            }
+            logins.log_in(&request.user, request.password(), via).await
+        }));
     }
 
     fn logged_in(&mut self, result: Result<Caller, LoginError>) {

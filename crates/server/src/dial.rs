@@ -13,7 +13,7 @@ use postroad_amqp::InitiateSasl;
 use postroad_config::Password;
 use postroad_durable::Dial;
 use postroad_engine::Command;
-use postroad_model::definition::{Endpoint, LinkAuth, Transport};
+use postroad_model::definition::{Endpoint, LinkAuth, LinkSettings, Transport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -52,7 +52,7 @@ async fn call(dial: &Dial, connections: &Connections, shared: &Shared) -> Result
     for address in &dial.settings.address {
         let mut stop = shared.stop.clone();
         let connected = tokio::select! {
-            connected = connect(address, &dial.settings.ca, &shared.certificates) => connected,
+            connected = connect(address, &dial.settings, &shared.certificates) => connected,
             _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
         };
         let ended = match connected {
@@ -112,7 +112,7 @@ struct Peer {
 }
 
 /// Connects to an address of a link.
-async fn connect(address: &str, ca: &str, certificates: &Certificates) -> Result<(Peer, Connected), String> {
+async fn connect(address: &str, link: &LinkSettings, certificates: &Certificates) -> Result<(Peer, Connected), String> {
     let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
     let connecting = async {
         let Endpoint { transport, tls, host, port, path } = endpoint;
@@ -121,7 +121,7 @@ async fn connect(address: &str, ca: &str, certificates: &Certificates) -> Result
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
         let wire =
-            if tls { Wire::Tls(certificates.connect(stream, &host, ca).await?) } else { Wire::Plain(stream) };
+            if tls { Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?) } else { Wire::Plain(stream) };
         let connected = match (transport, wire) {
             (Transport::Tcp, Wire::Plain(stream)) => Connected::Tcp(stream),
             (Transport::Tcp, Wire::Tls(stream)) => Connected::Tls(stream),
@@ -140,12 +140,13 @@ async fn connect(address: &str, ca: &str, certificates: &Certificates) -> Result
 
 /// How to log in at a neighbour.
 async fn login(auth: Option<&LinkAuth>) -> Result<InitiateSasl, String> {
-    let Some(LinkAuth { user, password_file, password_env }) = auth.cloned() else {
+    let Some(LinkAuth { user, password_file, password_env, certificate, .. }) = auth.cloned() else {
         return Ok(InitiateSasl::Anonymous { trace: String::new() });
     };
     let password = match (password_file, password_env) {
         (Some(file), _) => Password::File(file.into()),
         (None, Some(variable)) => Password::Environment(variable),
+        (None, None) if certificate.is_some() => return Ok(InitiateSasl::External { authzid: user }),
         (None, None) => return Err(format!("no password is configured for user '{user}'")),
     };
     // The file may be on a disk that does not answer.

@@ -8,13 +8,14 @@
 //! This crate must never know the meaning of a command. It decides nothing about messages.
 //!
 //! Where to look: `broker` (start and stop), `engine_loop` (the loop around the engine), `storage` (the data folder),
-//! `listener`, `newcomers`, `dial`, `stream`, `tls`, `wire`, `websocket`, `connection` and `buffer` (sockets), `login`, `passwords` and `guesses` (who may come in),
+//! `listener`, `newcomers`, `dial`, `stream`, `tls`, `certificates`, `wire`, `websocket`, `connection` and `buffer` (sockets), `login`, `passwords` and `guesses` (who may come in),
 //! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files),
 //! `stats` (the table of statistics and alarms), [`logging`], [`http`] (REST).
 
 mod adapter;
 mod broker;
 mod buffer;
+mod certificates;
 mod clock;
 mod cluster;
 mod connection;
@@ -31,6 +32,7 @@ mod login;
 mod newcomers;
 mod offline;
 mod passwords;
+mod starting;
 mod stats;
 mod storage;
 mod stream;
@@ -43,7 +45,7 @@ pub use cluster::MemberError;
 pub use login::{Caller, LoginError, Logins, Users, Via};
 pub use offline::{check_data, separate};
 pub use storage::{BACKUP, StorageError};
-pub use tls::check_certificates;
+pub use certificates::check_certificates;
 
 use broker::{bind_all, setup};
 use clock::Clock;
@@ -159,7 +161,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     // Before anything is served: a signal that comes right after the start must not end the process unheard.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signal)?;
     let clock = Clock::new();
-    let mut reading = Storage::read(&config.data_dir, setup(&config, clock))?;
+    let mut reading = starting::answer_during(&config, || Storage::read(&config.data_dir, setup(&config, clock)))?;
     let mut bound = None;
     if !options.join.is_empty() && !reading.is_member() {
         if !reading.is_empty() {

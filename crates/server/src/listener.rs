@@ -66,7 +66,7 @@ impl Connections {
                 "max_connections is reached: further connections are refused"
             );
         }
-        Some((conn?, Arrival { peer, newcomer, give_way }))
+        Some((conn?, Arrival { peer, newcomer, give_way, certified: None }))
     }
 
     /// A number for a new connection, unless there are too many.
@@ -150,7 +150,7 @@ pub(crate) async fn accept(
 /// Serves a connection after its handshake, if there is one. Until then it is a newcomer as all others.
 async fn serve_encrypted(
     stream: TcpStream,
-    adapter: Adapter,
+    mut adapter: Adapter,
     conn: ConnId,
     mut arrival: Arrival,
     mut shared: Shared,
@@ -161,7 +161,10 @@ async fn serve_encrypted(
         _ = shared.stop.wait_for(|stop| *stop) => return,
     };
     match accepted {
-        Ok(stream) => drop(connection::serve(*stream, adapter, conn, Some(arrival), shared).await),
+        Ok(stream) => {
+            arrival.certify(tls::certified(&stream), &mut adapter, &shared.logins);
+            connection::serve(*stream, adapter, conn, Some(arrival), shared).await;
+        }
         Err(error) => tls::report(arrival.peer, &error),
     }
 }

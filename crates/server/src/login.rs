@@ -55,6 +55,8 @@ pub struct Users {
 #[derive(Clone)]
 struct User {
     password: Password,
+    /// A client certificate with this name is as good as the password.
+    certificate: bool,
     groups: Arc<[String]>,
     /// The brokers that may connect as this user.
     brokers: Arc<[String]>,
@@ -75,23 +77,23 @@ impl Users {
     /// # Errors
     /// [`ServeError::Password`] if one can't be read.
     pub(crate) fn read(config: &Config) -> Result<Self, ServeError> {
-        let read = |user: &postroad_config::User| match user.password.read() {
-            Ok(password) => {
-                let (groups, brokers) = (user.groups.as_slice().into(), user.speaks_for().into());
-                let password = Password::Written(Code::of(&password));
-                Ok((user.name.clone(), User { password, groups, brokers, invited_until: 0 }))
-            }
-            Err(source) => Err(ServeError::Password { user: user.name.clone(), source }),
+        let read = |user: &postroad_config::User| {
+            let written = user.password.as_ref().map(postroad_config::Password::read).transpose();
+            let written = written.map_err(|source| ServeError::Password { user: user.name.clone(), source })?;
+            let password = written.map_or(Password::Absent, |text| Password::Written(Code::of(&text)));
+            let (groups, brokers) = (user.groups.as_slice().into(), user.speaks_for().into());
+            let certificate = user.certificate;
+            Ok((user.name.clone(), User { password, certificate, groups, brokers, invited_until: 0 }))
         };
-        Ok(Self { known: config.users.iter().map(read).collect::<Result<_, _>>()? })
+        Ok(Self { known: config.users.iter().map(read).collect::<Result<_, ServeError>>()? })
     }
 
     /// Users whom operators made.
     pub(crate) fn made(users: impl IntoIterator<Item = (String, UserSettings)>) -> Self {
         let user = |(name, settings): (String, UserSettings)| {
-            let UserSettings { password, groups, brokers, invited_until } = settings;
+            let UserSettings { password, certificate, groups, brokers, invited_until } = settings;
             let password = Password::kept(password);
-            (name, User { password, groups: groups.into(), brokers: brokers.into(), invited_until })
+            (name, User { password, certificate, groups: groups.into(), brokers: brokers.into(), invited_until })
         };
         Self { known: users.into_iter().map(user).collect() }
     }
@@ -109,7 +111,7 @@ impl FromIterator<(String, String)> for Users {
     fn from_iter<T: IntoIterator<Item = (String, String)>>(users: T) -> Self {
         let user = |(name, password): (String, String)| {
             let password = Password::Written(Code::of(&password));
-            (name, User { password, groups: Arc::default(), brokers: Arc::default(), invited_until: 0 })
+            (name, User { password, certificate: false, groups: Arc::default(), brokers: Arc::default(), invited_until: 0 })
         };
         Self { known: users.into_iter().map(user).collect() }
     }
@@ -227,6 +229,25 @@ impl Logins {
         let mut users = self.users.subscribe();
         users.mark_changed();
         Some(users).filter(|_| !self.open)
+    }
+
+    /// Logs in the user that a verified certificate names (TLS-8).
+    pub(crate) fn by_certificate(&self, user: &str, via: Via) -> Option<Caller> {
+        let reason = match self.users.borrow().known.get(user) {
+            Some(known) if known.certificate => {
+                return Some(Caller { user: user.to_owned(), brokers: Arc::clone(&known.brokers), via });
+            }
+            Some(_) => "the user lacks the setting 'certificate'",
+            None => "unknown user",
+        };
+        let Via { protocol, peer } = via;
+        tracing::warn!(user, %peer, protocol = protocol.as_str(), reason, "a client certificate logs nobody in");
+        None
+    }
+
+    /// A user's password as it is kept, to find out later whether it has changed.
+    pub(crate) fn password_of(&self, user: &str) -> Password {
+        self.users.borrow().known.get(user).map_or(Password::Absent, |user| user.password.clone())
     }
 
     /// Looks at a login. Where others of the same user from the same address have failed lately, that takes its time. One that

@@ -37,12 +37,20 @@ pub(crate) enum Password {
     Written(Code),
     /// From the journal.
     Kept(Arc<Kept>),
+    /// The user logs in with a certificate only.
+    Absent,
 }
 
 /// A salted code. Who compares it with a password works for some milliseconds, so the right one is remembered.
 pub(crate) struct Kept {
     text: String,
     proven: OnceLock<Code>,
+}
+
+impl std::fmt::Debug for Password {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Password(..)")
+    }
 }
 
 impl Password {
@@ -54,6 +62,7 @@ impl Password {
     /// Whether it is this one.
     pub(crate) async fn is(&self, password: &str) -> bool {
         let kept = match self {
+            Self::Absent => return false,
             Self::Written(code) => return code.is(password),
             Self::Kept(kept) if kept.proven.get().is_some_and(|code| code.is(password)) => return true,
             Self::Kept(kept) => Arc::clone(kept),
@@ -75,6 +84,7 @@ impl Password {
         match (self, other) {
             (Self::Written(one), Self::Written(other)) => one.0.as_ref() == other.0.as_ref(),
             (Self::Kept(one), Self::Kept(other)) => one.text == other.text,
+            (Self::Absent, Self::Absent) => true,
             _ => false,
         }
     }

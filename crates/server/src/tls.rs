@@ -1,15 +1,13 @@
-//! TLS of the running broker: the certificate that it shows, whose certificates it trusts, handshakes at both ends, and the
-//! encrypted connection as a stream.
+//! TLS of the running broker: handshakes at both ends, and the encrypted connection as a stream.
 
+pub(crate) use crate::certificates::Certificates;
 use crate::stream::Stream;
 use bytes::BytesMut;
-use postroad_config::TlsSettings;
-use postroad_tls::{FileError, ServerConfig, ServerName, Trust, identity};
+use postroad_model::definition::LinkAuth;
+use postroad_tls::{Facts, FileError, Identity, ServerName, Trust};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
@@ -19,61 +17,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 /// How long a client's handshake may take. Until it is over nobody knows who that is.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// The certificates that `[tls]` names, as they were read last. New connections use them; open ones keep theirs.
-#[derive(Clone, Debug)]
-pub(crate) struct Certificates {
-    current: Arc<RwLock<Current>>,
-}
-
-#[derive(Clone, Debug)]
-struct Current {
-    own: Option<Arc<ServerConfig>>,
-    /// Without one those count that the system trusts.
-    trust: Option<Trust>,
-}
-
-impl Current {
-    fn read(settings: &TlsSettings) -> Result<Self, FileError> {
-        let own = match (&settings.certificate, &settings.key) {
-            (Some(certificate), Some(key)) => Some(identity(certificate, key)?),
-            _ => None,
-        };
-        Ok(Self { own, trust: settings.ca.as_deref().map(Trust::of_file).transpose()? })
-    }
-}
-
-/// Whether a broker could use the files that `[tls]` names.
-///
-/// # Errors
-/// [`FileError`] names the first that it could not use, and why.
-pub fn check_certificates(settings: &TlsSettings) -> Result<(), FileError> {
-    Current::read(settings).map(drop)
-}
-
 impl Certificates {
-    /// Reads the files.
-    pub(crate) fn read(settings: &TlsSettings) -> Result<Self, FileError> {
-        Ok(Self { current: Arc::new(RwLock::new(Current::read(settings)?)) })
-    }
-
-    /// From now on those count that were read later.
-    pub(crate) fn replace(&self, later: &Self) {
-        let Current { own, trust } = later.current();
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        current.trust = trust;
-        // Listeners stay as they are until the next start, and those with TLS go on needing a certificate.
-        if own.is_some() {
-            current.own = own;
-        }
-    }
-
-    fn current(&self) -> Current {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
     /// Does a client's handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Box<Tls>> {
-        let own = self.current().own.ok_or_else(|| io::Error::other("[tls] names no certificate"))?;
+        let own = self.own().ok_or_else(|| io::Error::other("[tls] names no certificate"))?;
         let accepting = TlsAcceptor::from(own).accept(Socket(Some(stream)));
         let accepted = tokio::time::timeout(HANDSHAKE, accepting).await;
         Ok(Box::new(accepted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??.into()))
@@ -82,24 +29,30 @@ impl Certificates {
     /// Does the handshake with a neighbour, which must prove that it is `host`. The authorities in the file `ca` count, and
     /// those of `[tls]` if it names none.
     pub(crate) async fn connect(&self, stream: TcpStream, host: &str, ca: &str) -> Result<Box<Tls>, String> {
+        self.connect_as(stream, host, ca, None).await
+    }
+
+    /// The same, and shows the certificate of a link's login, if that has one. The files are read for each call.
+    pub(crate) async fn connect_as(&self, stream: TcpStream, host: &str, ca: &str, auth: Option<&LinkAuth>) -> Result<Box<Tls>, String> {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("'{host}' is no host name"))?;
-        let read = match (ca, self.current().trust) {
-            ("", Some(trust)) => Ok(trust),
-            // Many files, when they are needed for the first time.
-            ("", None) => tokio::task::spawn_blocking(|| Ok(Trust::of_system()))
-                .await
-                .unwrap_or_else(|gone| Err(gone.to_string())),
-            (file, _) => {
-                let file = PathBuf::from(file);
-                let read = move || Trust::of_file(&file).map_err(|error| error.to_string());
-                tokio::task::spawn_blocking(read).await.unwrap_or_else(|gone| Err(gone.to_string()))
-            }
+        let (usual, ca) = (self.trust(), ca.to_owned());
+        let own = auth.and_then(|auth| auth.certificate.clone().zip(auth.key.clone()));
+        let read = move || -> Result<Trust, FileError> {
+            let trust = if ca.is_empty() { usual.unwrap_or_else(Trust::of_system) } else { Trust::of_file(ca.as_ref())? };
+            let Some((certificate, key)) = own else { return Ok(trust) };
+            Ok(trust.showing(Identity::read(certificate.as_ref(), key.as_ref())?))
         };
-        let trust = read?;
+        let read = tokio::task::spawn_blocking(read).await.map_err(|gone| gone.to_string())?;
+        let trust = read.map_err(|error| error.to_string())?;
         let connecting = TlsConnector::from(trust.config()).connect(name, Socket(Some(stream)));
         let connected = connecting.await.map_err(|error| reason(&error))?;
         Ok(Box::new(connected.into()))
     }
+}
+
+/// The common name in the certificate that a client has shown, and that the handshake has verified.
+pub(crate) fn certified(stream: &Tls) -> Option<String> {
+    Facts::of_der(stream.get_ref().1.peer_certificates()?.first()?)?.name
 }
 
 /// Why a handshake failed.
@@ -223,6 +176,7 @@ impl Stream for Tls {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use postroad_config::TlsSettings;
     use tokio::net::TcpListener;
 
     fn certificates() -> Certificates {
@@ -233,8 +187,8 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             Some(path)
         };
-        let (certificate, key) = (write("broker.pem", &made.certificate), write("broker.key", &made.key));
-        Certificates::read(&TlsSettings { certificate, key, ca: write("ca.pem", &made.authority) }).unwrap()
+        let (certificate, key) = (write("broker.pem", &made.broker.certificate), write("broker.key", &made.broker.key));
+        Certificates::read(&TlsSettings { certificate, key, ca: write("ca.pem", &made.authority.certificate), ..TlsSettings::default() }).unwrap()
     }
 
     async fn pair() -> (TcpStream, TcpStream) {

@@ -40,6 +40,8 @@ pub(crate) struct Upgraded {
     pub protocol: Protocol,
     /// Another member of the cluster passes it on as it is, without WebSocket, for a client at this address.
     pub relayed: Option<SocketAddr>,
+    /// The name in the client's certificate.
+    pub certified: Option<String>,
 }
 
 /// Serves those who came by HTTP, until nobody can come any more. Runs within a `LocalSet`.
@@ -53,7 +55,7 @@ pub(crate) async fn accept(
             next = upgraded.recv() => next,
             _ = shared.stop.wait_for(|stop| *stop) => return,
         };
-        let Some(Upgraded { socket, read, protocol, relayed }) = next else { return };
+        let Some(Upgraded { socket, read, protocol, relayed, certified }) = next else { return };
         let (connections, shared) = (Arc::clone(&connections), shared.clone());
         tokio::task::spawn_local(async move {
             // A closed socket has no peer.
@@ -63,8 +65,9 @@ pub(crate) async fn accept(
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
             let peer = relayed.unwrap_or(peer);
-            let Some((conn, arrival)) = connections.arrive(peer).await else { return };
-            let adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
+            let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
+            let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
+            arrival.certify(certified, &mut adapter, &shared.logins);
             if relayed.is_some() {
                 match stream {
                     Wire::Plain(stream) => {

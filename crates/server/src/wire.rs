@@ -24,6 +24,11 @@ impl Wire {
         }
     }
 
+    /// The name in the client's certificate.
+    pub(crate) fn certified(&self) -> Option<String> {
+        if let Self::Tls(stream) = self { crate::tls::certified(stream) } else { None }
+    }
+
     /// Takes it from this thread's runtime.
     pub(crate) fn detach(self) -> io::Result<Detached> {
         match self {

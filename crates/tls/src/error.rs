@@ -41,6 +41,8 @@ pub fn reason(error: &io::Error) -> Option<String> {
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::BadCertificate) => {
             "the other end does not trust our certificate".to_owned()
         }
+        Error::AlertReceived(AlertDescription::CertificateExpired) => "our certificate has expired".to_owned(),
+        Error::AlertReceived(AlertDescription::CertificateRevoked) => "our certificate is revoked".to_owned(),
         other => other.to_string(),
     })
 }
@@ -54,6 +56,7 @@ fn certificate(wrong: &CertificateError) -> String {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "its certificate has expired".to_owned()
         }
+        CertificateError::Revoked => "its certificate is revoked".to_owned(),
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "its certificate is not valid yet: compare the clocks".to_owned()
         }

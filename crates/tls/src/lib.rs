@@ -6,17 +6,19 @@
 
 mod authority;
 mod error;
+mod facts;
 mod identity;
 mod trust;
 mod vouching;
 
-pub use authority::{Made, make};
+pub use authority::{Authority, IssueError, Issued, Made, make};
 pub use error::{FileError, reason};
-pub use identity::identity;
+pub use facts::Facts;
+pub use identity::Identity;
 pub use rustls::crypto::CryptoProvider;
 pub use rustls::pki_types::ServerName;
 pub use rustls::{ClientConfig, ServerConfig};
-pub use trust::Trust;
+pub use trust::{ClientAuthorities, Trust};
 pub use vouching::Vouching;
 
 use rustls::pki_types::CertificateDer;

@@ -69,13 +69,13 @@ mod tests {
         let (ours, other) =
             (crate::make(&["hamburg".into()]).unwrap(), crate::make(&["hamburg".into()]).unwrap());
         let (certificate, ca) = (folder.path().join("broker.pem"), folder.path().join("ca.pem"));
-        std::fs::write(&certificate, &ours.certificate).unwrap();
-        std::fs::write(&ca, format!("{}{}", other.authority, ours.authority)).unwrap();
+        std::fs::write(&certificate, &ours.broker.certificate).unwrap();
+        std::fs::write(&ca, format!("{}{}", other.authority.certificate, ours.authority.certificate)).unwrap();
         let vouching = Vouching::read(&certificate, &ca).unwrap();
         assert_eq!(vouching.authority_for("hamburg").unwrap(), &*vouching.authorities[1]);
         let why = vouching.authority_for("munich").unwrap_err();
         assert!(why.contains("not valid for name"), "{why}");
-        std::fs::write(&ca, &other.authority).unwrap();
+        std::fs::write(&ca, &other.authority.certificate).unwrap();
         let why = Vouching::read(&certificate, &ca).unwrap().authority_for("hamburg").unwrap_err();
         assert!(why.contains("signed by no authority"), "{why}");
     }

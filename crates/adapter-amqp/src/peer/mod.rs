@@ -92,7 +92,7 @@ impl Adapter {
         let Outgoing { call, hello, settings, host, login } = outgoing;
         let protocol = handshake::calling(config.protocol(), host, &hello, &settings);
         let user = match &login {
-            InitiateSasl::Plain { user, .. } => Some(user.clone()),
+            InitiateSasl::Plain { user, .. } | InitiateSasl::External { authzid: user } => Some(user.clone()),
             InitiateSasl::Skip | InitiateSasl::Anonymous { .. } => None,
         };
         let mut adapter =

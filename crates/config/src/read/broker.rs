@@ -251,7 +251,10 @@ pub(super) fn tls(mut table: Table<'_>, tls: &mut TlsSettings) {
         }
         Some(PathBuf::from(written.value))
     };
-    *tls = TlsSettings { certificate: file("certificate"), key: file("key"), ca: file("ca") };
+    *tls = TlsSettings { certificate: file("certificate"), key: file("key"), ca: file("ca"), client_ca: file("client_ca"), client_crl: file("client_crl") };
+    if tls.client_crl.is_some() && !table.has("client_ca") {
+        table.missing(Code::MissingKey, "client_ca", "\"the file of the authority that made the list\"");
+    }
     if tls.certificate.is_some() != tls.key.is_some() {
         let (absent, example) = match tls.key {
             None => ("key", "\"the file of the certificate's private key\""),
@@ -270,6 +273,7 @@ pub(super) fn user(mut table: Table<'_>) -> Option<Defined<User>> {
     let plain = table.text("password");
     let variable = table.text("password_env");
     let file = table.text("password_file");
+    let certificate = table.boolean("certificate").unwrap_or_default();
     let link = table.boolean("link").unwrap_or_default();
     let brokers = table.texts("brokers").unwrap_or_default();
     for broker in brokers.iter().filter(|broker| broker.value != User::ANY_BROKER) {
@@ -299,13 +303,17 @@ pub(super) fn user(mut table: Table<'_>) -> Option<Defined<User>> {
         .map(|text| Password::Plain(text.value))
         .or_else(|| variable.map(|text| Password::Environment(text.value)))
         .or_else(|| file.map(|text| Password::File(PathBuf::from(text.value))));
-    if password.is_none() && !["password", "password_env", "password_file"].iter().any(|key| table.has(key)) {
+    if !certificate && !["password", "password_env", "password_file"].iter().any(|key| table.has(key)) {
         table.missing(Code::MissingKey, "password_file", "\"a file that holds the password\"");
     }
     let places = table.finish();
+    if password.is_none() && !certificate {
+ return None;
+}
     let value = User {
         name: written?.value,
-        password: password?,
+        password,
+certificate,
         link,
         brokers: brokers.into_iter().map(|broker| broker.value).collect(),
         groups: groups.unwrap_or_else(|| vec!["admin".to_owned()]),

@@ -126,7 +126,8 @@ fn users_and_listeners_arrive() {
         config.users,
         [User {
             name: "u".into(),
-            password: Password::Environment("U".into()),
+            password: Some(Password::Environment("U".into())),
+certificate: false,
             link: true,
             brokers: vec!["munich".into()],
             groups: vec!["bridges".into()],
@@ -154,7 +155,8 @@ fn users_are_there_to_be_asked_for() {
     assert_eq!(config.security.mode, SecurityMode::Secure);
     let user = |name: &str, variable: &str, link| User {
         name: name.into(),
-        password: Password::Environment(variable.into()),
+        password: Some(Password::Environment(variable.into())),
+certificate: false,
         link,
         brokers: Vec::new(),
         groups: vec!["admin".into()],

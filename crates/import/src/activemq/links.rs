@@ -209,7 +209,7 @@ impl Importer<'_> {
             self.reading.known(connector, &[(&["userName", "password"], Fate::Needless, note)]);
         }
         self.link_users.insert(user.clone());
-        Some(LinkAuth { user, password_file: Some(file), password_env: None })
+        Some(LinkAuth { user, password_file: Some(file), ..LinkAuth::default() })
     }
 
     /// One link for each neighbour in the address.

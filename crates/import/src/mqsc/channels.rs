@@ -69,7 +69,7 @@ impl Importer {
             link.auth = Some(LinkAuth {
                 user: USER.into(),
                 password_file: Some(PASSWORD_FILE.into()),
-                password_env: None,
+                ..LinkAuth::default()
             });
         }
         let queue = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq");

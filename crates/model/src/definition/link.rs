@@ -88,6 +88,10 @@ pub struct LinkAuth {
     pub password_file: Option<String>,
     /// The environment variable that holds the password.
     pub password_env: Option<String>,
+    /// Instead of a password: the PEM file of a client certificate that names the user.
+    pub certificate: Option<String>,
+    /// The PEM file of that certificate's private key.
+    pub key: Option<String>,
 }
 
 /// How long a link waits before it connects again (NET-103).
@@ -288,9 +292,10 @@ impl LinkSettings {
 
     fn bad_auth(&self) -> Option<Fault> {
         let auth = self.auth.as_ref()?;
-        let bad = auth.user.is_empty() || auth.password_file.is_some() == auth.password_env.is_some();
+        let proofs = [&auth.password_file, &auth.password_env, &auth.certificate].into_iter().flatten().count();
+        let bad = auth.user.is_empty() || proofs != 1 || auth.certificate.is_some() != auth.key.is_some();
         bad.then(|| {
-            Fault::new("auth", "is incomplete", "write user, and either password_file or password_env")
+            Fault::new("auth", "is incomplete", "write user, and password_file, password_env, or certificate and key")
         })
     }
 

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 pub struct UserSettings {
     /// The password. The broker keeps only a code from which nobody can read it.
     pub password: String,
+    /// Whether a client certificate with this common name logs the user in.
+    pub certificate: bool,
     /// The groups to which the user belongs. Rights are given to groups.
     pub groups: Vec<String>,
     /// Brokers that may connect as this user; * means any.

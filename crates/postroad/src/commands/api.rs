@@ -1,7 +1,7 @@
 //! The way to the broker: its REST interface.
 
 use super::failure::{Failure, Outcome, UNTRUSTED};
-use super::values::authorities;
+use super::target::{Resolved, Target};
 use clap::Args;
 use postroad_client::{Url, UrlError};
 use postroad_tls::Trust;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use ureq::Timeout;
 use ureq::http::request::Builder;
 use ureq::http::{Method, Request, StatusCode, header};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig};
 
 /// Where a broker on this machine listens.
 const DEFAULT_URL: &str = "http://127.0.0.1:8161";
@@ -30,18 +30,8 @@ const MAX_ANSWER_BYTES: u64 = 256 << 20;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Broker")]
 pub(crate) struct ApiArgs {
-    /// The broker: http://HOST[:8161], or https:// with TLS; of an amqp:// or amqps:// URL the host is taken
-    #[arg(long, global = true, env = "POSTROAD_URL", value_name = "URL", default_value = DEFAULT_URL)]
-    url: String,
-    /// The user to log in as
-    #[arg(long, global = true, env = "POSTROAD_USER", value_name = "NAME")]
-    user: Option<String>,
-    /// The user's password; better given in the environment, where other users can't see it
-    #[arg(long, global = true, env = "POSTROAD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
-    password: Option<String>,
-    /// With https://: the authorities that the broker's certificate must come from, as a PEM file; else the system's
-    #[arg(long, global = true, value_name = "FILE", env = "POSTROAD_CA", value_parser = authorities)]
-    ca: Option<Trust>,
+    #[command(flatten)]
+    target: Resolved<Target>,
     /// Ask another broker of the same network, over the links that lead there
     #[arg(long, global = true, value_name = "BROKER")]
     at: Option<String>,
@@ -64,17 +54,20 @@ pub(crate) struct Api {
 impl ApiArgs {
     /// The same for another broker.
     pub(crate) fn at(&self, url: &str) -> Self {
-        Self { url: url.to_owned(), ..self.clone() }
+        let target = Target { url: Some(url.to_owned()), ..self.target.0.clone() };
+ Self { target: Resolved(target), ..self.clone() }
     }
 
     /// The interface of the broker that is meant.
     pub(crate) fn connect(self) -> Outcome<Api> {
-        let place = Place::parse(&self.url)?;
-        let user = self.user.or(place.user);
-        let password = self.password.or(place.password).unwrap_or_default();
-        let login = user.map(|user| basic(&user, &password));
+        let Resolved(target) = self.target;
+        let place = Place::parse(target.url.as_deref().unwrap_or(DEFAULT_URL))?;
         // The system's authorities are many files, which nobody needs without TLS.
-        let tls = place.root.starts_with("https:").then(|| tls(&self.ca.unwrap_or_else(Trust::of_system)));
+        let tls = place.root.starts_with("https:").then(|| tls(&target)).transpose()?;
+        let password = target.password.or(place.password);
+        let by_password = password.is_some() || target.certificate.is_none();
+        let user = target.user.or(place.user).filter(|_| by_password);
+        let login = user.map(|user| basic(&user, &password.unwrap_or_default()));
         let config = ureq::Agent::config_builder()
             .tls_config(tls.unwrap_or_default())
             .http_status_as_error(false)
@@ -89,13 +82,25 @@ impl ApiArgs {
     }
 }
 
-/// The settings of the HTTP client for these authorities.
-fn tls(trust: &Trust) -> TlsConfig {
+/// The TLS settings of the HTTP client.
+fn tls(target: &Target) -> Outcome<TlsConfig> {
+    let trust = target.trust.clone().unwrap_or_else(Trust::of_system);
     let authorities: Vec<_> = trust.authorities().map(|der| Certificate::from_der(der).to_owned()).collect();
-    TlsConfig::builder()
+    let own = target.certificate.as_ref().map(|(certificate, key)| -> Result<_, ureq::Error> {
+        let mut chain = Vec::new();
+        for item in ureq::tls::parse_pem(&std::fs::read(certificate)?) {
+            if let PemItem::Certificate(certificate) = item? {
+                chain.push(certificate.to_owned());
+            }
+        }
+        Ok(ClientCert::new_with_certs(&chain, PrivateKey::from_pem(&std::fs::read(key)?)?))
+    });
+    let unusable = |error| Failure::usage(format!("the client certificate can't be used: {error}"));
+    Ok(TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&authorities))
+        .client_cert(own.transpose().map_err(unusable)?)
         .unversioned_rustls_crypto_provider(postroad_tls::provider())
-        .build()
+        .build())
 }
 
 /// A URL taken apart.

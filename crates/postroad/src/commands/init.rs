@@ -4,7 +4,7 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use clap::Args;
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// Write a commented production configuration, and make the certificates and the password that it names
@@ -72,13 +72,13 @@ impl InitCommand {
         let own = [postroad_config::host_name(), "localhost".into(), "127.0.0.1".into(), "::1".into()];
         let mut hosts = self.host.clone();
         hosts.extend(own);
-        let made = postroad_tls::make(&hosts).map_err(Failure::usage)?;
+        let made = postroad_tls::make(&hosts).map_err(|error| Failure::usage(error.to_string()))?;
         std::fs::create_dir(&folder).map_err(|error| unwritable(&folder, &error))?;
         for (name, text, mode) in [
-            ("ca.pem", made.authority, 0o644),
-            ("ca.key", made.authority_key, 0o600),
-            ("broker.pem", made.certificate, 0o644),
-            ("broker.key", made.key, 0o600),
+            ("ca.pem", made.authority.certificate, 0o644),
+            ("ca.key", made.authority.key, 0o600),
+            ("broker.pem", made.broker.certificate, 0o644),
+            ("broker.key", made.broker.key, 0o600),
         ] {
             write(&folder.join(name), &text, false, mode)?;
         }
@@ -102,7 +102,22 @@ pub(super) fn write(file: &Path, text: &str, force: bool, mode: u32) -> Outcome 
     written.map_err(|error| unwritable(file, &error))
 }
 
-fn unwritable(file: &Path, error: &std::io::Error) -> Failure {
+/// Replaces a file so that no reader sees half of it. A file that is there keeps its owner and its access rights.
+pub(super) fn replace(file: &Path, text: &str, mode: u32) -> Outcome {
+    let next = file.with_added_extension(format!("new-{}", std::process::id()));
+    write(&next, text, false, mode)?;
+    let moved = || {
+        if let Ok(old) = std::fs::metadata(file) {
+            std::os::unix::fs::chown(&next, Some(old.uid()), Some(old.gid()))?;
+            std::fs::set_permissions(&next, old.permissions())?;
+        }
+        std::fs::File::open(&next)?.sync_all()?;
+        std::fs::rename(&next, file)
+    };
+    moved().map_err(|error| unwritable(file, &error))
+}
+
+pub(super) fn unwritable(file: &Path, error: &std::io::Error) -> Failure {
     let file = file.display();
     if error.kind() == std::io::ErrorKind::AlreadyExists {
         return Failure::failed(format!("{file} exists"))

@@ -128,10 +128,10 @@ fn settings_of<S: Settings>(title: &str, text: &mut String) {
 fn rest(text: &mut String) {
     text.push_str(
         "# REST interface\n\nJSON over HTTP, port 8161. Names in paths are percent-encoded. With users, log in with HTTP Basic. A refusal has a \
-         `code` for programs and a `message` for people.\n\n| request | |\n| --- | --- |\n",
+         `code` for programs and a `message` for people.\n\n| request | right | |\n| --- | --- | --- |\n",
     );
     for path in paths() {
-        add(text, format_args!("| `{} {}` | {} |\n", path.method, path.path, cell(&path.does)));
+        add(text, format_args!("| `{} {}` | {} | {} |\n", path.method, path.path, path.right.as_str(), cell(&path.does)));
     }
 }
 

@@ -2,6 +2,8 @@
 
 use super::authorities::AuthorityCommand;
 use super::backup::{BackupCommand, RestoreCommand, UpgradeCommand};
+use super::certificates::CertificateCommand;
+use super::contexts::ContextCommand;
 use super::check::CheckCommand;
 use super::config::ConfigCommand;
 use super::connected::ConnectedCommand;
@@ -53,6 +55,8 @@ pub(crate) enum OperatorCommand {
     Upgrade(UpgradeCommand),
     Journal(JournalCommand),
     Init(InitCommand),
+    Certificate(CertificateCommand),
+    Context(ContextCommand),
     Import(ImportCommand),
 }
 
@@ -88,6 +92,8 @@ impl OperatorCommand {
             Self::Upgrade(command) => command.run(),
             Self::Journal(command) => command.run(),
             Self::Init(command) => command.run(),
+            Self::Certificate(command) => command.run(),
+            Self::Context(command) => command.run(),
             Self::Import(command) => command.run(),
         }
     }

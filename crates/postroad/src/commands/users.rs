@@ -65,6 +65,9 @@ struct Settings {
     /// Brokers that may connect as this user; * means any
     #[arg(long, value_name = "TEXT,...", value_delimiter = ',')]
     brokers: Option<Vec<String>>,
+    /// Whether a client certificate with the user's name logs the user in
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    certificate: Option<bool>,
     /// The file that holds the password; - for standard input. Without it a new user gets a password that is printed
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -116,6 +119,7 @@ impl Settings {
         let mut body = Map::new();
         let lists = [("groups", self.groups), ("brokers", self.brokers)];
         body.extend(lists.into_iter().filter_map(|(key, list)| Some((key.to_owned(), Value::from(list?)))));
+        body.extend(self.certificate.map(|allowed| ("certificate".to_owned(), allowed.into())));
         if let Some(file) = self.password_file {
             let read = if file.as_os_str() == "-" {
                 let mut text = String::new();

@@ -1,6 +1,5 @@
 //! How single values are written on the command line.
 
-use postroad_tls::{FileError, Trust};
 
 /// Reads `A..B`, both included, either of which may be left out.
 pub(crate) fn id_range(text: &str) -> Result<(Option<u64>, Option<u64>), String> {
@@ -42,11 +41,6 @@ pub(crate) fn name_matches(pattern: &str, name: &str) -> bool {
         rest = behind;
     }
     rest.ends_with(last)
-}
-
-/// Reads the file of the authorities that a broker's certificate must come from.
-pub(crate) fn authorities(file: &str) -> Result<Trust, FileError> {
-    Trust::of_file(file.as_ref())
 }
 
 /// Reads `KEY=VALUE`, the value as JSON if it is some, else as text.

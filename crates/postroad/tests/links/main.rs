@@ -131,7 +131,7 @@ async fn a_broker_logs_in_as_a_user_who_may_link() {
         ("bridge", "b", "link runs"),
     ] {
         let file = a.file("password", password);
-        let auth = LinkAuth { user: user.into(), password_file: Some(file), password_env: None };
+        let auth = LinkAuth { user: user.into(), password_file: Some(file), ..LinkAuth::default() };
         a.link_to(&b, LinkSettings { auth: Some(auth), ..LinkSettings::default() }).await;
         a.start();
         a.wait_for(said);

@@ -50,7 +50,7 @@ impl Node<'_> {
         if !self.bound.iter().any(|bound| bound.protocol == Protocol::Http) {
             return Err(MemberError::NoListener.into());
         }
-        let certificates = Certificates::read(&self.config.tls)?;
+        let certificates = Certificates::watched(&self.config.tls)?;
         let (mut reading, mut post) = (Some(first), None);
         loop {
             let read = reading.take().map_or_else(|| self.read(), Ok)?;

@@ -2,7 +2,7 @@
 
 use crate::broker::Bound;
 use crate::cluster::call::{self, CLIENT, SECRET, SPEAKS};
-use crate::http::{Limits, MemberGate, Places, member_routes};
+use crate::http::{Certified, Limits, MemberGate, Places, member_routes};
 use crate::tls::{self, Certificates};
 use crate::wire::Wire;
 use axum::Router;
@@ -84,11 +84,12 @@ impl Relay {
     }
 
     async fn pass_on(&self, mut client: Wire, protocol: Protocol, peer: SocketAddr) {
-        let headers = [
+        let mut headers = vec![
             (SECRET, call::hex(&self.secret)),
             (CLIENT, peer.to_string()),
             (SPEAKS, protocol.as_str().to_owned()),
         ];
+        headers.extend(client.certified().map(|name| Certified(name).header(&self.secret)));
         let connecting = async {
             loop {
                 let leader = self.leader.clone().wait_for(Option::is_some).await.ok()?.clone()?;
@@ -143,6 +144,7 @@ impl Relay {
 async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Response {
     let leader = relay.leader.borrow().clone();
     let Some(leader) = leader else { return unavailable("the cluster has no leader: try again") };
+    Certified::pass_on(&mut request, &relay.secret);
     // A WebSocket goes through as bytes, too.
     let client = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
     let answered = tokio::select! {

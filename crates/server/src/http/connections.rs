@@ -202,9 +202,13 @@ async fn serve_one(
     mut stop: watch::Receiver<bool>,
 ) {
     let (peer, limits) = (visitor.peer(), visitor.place.places.limits);
+    let certified = stream.certified().map(super::Certified);
     let answer = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(visitor.clone());
+        if let Some(certified) = &certified {
+ request.extensions_mut().insert(certified.clone());
+}
         router.clone().call(request)
     });
     let stream = TokioIo::new(Patient { stream, patience: limits.unread, deadline: None });
@@ -233,7 +237,7 @@ async fn serve_one(
 pub(super) fn into_socket(upgraded: hyper::upgrade::Upgraded) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<Patient>>().ok()?;
     let socket = parts.io.into_inner().stream.detach().ok()?;
-    Some(Upgraded { socket, read: parts.read_buf, protocol: Protocol::Amqp, relayed: None })
+    Some(Upgraded { socket, read: parts.read_buf, protocol: Protocol::Amqp, relayed: None, certified: None })
 }
 
 /// A connection whose other end must take what is written to it.

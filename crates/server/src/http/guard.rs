@@ -19,7 +19,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Next) -> Response {
     // Questions too: the page can't read the answer, but the broker would have the work.
     if is_foreign(request.headers()) {
-        return foreign_page().into_response();
+        return foreign_page(&request).into_response();
     }
     let visitor = request.extensions().get::<Visitor>().cloned();
     if app.info.logins.is_open() {
@@ -29,13 +29,14 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
     } else if let Some(caller) = session::caller(&app, request.headers()) {
         // Browsers send cookies whoever asks; old ones don't say who. Whoever stole a cookie has no page of the broker's.
         if !request.method().is_safe() && !is_own_page(request.headers()) {
-            return foreign_page().into_response();
+            return foreign_page(&request).into_response();
         }
         drop(request.extensions_mut().insert(caller));
     } else {
         let asks_itself =
             request.headers().contains_key("sec-fetch-site") && !is_navigation(request.headers());
-        match log_in(&app.info.logins, request.headers(), visitor.as_ref()).await {
+        let certified = app.info.certified(&request);
+        match log_in(&app.info.logins, request.headers(), certified, visitor.as_ref()).await {
             // The handler of the request can ask for the caller.
             Ok(caller) => drop(request.extensions_mut().insert(caller)),
             Err(error) if asks_itself => return error.without_challenge().into_response(),
@@ -48,10 +49,12 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
     next.run(request).await
 }
 
-async fn log_in(logins: &Logins, headers: &HeaderMap, visitor: Option<&Visitor>) -> Result<Caller, ApiError> {
-    let (user, password) = credentials(headers).ok_or_else(ApiError::login_required)?;
+async fn log_in(logins: &Logins, headers: &HeaderMap, certified: Option<String>, visitor: Option<&Visitor>) -> Result<Caller, ApiError> {
     let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     let via = Via { protocol: Protocol::Http, peer: visitor.map_or(nowhere, Visitor::peer) };
+    let Some((user, password)) = credentials(headers) else {
+        return certified.and_then(|name| logins.by_certificate(&name, via)).ok_or_else(ApiError::login_required);
+    };
     logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)
 }
 
@@ -67,7 +70,10 @@ fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
 }
 
 /// A page of somebody else made the request.
-pub(super) fn foreign_page() -> ApiError {
+pub(super) fn foreign_page(request: &Request) -> ApiError {
+    let origin = request.headers().get(header::ORIGIN).and_then(|origin| origin.to_str().ok());
+    let peer = request.extensions().get::<Visitor>().map(|visitor| visitor.peer().to_string());
+    tracing::warn!(origin, peer, path = request.uri().path(), "a request that no page of this broker made was refused");
     let text = "a page of another site made this request: use the command line or the broker's own console";
     Refusal::new(Code::NotAuthorized, "request", text).into()
 }

@@ -256,7 +256,7 @@ async fn kept(folder: &Path, held: LinkSettings, invitation: Invitation) -> ApiR
         let auth = LinkAuth {
             user: invitation.to,
             password_file: Some(password.display().to_string()),
-            password_env: None,
+            ..LinkAuth::default()
         };
         Ok::<_, io::Error>(LinkSettings {
             to: invitation.from,

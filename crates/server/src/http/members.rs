@@ -61,6 +61,11 @@ impl MemberGate {
         answered.ok().and_then(Result::ok).ok_or_else(unavailable)
     }
 
+    /// The secret that only members know.
+    pub(super) const fn secret(&self) -> &[u8] {
+ &self.secret
+}
+
     /// Whether a request shows what only members know.
     fn knows(&self, request: &Request) -> bool {
         let given = text(request, &SECRET).unwrap_or_default();
@@ -176,13 +181,14 @@ async fn relay(gate: MemberGate, request: Request, sockets: mpsc::UnboundedSende
     let Some(client) = client.filter(|_| gate.knows(&request)) else {
         return StatusCode::FORBIDDEN.into_response();
     };
+    let certified = super::Certified::of(&request, Some(gate.secret()));
     let speaks = text(&request, &SPEAKS);
     let protocol =
         [Protocol::Mqtt, Protocol::Stomp].into_iter().find(|protocol| speaks == Some(protocol.as_str()));
     let protocol = protocol.unwrap_or(Protocol::Amqp);
     upgrade(request, move |connection| {
         // A broker that stops serves nobody.
-        let _ = sockets.send(Upgraded { protocol, relayed: Some(client), ..connection });
+        let _ = sockets.send(Upgraded { protocol, relayed: Some(client), certified, ..connection });
     })
 }
 

@@ -2,6 +2,9 @@
 
 use super::App;
 use super::errors::{ApiError, ApiResult};
+use crate::login::Caller;
+use axum::Extension;
+use postroad_model::definition::Right;
 use axum::extract::State;
 use axum::http::{HeaderName, header};
 use postroad_api::{
@@ -89,7 +92,10 @@ const BROKER: &[Family<StatusView>] = &[
 const JOIN_STATES: [&str; 4] = ["running", "paused", "waiting", "blocked"];
 
 /// Everything that is counted, for a scraper.
-pub(super) async fn metrics(State(app): State<App>) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+pub(super) async fn metrics(State(app): State<App>, caller: Option<Extension<Caller>>) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+    if let Some(Extension(caller)) = &caller {
+        super::rights::check(&app, caller, Right::View, "/metrics").await?;
+    }
     let Response::Status(broker) = app.admin.request(Request::Status).await? else {
         return Err(ApiError::odd_answer());
     };

@@ -10,6 +10,7 @@ mod backups;
 mod body;
 mod busy;
 mod causes;
+mod certified;
 mod clients;
 mod configuration;
 mod connections;
@@ -50,6 +51,7 @@ mod users;
 
 pub use answers::Answers;
 pub use backups::Backups;
+pub(crate) use certified::Certified;
 pub(crate) use connections::{Limits, Places};
 pub use handle::{AdminCall, AdminError, AdminHandle, ReloadCall};
 pub(crate) use invitations::Reach;
@@ -111,6 +113,11 @@ pub struct ServerInfo {
 }
 
 impl ServerInfo {
+    /// The name in the certificate of a request's client.
+    fn certified(&self, request: &axum::extract::Request) -> Option<String> {
+        Certified::of(request, self.gate.as_ref().map(MemberGate::secret))
+    }
+
     /// A broker that starts now and lets everybody in who can connect.
     #[must_use]
     pub fn new(name: String) -> Self {

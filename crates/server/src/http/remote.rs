@@ -1,7 +1,7 @@
 //! `/api/v1/at/BROKER/…`: the same questions, asked of another broker of the network. The request crosses the links as it is, and
 //! the broker that is meant hands it to its own routes.
 
-use super::App;
+use super::{App, rights, routes};
 use super::errors::{ApiError, ApiResult};
 use super::handle::AdminHandle;
 use crate::login::Caller;
@@ -61,6 +61,13 @@ pub(super) async fn ask(State(app): State<App>, request: HttpRequest) -> ApiResu
     let below = whole.strip_prefix(ROOT).and_then(|path| path.strip_prefix("/at/")).unwrap_or_default();
     let (broker, path) = below.split_once('/').ok_or_else(|| ApiError::no_such_path(&whole))?;
     let broker = percent_decoded(broker);
+    if let Some(caller) = request.extensions().get::<Caller>() {
+        // The other broker does not know this user. The route's own right is needed here, for everything.
+        let route = path.split('?').next().unwrap_or_default();
+        for right in routes::rights_for(request.method().as_str(), route) {
+            rights::check(&app, caller, right, "").await?;
+        }
+    }
     let user = request.extensions().get::<Caller>().map_or("operator", |caller| &caller.user);
     let (user, method) = (format!("{user}@{}", app.info.name), request.method().to_string());
     let body = to_bytes(request.into_body(), MAX_ANSWER).await;

@@ -25,7 +25,7 @@ use postroad_model::definition::{
 };
 use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// One route.
 pub(super) struct Route {
@@ -206,6 +206,8 @@ pub struct Path {
     pub method: &'static str,
     /// Its path; names in braces stand for names.
     pub path: String,
+    /// The right that the caller needs.
+    pub right: Right,
     /// Its action.
     pub does: String,
 }
@@ -216,8 +218,20 @@ pub fn paths() -> Vec<Path> {
     let (calls, _) = tokio::sync::mpsc::channel(1);
     let info = Arc::new(ServerInfo::new(String::new()));
     let routes = table(&App { admin: AdminHandle::new(calls), info });
-    let path = |Route { method, path, does, .. }| Path { method, path: format!("/api/v1{path}"), does };
+    let path = |Route { method, path, right, does, .. }| Path { method, path: format!("/api/v1{path}"), right, does };
     routes.into_iter().map(path).collect()
+}
+
+/// The rights of all routes that match a path below `/api/v1/`.
+pub(super) fn rights_for(method: &str, path: &str) -> Vec<Right> {
+    static ALL: LazyLock<Vec<Path>> = LazyLock::new(paths);
+    let method = if method == "HEAD" { "GET" } else { method };
+    let matches = |route: &&Path| {
+        let (wanted, given) = (route.path.trim_start_matches("/api/v1/").split('/'), path.split('/'));
+        wanted.clone().count() == given.clone().count()
+            && wanted.zip(given).all(|(wanted, given)| wanted.starts_with('{') || wanted == given)
+    };
+    ALL.iter().filter(|route| route.method == method).filter(matches).map(|route| route.right).collect()
 }
 
 fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {

@@ -9,6 +9,7 @@ use super::connections::Visitor;
 use super::errors::{ApiError, ApiResult};
 use super::guard::{foreign_page, is_foreign};
 use crate::login::{Caller, Via};
+use crate::passwords::Password;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
@@ -35,6 +36,8 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Session {
     caller: Caller,
+    /// The login ends when the user gets another password.
+    password: Password,
     used: Instant,
 }
 
@@ -44,7 +47,7 @@ impl Sessions {
     }
 
     /// A token for somebody who has just logged in.
-    fn begin(&self, caller: Caller) -> String {
+    fn begin(&self, caller: Caller, password: Password) -> String {
         let token = format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple());
         let mut open = self.open();
         open.retain(|_, session| session.used.elapsed() < IDLE);
@@ -54,16 +57,16 @@ impl Sessions {
         {
             open.remove(&oldest);
         }
-        open.insert(token.clone(), Session { caller, used: Instant::now() });
+        open.insert(token.clone(), Session { caller, password, used: Instant::now() });
         token
     }
 
     /// The user who logged in with this token.
-    fn caller(&self, token: &str) -> Option<Caller> {
+    fn caller(&self, token: &str) -> Option<(Caller, Password)> {
         let mut open = self.open();
         let session = open.get_mut(token).filter(|session| session.used.elapsed() < IDLE)?;
         session.used = Instant::now();
-        Some(session.caller.clone())
+        Some((session.caller.clone(), session.password.clone()))
     }
 }
 
@@ -85,8 +88,9 @@ fn token(headers: &HeaderMap) -> Option<&str> {
 
 /// Whom the request's cookie stands for, if it has one that counts.
 pub(super) fn caller(app: &App, headers: &HeaderMap) -> Option<Caller> {
-    let caller = app.info.sessions.caller(token(headers)?)?;
-    app.info.logins.still_has(&caller).then_some(caller)
+    let (caller, password) = app.info.sessions.caller(token(headers)?)?;
+    let logins = &app.info.logins;
+    (logins.still_has(&caller) && logins.password_of(&caller.user).is_same(&password)).then_some(caller)
 }
 
 /// Shows the user who is logged in.
@@ -109,10 +113,13 @@ pub(super) async fn log_in(State(app): State<App>, request: Request) -> Response
 
 async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
     if is_foreign(request.headers()) {
-        return Err(foreign_page());
+        return Err(foreign_page(&request));
     }
     let visitor = request.extensions().get::<Visitor>().cloned();
     let name = cookie_name(request.headers());
+    // The page's own address says whether the browser uses TLS, also behind a proxy.
+    let origin = request.headers().get(header::ORIGIN);
+    let secure = if origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:")) { "; Secure" } else { "" };
     let JsonBody(mut body) = JsonBody::from_request(request, &()).await?;
     let mut text = |key: &str| match body.remove(key) {
         Some(Value::String(text)) => Ok(text),
@@ -121,11 +128,11 @@ async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
     let (user, password) = (text("user")?, text("password")?);
     let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     let via = Via { protocol: Protocol::Http, peer: visitor.map_or(nowhere, |visitor| visitor.peer()) };
+    let kept = app.info.logins.password_of(&user);
     let caller = app.info.logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?;
-    let token = app.info.sessions.begin(caller);
+    let token = app.info.sessions.begin(caller, kept);
     let mut response = Json(json!({ "broker": app.info.name, "user": user, "open": false })).into_response();
-    // Not `Secure`: the broker may be served without TLS on this machine.
-    let cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict");
+    let cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         response.headers_mut().insert(header::SET_COOKIE, cookie);
     }

@@ -2,12 +2,15 @@
 
 use super::headline::grouped;
 use super::table::{ClientLine, JoinLine, LinkLine, StoreLine, Table};
+use crate::certificates::Health;
 use postroad_api::{Alarm, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
 #[cfg(test)]
-pub(super) const CODES: [&str; 9] = [
+pub(super) const CODES: [&str; 11] = [
+"CERTIFICATE_EXPIRES",
+"CERTIFICATE_UNUSABLE",
     "DISK_FULL",
     "BROKER_SILENT",
     "LINK_CUT",
@@ -24,6 +27,9 @@ const PATIENCE: u64 = 3_000;
 /// Milliseconds after which a client that answers nothing stands still, and a queue without consumers is left alone.
 const STILL: u64 = 60_000;
 
+/// Milliseconds before its expiry from which a certificate is an alarm.
+const EXPIRES_SOON: u64 = 14 * 24 * 3_600_000;
+
 /// Everything that is the matter now.
 pub(super) fn find(table: &Table) -> Vec<Alarm> {
     let mut alarms = Vec::new();
@@ -39,6 +45,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
         });
     }
     let now = table.at();
+    alarms.extend(of_certificates(&table.certificates, now));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(warned));
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
@@ -58,9 +65,31 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "MESSAGES_REFUSED" => format!("{object} takes messages again"),
         "QUEUE_UNATTENDED" => format!("{object} has a consumer again, or is empty"),
         "DEAD_LETTERS" => "No dead letters are left".to_owned(),
+        "CERTIFICATE_EXPIRES" => "The certificate is renewed".to_owned(),
+        "CERTIFICATE_UNUSABLE" => "The certificate files can be used again".to_owned(),
         "DISK_FULL" => "The disk has room again".to_owned(),
         _ => format!("Over: {}", alarm.what),
     }
+}
+
+fn of_certificates(health: &Health, now: WallMs) -> impl Iterator<Item = Alarm> {
+    let alarm = |code: &'static str, severity, what, why| Alarm {
+        code: code.into(), severity, noun: "broker".into(), since: now, what, why, ..Alarm::default()
+    };
+    let left = health.expires.map(|expires| expires.saturating_sub(now));
+    let expires = left.filter(|&left| left < EXPIRES_SOON).map(|left| {
+        let (severity, what) = match left {
+            0 => (Severity::Bad, "The certificate has expired".to_owned()),
+            _ => (Severity::Warn, format!("The certificate expires in {}", age(left))),
+        };
+        let why = "Clients refuse an expired one. Replace its files, or run 'postroad certificate renew'.";
+        alarm("CERTIFICATE_EXPIRES", severity, what, why.to_owned())
+    });
+    let unusable = health.fault.as_ref().map(|fault| {
+        let why = format!("{fault}. The earlier files stay in use, but the broker would not start again.");
+        alarm("CERTIFICATE_UNUSABLE", Severity::Warn, "Changed certificate files can't be used".to_owned(), why)
+    });
+    expires.into_iter().chain(unusable)
 }
 
 fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {

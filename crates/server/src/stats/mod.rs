@@ -15,6 +15,7 @@ mod table;
 pub(crate) use headline::{Situation, headline};
 pub(crate) use table::{ClientLine, StoreLine, Table};
 
+use crate::certificates::Certificates;
 use crate::clock::Clock;
 use crate::http::{AdminError, AdminHandle, compare_streams};
 use postroad_api::{
@@ -65,7 +66,7 @@ impl Statistics {
     }
 
     /// Keeps the table up to date until the broker stops.
-    pub(crate) async fn keep(self, admin: AdminHandle, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn keep(self, admin: AdminHandle, certificates: Certificates, mut stop: watch::Receiver<bool>) {
         let mut ticks = tokio::time::interval(PERIOD);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut linked = BTreeSet::new();
@@ -86,6 +87,7 @@ impl Statistics {
                         tokio::task::spawn_local(compare_streams(admin, own, neighbour.clone(), notices));
                     }
                     linked = now;
+                    self.table().certificates = certificates.health();
                     self.table().take(round);
                 }
                 Err(AdminError::Stopped) => return,

@@ -112,6 +112,7 @@ pub(crate) struct Table {
     archives: BTreeSet<String>,
     alarms: Vec<Alarm>,
     notices: VecDeque<Notice>,
+    pub(crate) certificates: crate::certificates::Health,
     /// All messages that were stored, delivered, and wait.
     pub(crate) stored: Series,
     pub(crate) delivered: Series,
@@ -283,11 +284,9 @@ impl Table {
         let mut found = alarms::find(self);
         found.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
         let before = std::mem::take(&mut self.alarms);
-        let is_in = |list: &[Alarm], alarm: &Alarm| {
-            list.iter().any(|other| {
-                other.code == alarm.code && other.noun == alarm.noun && other.object == alarm.object
-            })
-        };
+        let key = |alarm: &Alarm| (alarm.code.clone(), alarm.noun.clone(), alarm.object.clone());
+        let index = |list: &[Alarm]| list.iter().map(|alarm| (key(alarm), alarm.since)).collect::<BTreeMap<_, _>>();
+        let (were, are) = (index(&before), index(&found));
         let time = self.at;
         let notice = |alarm: &Alarm, severity, text| Notice {
             time,
@@ -296,17 +295,16 @@ impl Table {
             text,
             ..Notice::default()
         };
-        let ended = before.iter().filter(|alarm| !is_in(&found, alarm));
+        let ended = before.iter().filter(|alarm| !are.contains_key(&key(alarm)));
         let ended = ended.map(|alarm| notice(alarm, Severity::Info, alarms::over(alarm)));
-        let begun = found.iter().filter(|alarm| !is_in(&before, alarm));
+        let begun = found.iter().filter(|alarm| !were.contains_key(&key(alarm)));
         let begun = begun.map(|alarm| notice(alarm, alarm.severity, alarm.what.clone()));
         for notice in ended.chain(begun).collect::<Vec<_>>() {
             self.note(notice);
         }
         for alarm in &mut found {
             // Where the counters don't say since when, the first round that found it does.
-            let known = before.iter().find(|other| is_in(std::slice::from_ref(alarm), other));
-            alarm.since = known.map_or(alarm.since, |known| alarm.since.min(known.since));
+            alarm.since = were.get(&key(alarm)).map_or(alarm.since, |&known| alarm.since.min(known));
         }
         self.alarms = found;
     }

@@ -7,32 +7,40 @@ use postroad_client::{Client, ConnectOptions, Url, UrlError};
 
 use super::failure::Failure;
 use super::parse;
-use crate::commands::values::authorities;
+use crate::commands::target::{Resolved, Target};
 use postroad_tls::Trust;
 
 /// Where the broker is.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct ConnectArgs {
-    /// The broker: amqp://[user[:password]@]host[:port], or amqps:// with TLS. An http or https address, as the
-    /// operators' commands use, means the AMQP port of the same host, 5672 or 5671.
-    #[arg(long, env = "POSTROAD_URL", default_value = "amqp://127.0.0.1:5672", value_parser = url)]
-    url: Url,
-    /// The user, unless the address names one.
-    #[arg(long, env = "POSTROAD_USER")]
-    user: Option<String>,
-    /// The password of the user.
-    #[arg(long, env = "POSTROAD_PASSWORD", hide_env_values = true)]
-    password: Option<String>,
-    /// With amqps://: the authorities that the broker's certificate must come from, as a PEM file; else the system's.
-    #[arg(long, value_name = "FILE", env = "POSTROAD_CA", value_parser = authorities)]
-    ca: Option<Trust>,
+    #[command(flatten)]
+    target: Resolved<AmqpTarget>,
     /// The container id: who owns a durable subscription.
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
     /// How long connecting, and every other question, may take.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse::duration)]
     connect_timeout: Duration,
+}
+
+/// The broker's AMQP listener, with the login in the URL.
+#[derive(Clone, Debug)]
+struct AmqpTarget {
+    url: Url,
+    trust: Option<Trust>,
+}
+
+impl TryFrom<Target> for AmqpTarget {
+    type Error = UrlError;
+
+    fn try_from(target: Target) -> Result<Self, UrlError> {
+        let mut url = url(target.amqp_url.or(target.url).as_deref().unwrap_or("amqp://127.0.0.1:5672"))?;
+        if url.user.is_none() && target.user.is_some() {
+            (url.user, url.password) = (target.user, target.password);
+        }
+        Ok(Self { url, trust: target.trust })
+    }
 }
 
 fn url(text: &str) -> Result<Url, UrlError> {
@@ -50,18 +58,13 @@ fn url(text: &str) -> Result<Url, UrlError> {
 impl ConnectArgs {
     /// The broker, without user and password.
     pub(super) fn broker(&self) -> String {
-        self.url.to_string()
+        self.target.0.url.to_string()
     }
 
     pub(super) fn options(&self) -> ConnectOptions {
-        let mut url = self.url.clone();
-        if url.user.is_none() && self.user.is_some() {
-            url.user.clone_from(&self.user);
-            url.password.clone_from(&self.password);
-        }
-        let mut options = ConnectOptions::new(url);
+        let mut options = ConnectOptions::new(self.target.0.url.clone());
         options.timeout = self.connect_timeout;
-        options.trust.clone_from(&self.ca);
+        options.trust.clone_from(&self.target.0.trust);
         if let Some(id) = &self.client_id {
             options.container_id.clone_from(id);
         }

@@ -1,0 +1,131 @@
+//! `postroad certificate`: the broker's own authority at work. It reads and writes files, and asks no broker.
+
+use super::failure::{Failure, Outcome};
+use super::init::{replace, write};
+use super::print;
+use clap::{Args, Subcommand};
+use postroad_model::name::check_object_name;
+use postroad_tls::{Authority, Facts};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Renew the certificate that 'postroad init' made, and make certificates for clients
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  postroad certificate show tls/broker.pem
+  postroad certificate renew --host broker.example.org
+  postroad certificate issue shop-1 --days 365")]
+pub(crate) struct CertificateCommand {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Show the name, the hosts and the expiry of a certificate
+    Show {
+        /// A PEM file
+        #[arg(default_value = "tls/broker.pem")]
+        file: PathBuf,
+    },
+    /// Replace the broker's certificate and key; a running broker uses them within seconds
+    Renew {
+        /// A further name or address by which others reach the broker; may be repeated
+        #[arg(long, value_name = "HOST")]
+        host: Vec<String>,
+        #[command(flatten)]
+        signing: Signing,
+    },
+    /// Write USER.pem and USER.key, with which a client or a neighbour logs in
+    Issue {
+        /// The user
+        user: String,
+        #[command(flatten)]
+        signing: Signing,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Signing {
+    /// The folder that 'postroad init' made
+    #[arg(long, value_name = "DIR", default_value = "tls")]
+    dir: PathBuf,
+    /// Days until the certificate expires
+    #[arg(long, default_value_t = 825, value_parser = clap::value_parser!(u64).range(1..=3_650))]
+    days: u64,
+}
+
+impl CertificateCommand {
+    /// Does it.
+    pub(crate) fn run(self) -> Outcome {
+        match self.verb {
+            Verb::Show { file } => show(&file),
+            Verb::Renew { host, signing } => signing.renew(host),
+            Verb::Issue { user, signing } => signing.issue(&user),
+        }
+    }
+}
+
+impl Signing {
+    fn renew(&self, more: Vec<String>) -> Outcome {
+        let (authority, life) = self.authority("ca")?;
+        let file = self.dir.join("broker.pem");
+        let mut hosts = match Facts::of_file(&file) {
+            Ok(old) => old.hosts,
+            Err(error) if more.is_empty() => return Err(failed(error).with_advice("name all hosts with --host")),
+            Err(_) => Vec::new(),
+        };
+        hosts.retain(|host| !more.contains(host));
+        hosts.extend(more);
+        let issued = authority.for_broker(&hosts, life).map_err(failed)?;
+        replace(&self.dir.join("broker.key"), &issued.key, 0o600)?;
+        replace(&file, &issued.certificate, 0o644)?;
+        show(&file)
+    }
+
+    fn issue(&self, user: &str) -> Outcome {
+        check_object_name(user).map_err(|refusal| Failure::usage(refusal.message))?;
+        let [file, key] = ["pem", "key"].map(|ending| PathBuf::from(format!("{user}.{ending}")));
+        if let Some(there) = [&file, &key].into_iter().find(|file| file.exists()) {
+            return Err(Failure::failed(format!("{} exists", there.display())).with_advice("move it away first"));
+        }
+        // Not ca.pem: the authorities of neighbours are appended there, and they must not make users here.
+        let ca = self.dir.join("client-ca.pem");
+        if !ca.exists() {
+            let owner = format!("clients {}", uuid::Uuid::new_v4().simple());
+            let (_, own) = Authority::create(&owner).map_err(failed)?;
+            write(&ca.with_extension("key"), &own.key, false, 0o600)?;
+            write(&ca, &own.certificate, false, 0o644)?;
+            print::line(&format!("{} written: name it as client_ca under [tls]", ca.display()))?;
+        }
+        let (authority, life) = self.authority("client-ca")?;
+        let issued = authority.for_user(user, life).map_err(failed)?;
+        write(&key, &issued.key, false, 0o600)?;
+        write(&file, &issued.certificate, false, 0o644)?;
+        show(&file)?;
+        print::line(&format!("{} is its secret key. The user needs the setting 'certificate'", key.display()))
+    }
+
+    /// An authority of the folder, and how long its next certificate lasts: not longer than the authority does.
+    fn authority(&self, name: &str) -> Outcome<(Authority, Duration)> {
+        let file = self.dir.join(name).with_extension("pem");
+        let authority = Authority::read(&file, &file.with_extension("key")).map_err(failed)?;
+        let expires = Duration::from_millis(Facts::of_file(&file).map_err(failed)?.expires);
+        let Some(left) = expires.checked_sub(std::time::UNIX_EPOCH.elapsed().map_err(failed)?) else {
+            return Err(Failure::failed(format!("the authority in {} has expired", file.display()))
+                .with_advice("make a new one in an empty folder with 'postroad init'"));
+        };
+        Ok((authority, left.min(Duration::from_hours(24 * self.days))))
+    }
+}
+
+fn show(file: &Path) -> Outcome {
+    let Facts { name, hosts, expires } = Facts::of_file(file).map_err(failed)?;
+    let names = if hosts.is_empty() { name.unwrap_or_else(|| "nobody".to_owned()) } else { hosts.join(", ") };
+    print::line(&format!("{}: for {}, until {}", file.display(), print::harmless(&names), print::time(expires)))
+}
+
+fn failed(error: impl std::error::Error) -> Failure {
+    Failure::failed(error.to_string())
+}

@@ -1,0 +1,164 @@
+//! `postroad context`: brokers and logins under short names, in a file of the user.
+
+use super::failure::{Failure, Outcome};
+use super::init::{replace, unwritable};
+use super::print::{self, Column, member};
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Keep brokers and logins under short names
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The context in use counts for each command that names no broker with --url or POSTROAD_URL. Contexts are kept in
+postroad/contexts.json below XDG_CONFIG_HOME or ~/.config. That file holds no password.
+
+Examples:
+  postroad context add prod https://hamburg:8161 --ca ca.pem --user ops --password-file secrets/ops
+  postroad queue list --context prod --at munich
+  postroad context use prod")]
+pub(crate) struct ContextCommand {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Add a context
+    Add {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        context: Box<Context>,
+    },
+    /// Use a context from now on; without a name, the broker on this machine
+    Use {
+        /// Its name
+        name: Option<String>,
+    },
+    /// List all contexts
+    #[command(visible_alias = "ls")]
+    List,
+    /// Delete a context
+    #[command(visible_alias = "rm")]
+    Delete {
+        /// Its name
+        name: String,
+    },
+}
+
+#[derive(Clone, Debug, Default, Args, Serialize, Deserialize)]
+pub(super) struct Context {
+    /// The broker: http://HOST[:8161], or https:// with TLS
+    #[arg(value_parser = without_login)]
+    pub(super) url: String,
+    /// Its AMQP listener, if that has another host or not the usual port
+    #[arg(long, value_name = "URL", value_parser = without_login)]
+    pub(super) amqp_url: Option<String>,
+    /// The user to log in as
+    #[arg(long, value_name = "NAME")]
+    pub(super) user: Option<String>,
+    /// The file that holds the user's password
+    #[arg(long, value_name = "FILE", value_parser = file, requires = "user")]
+    pub(super) password_file: Option<PathBuf>,
+    /// The authorities that the broker's certificate must come from
+    #[arg(long, value_name = "FILE", value_parser = file)]
+    pub(super) ca: Option<PathBuf>,
+    /// The client certificate to log in with
+    #[arg(long, value_name = "FILE", value_parser = file, requires = "tls_key")]
+    pub(super) tls_cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", value_parser = file, requires = "tls_cert")]
+    pub(super) tls_key: Option<PathBuf>,
+}
+
+fn without_login(url: &str) -> Result<String, &'static str> {
+    match url.split_once("://") {
+        Some((_, rest)) if rest.contains('@') => Err("give the login with --user and --password-file"),
+        Some(("http" | "https" | "amqp" | "amqps", _)) => Ok(url.to_owned()),
+        _ => Err("write a URL such as https://HOST:8161"),
+    }
+}
+
+/// A file that exists, as it is found from any folder.
+fn file(path: &str) -> std::io::Result<PathBuf> {
+    std::fs::metadata(path).and_then(|_| std::path::absolute(path))
+}
+
+/// The content of the user's file.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Contexts {
+    in_use: Option<String>,
+    contexts: BTreeMap<String, Context>,
+}
+
+impl Contexts {
+    fn place() -> Option<PathBuf> {
+        let named = std::env::var_os("XDG_CONFIG_HOME").filter(|folder| !folder.is_empty()).map(PathBuf::from);
+        Some(named.or_else(|| Some(std::env::home_dir()?.join(".config")))?.join("postroad/contexts.json"))
+    }
+
+    pub(super) fn read() -> Outcome<Self> {
+        let Some(file) = Self::place().filter(|file| file.exists()) else { return Ok(Self::default()) };
+        let read = std::fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        read.map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
+    }
+
+    fn write(&self) -> Outcome {
+        let file = Self::place().ok_or_else(|| Failure::failed("there is no home folder: set XDG_CONFIG_HOME"))?;
+        file.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(|error| unwritable(&file, &error))?;
+        replace(&file, &format!("{:#}\n", json!(self)), 0o600)
+    }
+
+    /// The context of this name, or else the one in use.
+    pub(super) fn choose(&self, name: Option<&str>) -> Outcome<Option<Context>> {
+        let Some(name) = name.or(self.in_use.as_deref()) else { return Ok(None) };
+        let unknown = || Failure::usage(format!("there is no context '{name}': see 'postroad context list'"));
+        self.contexts.get(name).cloned().map(Some).ok_or_else(unknown)
+    }
+
+    fn list(&self) -> Outcome {
+        const COLUMNS: &[Column] = &[
+            ("CONTEXT", |c| member(c, "name")),
+            ("IN USE", |c| member(c, "in_use")),
+            ("URL", |c| member(c, "url")),
+            ("USER", |c| member(c, "user")),
+        ];
+        let row = |(name, context): (&String, &Context)| {
+            let in_use = self.in_use.as_ref() == Some(name);
+            json!({ "name": name, "in_use": in_use, "url": context.url, "user": context.user })
+        };
+        print::table(COLUMNS, &self.contexts.iter().map(row).collect::<Vec<_>>(), "no contexts")
+    }
+}
+
+impl ContextCommand {
+    /// Does it.
+    pub(crate) fn run(self) -> Outcome {
+        let mut all = Contexts::read()?;
+        let done = match self.verb {
+            Verb::List => return all.list(),
+            Verb::Add { name, context } => {
+                if all.contexts.insert(name.clone(), *context).is_some() {
+                    return Err(Failure::failed(format!("context '{name}' exists")).with_advice("delete it first"));
+                }
+                format!("context '{name}' added: name it with --context, or run 'postroad context use {name}'")
+            }
+            Verb::Use { name } => {
+                all.in_use = name;
+                let url = all.choose(None)?.map(|context| context.url);
+                format!("commands go to {}", url.as_deref().unwrap_or("the broker on this machine"))
+            }
+            Verb::Delete { name } => {
+                all.choose(Some(&name))?;
+                all.contexts.remove(&name);
+                all.in_use.take_if(|in_use| *in_use == name);
+                format!("context '{name}' deleted")
+            }
+        };
+        all.write()?;
+        print::line(&done)
+    }
+}
