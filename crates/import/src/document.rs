@@ -2,6 +2,7 @@
 
 use crate::account::{Account, Entry, Fate, shown};
 use postroad_model::address::{Address, Kind};
+use postroad_model::definition::AuthoritySettings;
 use postroad_model::fields::{Settings, show};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::JoinSettings;
@@ -29,6 +30,10 @@ pub(crate) enum Head {
     Join,
     Link,
     Template,
+    Topic,
+    Stream,
+    Subscription,
+    Authority,
 }
 
 impl Head {
@@ -51,6 +56,10 @@ impl Head {
             Self::Join => "[[join]]",
             Self::Link => "[[link]]",
             Self::Template => "[[template]]",
+            Self::Topic => "[[topic]]",
+            Self::Stream => "[[stream]]",
+            Self::Subscription => "[[subscription]]",
+            Self::Authority => "[[authority]]",
         }
     }
 }
@@ -127,6 +136,16 @@ impl Document {
         table.set("name", name);
         differences(table, settings, base);
         Ok(table)
+    }
+
+    /// Defines an authority entry.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    pub(crate) fn authority(&mut self, settings: &AuthoritySettings) -> Result<(), String> {
+        let name = format!("imported-{}", self.count(Head::Authority) + 1);
+        let defined = self.define(Head::Authority, &name, settings, &AuthoritySettings::default());
+        defined.map(drop).map_err(|refusal| refusal.message)
     }
 
     /// Joins a channel to a queue or channel.
@@ -240,6 +259,11 @@ fn written(value: &Value) -> String {
         }
         other => other.to_string().replace('\u{7f}', "\\u007f"),
     }
+}
+
+/// The name of another broker's group here, where the group `admin` may do everything.
+pub(crate) fn group_name(name: &str) -> &str {
+    if name == "admin" { "imported-admin" } else { name }
 }
 
 /// A name as a file can have it.

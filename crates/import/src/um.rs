@@ -97,7 +97,11 @@ impl Importer<'_> {
                     }
                 }
                 "ChannelPermissionSet" => {
-                    self.reading.whole(element, Fate::Missing, "rights of users are not imported");
+                    self.reading.whole(
+                        element,
+                        Fate::Missing,
+                        "rights are not imported: give them with 'postroad authority create'",
+                    );
                 }
                 _ => {}
             }
@@ -126,8 +130,8 @@ impl Importer<'_> {
         reading.attribute(
             element,
             "clusterWide",
-            Fate::Missing,
-            "this version has no clusters: join the channel to one at each other broker",
+            Fate::Changed,
+            "every channel of a cluster is at all its members: see 'postroad serve --join'",
         );
         if reading.flag(element, "jmsEngine") == Some(true) {
             settings.retention = Retention::Interest;

@@ -2,18 +2,14 @@
 
 use super::Importer;
 use crate::Fate;
-use crate::document::{Head, file_name};
+use crate::document::{Head, file_name, group_name};
 use crate::xml::{Element, Known, children, tag};
-use postroad_model::name::check_object_name;
-use std::collections::BTreeSet;
+use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right};
+use postroad_model::name::{check_object_name, normalise_channel_name};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Plugins that become nothing, with the reason.
 const PLUGINS: &[Known] = &[
-    (
-        &["authorizationPlugin"],
-        Fate::Missing,
-        "this version has no rights for single queues and topics: every user may use all of them",
-    ),
     (
         &[
             "jaasAuthenticationPlugin",
@@ -22,7 +18,7 @@ const PLUGINS: &[Known] = &[
             "shiroPlugin",
         ],
         Fate::Missing,
-        "define the users as [[user]]; without users everybody is let in",
+        "define the users as [[user]] with their groups, and a password or certificate = true; without users everybody is let in",
     ),
     (
         &["statisticsBrokerPlugin", "loggingBrokerPlugin"],
@@ -48,7 +44,9 @@ impl Importer<'_> {
             self.reading.container(block);
             for plugin in children(block) {
                 if tag(plugin) == "simpleAuthenticationPlugin" {
-                    self.users(plugin);
+                    self.users(plugin, children(block).any(|other| tag(other) == "authorizationPlugin"));
+                } else if tag(plugin) == "authorizationPlugin" {
+                    self.rights(plugin);
                 }
                 if let Some((_, fate, note)) = PLUGINS.iter().find(|(names, ..)| names.contains(&tag(plugin)))
                 {
@@ -65,7 +63,7 @@ impl Importer<'_> {
         }
     }
 
-    fn users(&mut self, plugin: Element<'_>) {
+    fn users(&mut self, plugin: Element<'_>, has_rights: bool) {
         self.reading.container(plugin);
         self.reading.attribute(plugin, "anonymousAccessAllowed", Fate::Missing, "everybody has to log in");
         let mut names = BTreeSet::new();
@@ -81,17 +79,20 @@ impl Importer<'_> {
                     self.reading.whole(user, Fate::Missing, "there is another user of this name");
                     continue;
                 }
-                self.user(user, &name);
+                self.user(user, &name, has_rights);
             }
         }
     }
 
-    fn user(&mut self, user: Element<'_>, name: &str) {
+    fn user(&mut self, user: Element<'_>, name: &str, has_rights: bool) {
         let is_link = self.link_users.contains(name);
         let password =
             self.reading.text(user, "password").filter(|text| !text.is_empty() && !text.contains("${"));
         let table = self.out.add(Head::User);
         table.set("name", name);
+        if has_rights {
+            table.set("groups", groups(&self.reading.text(user, "groups").unwrap_or_default()));
+        }
         let file = format!("secrets/{}", file_name(name));
         let (fate, note) = match password {
             Some(password) => {
@@ -116,7 +117,74 @@ impl Importer<'_> {
         };
         self.reading.attribute(user, "username", Fate::Taken, note_of_name);
         self.reading.attribute(user, "password", fate, &note);
-        self.reading.attribute(user, "groups", Fate::Missing, "users have no groups");
+        let note = if has_rights {
+            "groups; add 'admin' to those of operators"
+        } else {
+            "without an authorizationPlugin every user is an administrator"
+        };
+        self.reading.attribute(user, "groups", Fate::Changed, note);
+    }
+
+    /// An `authorizationPlugin`, or an element in it (IMP-7).
+    fn rights(&mut self, element: Element<'_>) {
+        match tag(element) {
+            "authorizationPlugin" | "map" | "authorizationMap" | "authorizationEntries" => {
+                self.reading.container(element);
+                children(element).for_each(|child| self.rights(child));
+            }
+            "authorizationEntry"
+                if element.attribute("topic").is_some_and(|topic| topic.starts_with("ActiveMQ.Advisory")) =>
+            {
+                self.reading.whole(element, Fate::Needless, "there are no advisory topics");
+            }
+            "authorizationEntry" => match self.entry(element) {
+                Ok(()) => {
+                    let note =
+                        "first use needs no right of its own; allow 'manage' to those who delete or purge";
+                    self.reading.attribute(element, "admin", Fate::Changed, note);
+                    self.reading.whole(element, Fate::Taken, "[[authority]]");
+                }
+                Err(why) => {
+                    self.reading.whole(element, Fate::Missing, &format!("nobody gets these rights: {why}"));
+                }
+            },
+            _ => self.reading.whole(
+                element,
+                Fate::Missing,
+                "give these rights with 'postroad authority create'",
+            ),
+        }
+    }
+
+    fn entry(&mut self, entry: Element<'_>) -> Result<(), String> {
+        let [queue, topic, read, write] = ["queue", "topic", "read", "write"]
+            .map(|name| self.reading.text(entry, name).unwrap_or_default());
+        let topic = match topic.as_str() {
+            "" if queue.is_empty() || queue.contains(',') => {
+                return Err("write one queue or topic in each entry".to_owned());
+            }
+            "" => topic,
+            ">" => BASE_TOPIC.to_owned(),
+            pattern if pattern.contains(['*', '>', ',']) => {
+                return Err("levels of topics are split by '/' here: write an [[authority]] for each topic"
+                    .to_owned());
+            }
+            name => self.topic(name).map(|_| normalise_channel_name(name))?,
+        };
+        let mut allowed: BTreeMap<&str, Vec<Right>> = BTreeMap::new();
+        for (list, rights) in [(&write, &[Right::Send][..]), (&read, &[Right::Receive, Right::Browse])] {
+            groups(list).into_iter().for_each(|group| allowed.entry(group).or_default().extend(rights));
+        }
+        allowed.into_iter().try_for_each(|(group, allow)| {
+            let who = if group == "*" { "anyone".to_owned() } else { format!("group:{group}") };
+            self.out.authority(&AuthoritySettings {
+                topic: topic.clone(),
+                queue: queue.clone(),
+                who,
+                allow,
+                deny: Vec::new(),
+            })
+        })
     }
 
     /// Lets everybody in where ActiveMQ did.
@@ -127,4 +195,8 @@ impl Importer<'_> {
             table.set("allow_open_remote", true);
         }
     }
+}
+
+fn groups(list: &str) -> Vec<&str> {
+    list.split(',').map(str::trim).filter(|group| !group.is_empty()).map(group_name).collect()
 }

@@ -25,7 +25,7 @@ impl Importer {
             "SVR" => self.link(object, Direction::Out, Initiate::Never),
             "RCVR" | "RQSTR" => self.link(object, Direction::In, Initiate::Never),
             "CLUSSDR" | "CLUSRCVR" => {
-                let note = "this version has no clusters: define a [[link]] to each neighbour";
+                let note = "linked brokers share queues of one name: define a [[link]] to each neighbour";
                 self.whole(object, Fate::Missing, note);
             }
             "" => self.whole(object, Fate::Missing, "it has no CHLTYPE"),

@@ -40,7 +40,12 @@ const EVERYWHERE: &[Known] = &[
         "everything is counted: see 'postroad status' and the metrics",
     ),
     (&["CUSTOM"], &[], Fate::Missing, "the importer does not know it"),
-    (&["CLUSTER", "CLUSNL"], &[], Fate::Missing, "this version has no clusters"),
+    (
+        &["CLUSTER", "CLUSNL"],
+        &[],
+        Fate::Missing,
+        "linked brokers share queues of one name: define a [[link]] to each neighbour",
+    ),
     (
         &["CLWLPRTY", "CLWLRANK", "CLWLUSEQ", "CLWLWGHT", "CLCHNAME", "DEFBIND"],
         &[],
@@ -146,7 +151,7 @@ pub(super) const CHANNEL: &[Known] = &[
     (&["COMPHDR", "COMPMSG"], &["NONE"], Fate::Missing, "messages cross as they are"),
     (&["CONVERT"], &["NO"], Fate::Missing, "messages cross as they are"),
     (&["USEDLQ"], &["YES"], Fate::Missing, "what can't be delivered becomes a dead letter"),
-    (&["MCAUSER", "PUTAUT"], &["DEF"], Fate::Missing, "this version has no rights for single queues"),
+    (&["MCAUSER", "PUTAUT"], &["DEF"], Fate::Missing, "a connection has the rights of the user who logs in"),
     (
         &["SSLCAUTH", "SSLPEER", "CERTLABL", "SSLCIPH"],
         &["REQUIRED", "OPTIONAL"],
@@ -191,7 +196,12 @@ pub(super) const MANAGER: &[Known] = &[
         Fate::Missing,
         "there are no event messages: read the log and the metrics",
     ),
-    (&["REPOS", "REPOSNL"], &[], Fate::Missing, "this version has no clusters"),
+    (
+        &["REPOS", "REPOSNL"],
+        &[],
+        Fate::Missing,
+        "linked brokers share queues of one name: define a [[link]] to each neighbour",
+    ),
     (
         &["CHLAUTH", "CONNAUTH", "CHAD", "CHADEXIT"],
         OFF,

@@ -5,6 +5,7 @@ mod keywords;
 mod manager;
 mod objects;
 mod queues;
+mod rights;
 mod script;
 mod topics;
 
@@ -20,19 +21,26 @@ use std::str::FromStr;
 
 /// Commands that define nothing, with what to do instead.
 const OTHERS: &[(&str, Fate, &str)] = &[
-    ("SET", Fate::Missing, "this version has no rights for single queues: users are defined as [[user]]"),
+    (
+        "SET",
+        Fate::Missing,
+        "everybody logs in as a user, by password or certificate; filter addresses with a firewall",
+    ),
     ("START", Fate::Needless, "links and listeners start with the broker"),
     ("STOP", Fate::Missing, "the link starts with the broker: write enabled = false"),
     ("DISPLAY", Fate::Needless, "see 'postroad queue list', 'postroad link list' and so on"),
     ("CLEAR", Fate::Needless, "the new broker has no messages; 'postroad queue purge' removes some"),
 ];
 
+/// The list of the queues that are streams.
+const STREAMS: &str = "SYSTEM.QPUBSUB.QUEUE.NAMELIST";
+
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let script = script::read(text)?;
     let mut accountant = Accountant::default();
     let mut objects = Objects::default();
-    for command in &script.commands {
+    for command in script.commands.iter().filter(|command| !rights::is_record(command)) {
         if !objects.apply(command, &mut accountant) {
             let other = OTHERS.iter().find(|(verb, ..)| *verb == command.verb);
             let (_, fate, note) = other.copied().unwrap_or(("", Fate::Needless, "it defines nothing"));
@@ -48,6 +56,7 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let name = options.broker_name.clone().or(script.queue_manager);
     let mut importer = Importer { accountant, ..Importer::default() };
     importer.objects(objects.finish(), name.as_deref());
+    importer.rights(&script.commands);
     let account = importer.accountant.finish();
     Ok(Imported { config: importer.out.text("a script of IBM MQ", &account), account })
 }
@@ -62,6 +71,10 @@ struct Importer {
     /// Topic strings of the topic objects.
     topics: BTreeMap<String, String>,
     channels: BTreeSet<String>,
+    /// The channel or stream that each topic object became.
+    topic_places: BTreeMap<String, String>,
+    /// Names and topic strings of the streams.
+    streams: BTreeMap<String, String>,
     /// The largest message that the broker takes, in bytes.
     max_message_size: u64,
     own_name: Option<String>,
@@ -76,8 +89,9 @@ struct Importer {
 impl Importer {
     fn objects(&mut self, objects: Vec<Object>, name: Option<&str>) {
         // IBM MQ makes its own objects in each queue manager.
-        let (own, mut objects): (Vec<_>, Vec<_>) =
-            objects.into_iter().partition(|object| object.name.starts_with("SYSTEM."));
+        let (own, mut objects): (Vec<_>, Vec<_>) = objects
+            .into_iter()
+            .partition(|object| object.name.starts_with("SYSTEM.") && object.name != STREAMS);
         own.into_iter().for_each(|object| self.whole(object, Fate::Needless, "an object of IBM MQ itself"));
         self.name(name);
         self.own_name = name.map(str::to_owned);
@@ -92,14 +106,18 @@ impl Importer {
                 _ => {}
             }
         }
-        // The broker's limits bound those of its queues.
-        objects.sort_by_key(|object| object.kind != "QMGR");
+        // The broker's limits bound those of its queues, and streams replace queues.
+        objects.sort_by_key(|object| (object.kind != "QMGR", object.name != STREAMS));
         self.max_message_size = 100 << 20;
         // That of operators.
         self.ports.insert(8161);
         for object in objects {
             match object.kind {
                 "QMGR" => self.manager(object),
+                "NAMELIST" if object.name == STREAMS => self.streams(object),
+                "QLOCAL" | "TOPIC" if self.streams.contains_key(&object.name) => {
+                    self.whole(object, Fate::Changed, "part of a [[stream]], which has the default settings");
+                }
                 "QLOCAL" => self.local_queue(object),
                 "QREMOTE" => self.remote_queue(object),
                 "QALIAS" => self.alias(object),
@@ -110,7 +128,11 @@ impl Importer {
                 "SUB" => self.subscription(object),
                 "PROCESS" | "SERVICE" => self.whole(object, Fate::Missing, "the broker starts no programs"),
                 "AUTHINFO" => self.whole(object, Fate::Missing, "users are defined as [[user]]"),
-                "NAMELIST" => self.whole(object, Fate::Missing, "there are no clusters of queue managers"),
+                "NAMELIST" => self.whole(
+                    object,
+                    Fate::Missing,
+                    "only the list of streams is imported; a [[link]] to each neighbour replaces clusters",
+                ),
                 _ => self.whole(object, Fate::Missing, "it has no counterpart"),
             }
         }

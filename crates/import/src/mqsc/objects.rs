@@ -112,7 +112,7 @@ impl Objects {
             ("DEFINE", Some(line)) if !has("REPLACE") => {
                 Some(format!("without REPLACE the definition in line {line} counts"))
             }
-            ("ALTER" | "DELETE", None) if *kind != "QMGR" => {
+            ("ALTER" | "DELETE", None) if *kind != "QMGR" && name != super::STREAMS => {
                 Some("the script defines no such object".to_owned())
             }
             _ => None,

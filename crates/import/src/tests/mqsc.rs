@@ -72,7 +72,7 @@ DEFINE CHANNEL(QM1.QM3) CHLTYPE(SDR) CONNAME('qm3') XMITQ(QM3) SSLCIPH(ANY_TLS12
 DEFINE QALIAS(J) TARGET('Jobs') PUT(DISABLED) DEFPRTY(7) DEFPSIST(YES)
 DEFINE LISTENER(L) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)
 DEFINE SUB(EU) TOPICSTR('/orders/eu') DEST('Jobs') SELECTOR('size > 3')
-DEFINE SUB(ALL) TOPICSTR('orders/#') DEST('Jobs')
+DEFINE SUB(ALL) TOPICSTR('orders/*') DEST('Jobs')
 ";
 
 const CONFIG: &str = r##"[broker]
@@ -171,7 +171,7 @@ fn a_queue_manager_is_imported_with_everything_in_it() {
         "line 1: ALTER QMGR CHLAUTH(ENABLED): no counterpart: users are defined as [[user]]; any broker that logs in may connect",
         "line 4: QLOCAL(Jobs) PUT(DISABLED): no counterpart: this version can't stop producers of a queue",
         "line 9: CHANNEL(QM1.QM3) SSLCIPH(ANY_TLS12): no counterpart: the link is disabled until you write enabled = true and an amqps:// address",
-        "line 13: SUB(ALL) DEST(Jobs) TOPICSTR(orders/#): no counterpart: a join has one channel as its source: define a join for each topic",
+        "line 13: SUB(ALL) DEST(Jobs) TOPICSTR(orders/*): no counterpart: wildcards stand for whole levels: define a [[subscription]] with + and #",
     ];
     assert_eq!(entries(&imported, Fate::Missing), missing);
     assert!(imported.config.contains("\n# What is to do\n[[queue]]\nname = \"Jobs\"\n"));
@@ -273,7 +273,7 @@ DEFINE QLOCAL('APP.IN') +
    STRMQOS(BESTEF) +
    USAGE(NORMAL) +
    REPLACE
-SET AUTHREC PROFILE('@class') OBJTYPE(QUEUE) PRINCIPAL('mqm') AUTHADD(CRT)
+SET AUTHREC PROFILE('@class') OBJTYPE(QUEUE) PRINCIPAL('deploy') AUTHADD(CRT)
 *******************************************************************************
 * Script ended on 2026-01-02   at 03.04.05
 *******************************************************************************

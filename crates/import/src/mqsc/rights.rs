@@ -1,0 +1,214 @@
+//! `SET AUTHREC` as `[[authority]]` (IMP-6).
+//!
+//! In IBM MQ the most specific profile of a user or group decides about a queue alone. Here a right that an entry does not
+//! mention comes from above, so the entry denies it.
+
+use super::Importer;
+use super::objects::whole;
+use super::script::Command;
+use crate::Fate;
+use crate::document::group_name;
+use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each right with authorities that give it together.
+const RIGHTS: [(Right, &[&str]); 7] = [
+    (Right::Send, &["PUT"]),
+    (Right::Send, &["PUB"]),
+    (Right::Receive, &["GET"]),
+    (Right::Receive, &["SUB"]),
+    (Right::Browse, &["BROWSE"]),
+    (Right::View, &["DSP"]),
+    (Right::Manage, &["CHG", "CLR", "DLT"]),
+];
+/// IBM MQ's limit for names.
+const LONGEST: usize = 48;
+
+/// A profile of one user or group. The order is from the least specific to the most specific.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Profile<'s> {
+    who: String,
+    is_topic: bool,
+    rank: Vec<u8>,
+    name: &'s str,
+}
+
+/// The authorities of a profile, and the first command that named it.
+type Records<'s> = BTreeMap<Profile<'s>, (BTreeSet<&'s str>, &'s Command)>;
+
+pub(super) fn is_record(command: &Command) -> bool {
+    matches!(command.verb, "SET" | "DELETE")
+        && command.parameters.first().is_some_and(|first| first.keyword == "AUTHREC")
+}
+
+fn value<'s>(command: &'s Command, keyword: &str) -> &'s str {
+    let found = command.parameters.iter().find(|parameter| parameter.keyword == keyword);
+    found.and_then(|parameter| parameter.value.as_deref()).unwrap_or_default()
+}
+
+/// The items of a list in brackets.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ' ', '\'']).filter(|item| !item.is_empty())
+}
+
+/// A list of authorities, with its short forms written out as far as they matter here.
+fn authorities(list: &str, is_topic: bool) -> impl Iterator<Item = &str> {
+    let calls: &[&str] = if is_topic { &["PUB", "SUB"] } else { &["PUT", "GET", "BROWSE"] };
+    let commands: &[&str] = &["CHG", "CLR", "DLT", "DSP"];
+    items(list).flat_map(move |word| match word {
+        "ALL" => [calls, commands].concat(),
+        "ALLMQI" => calls.to_vec(),
+        "ALLADM" => commands.to_vec(),
+        word => vec![word],
+    })
+}
+
+/// Profiles are compared from the left: a character is more specific than `?`, that than `*`, and that than `**`.
+fn rank(profile: &str) -> Vec<u8> {
+    let of = |sign| match sign {
+        '\0' => 0,
+        '*' => 1,
+        '?' => 2,
+        _ => 3,
+    };
+    profile.replace("**", "\0").chars().map(of).chain([4]).collect()
+}
+
+/// Whether a pattern matches, in which `many` stands for any number of items.
+fn matches<T: Copy + PartialEq>(
+    pattern: impl Iterator<Item = T>,
+    text: &[T],
+    many: T,
+    one: impl Fn(T, T) -> bool,
+) -> bool {
+    let mut reached = BTreeSet::from([0]);
+    for part in pattern {
+        reached = match reached.first() {
+            Some(&first) if part == many => (first..=text.len()).collect(),
+            _ => reached
+                .iter()
+                .filter(|&&at| text.get(at).is_some_and(|&item| one(part, item)))
+                .map(|at| at + 1)
+                .collect(),
+        };
+    }
+    reached.contains(&text.len())
+}
+
+fn covers(profile: &str, name: &str) -> bool {
+    let qualifier = |pattern: &str, text: &str| {
+        matches(pattern.bytes(), text.as_bytes(), b'*', |sign, byte| sign == b'?' || sign == byte)
+    };
+    matches(profile.split('.'), &name.split('.').collect::<Vec<_>>(), "**", qualifier)
+}
+
+/// Whether an entry on `pattern` counts for `place` too.
+fn is_above(pattern: &str, place: &str) -> bool {
+    pattern.strip_suffix('>').is_some_and(|begin| place.starts_with(begin))
+}
+
+impl Importer {
+    pub(super) fn rights(&mut self, commands: &[Command]) {
+        let mut records = Records::new();
+        for command in commands.iter().filter(|command| is_record(command)) {
+            let (fate, note) = self.record(command, &mut records);
+            whole(&mut self.accountant, command, fate, note);
+        }
+        let mut people: BTreeMap<_, BTreeMap<String, (Vec<Right>, &Command)>> = BTreeMap::new();
+        for (Profile { who, is_topic, name, .. }, (held, command)) in records {
+            let given = RIGHTS.iter().filter(|(_, needed)| needed.iter().all(|one| held.contains(one)));
+            let rights: Vec<Right> = given.map(|(right, _)| *right).collect();
+            let places = people.entry((who, is_topic)).or_default();
+            for place in self.places(name, is_topic) {
+                places.retain(|earlier, _| !is_above(&place, earlier));
+                places.insert(place, (rights.clone(), command));
+            }
+        }
+        for ((who, is_topic), places) in people {
+            for (place, (allow, command)) in &places {
+                let inherits = |right: &Right| {
+                    places.iter().any(|(other, (rights, _))| is_above(other, place) && rights.contains(right))
+                };
+                let deny: Vec<Right> =
+                    Right::ALL.into_iter().filter(|right| !allow.contains(right)).filter(inherits).collect();
+                if allow.is_empty() && deny.is_empty() {
+                    continue;
+                }
+                let (topic, queue) =
+                    if is_topic { (place.clone(), String::new()) } else { (String::new(), place.clone()) };
+                let entry = AuthoritySettings { topic, queue, who: who.clone(), allow: allow.clone(), deny };
+                if let Err(why) = self.out.authority(&entry) {
+                    whole(&mut self.accountant, command, Fate::Missing, &why);
+                }
+            }
+        }
+    }
+
+    /// Applies one command, and gives its fate.
+    fn record<'s>(&self, command: &'s Command, records: &mut Records<'s>) -> (Fate, &'static str) {
+        let (name, kind) = (value(command, "PROFILE"), value(command, "OBJTYPE"));
+        let who = match (value(command, "PRINCIPAL"), value(command, "GROUP")) {
+            ("mqm", _) | (_, "mqm") => return (Fate::Needless, "administrators are the group 'admin'"),
+            ("", "") => return (Fate::Missing, "it names neither PRINCIPAL nor GROUP"),
+            ("", group) => format!("group:{}", group_name(group)),
+            (user, _) => format!("user:{user}"),
+        };
+        let is_topic = kind == "TOPIC";
+        if kind == "QMGR" {
+            return (Fate::Changed, "every user may connect; put administrators into the group 'admin'");
+        } else if name.starts_with("SYSTEM.") && name != BASE_TOPIC {
+            return (Fate::Needless, "an object of IBM MQ itself");
+        } else if !(is_topic || kind == "QUEUE") || name.starts_with('@') {
+            return (
+                Fate::Missing,
+                "only rights for queues and topics are imported: see 'postroad authority'",
+            );
+        } else if name.len() > LONGEST || name.contains('>') || self.places(name, is_topic).is_empty() {
+            return (Fate::Missing, "the profile matches no object of this script: see 'postroad authority'");
+        }
+        let profile = Profile { who, is_topic, rank: rank(name), name };
+        if command.verb == "DELETE" {
+            records.remove(&profile);
+            return (Fate::Taken, "the profile is left out");
+        }
+        let (held, _) = records.entry(profile).or_insert((BTreeSet::new(), command));
+        for removed in authorities(value(command, "AUTHRMV"), is_topic) {
+            held.remove(removed);
+        }
+        held.extend(authorities(value(command, "AUTHADD"), is_topic));
+        if name.contains(['*', '?']) && (is_topic || below(name).is_none()) {
+            return (
+                Fate::Changed,
+                "[[authority]] for the objects of this script that match, not for later ones",
+            );
+        }
+        (Fate::Changed, "[[authority]]; make its users with 'postroad user create NAME --groups GROUP'")
+    }
+
+    /// The places of the entries for a profile.
+    fn places(&self, profile: &str, is_topic: bool) -> Vec<String> {
+        if is_topic {
+            let objects = self.topic_places.iter().map(|(name, place)| (name.as_str(), place.as_str()));
+            let covered = objects.chain([(BASE_TOPIC, BASE_TOPIC)]).filter(|(name, _)| covers(profile, name));
+            return covered.map(|(_, place)| place.to_owned()).collect();
+        }
+        if !profile.is_empty() && !profile.contains(['*', '?']) {
+            return vec![profile.to_owned()];
+        }
+        let pattern = below(profile);
+        let is_left = |name: &&String| pattern.as_ref().is_none_or(|pattern| !is_above(pattern, name));
+        self.queues
+            .keys()
+            .filter(is_left)
+            .filter(|name| covers(profile, name))
+            .chain(&pattern)
+            .cloned()
+            .collect()
+    }
+}
+
+/// `A.**` as `A.>`; `None` for any other profile.
+fn below(profile: &str) -> Option<String> {
+    let begin = profile.strip_suffix("**").filter(|begin| !begin.contains(['*', '?']))?;
+    (begin.is_empty() || begin.ends_with('.')).then(|| format!("{begin}>"))
+}
