@@ -32,5 +32,5 @@ export async function openPage(executablePath, options = {}) {
 /** Every page of the console. */
 export const PAGES = [
   'network', 'broker/munich', 'stores', 'store/munich/queue/orders.eu', 'store/hamburg/channel/orders', 'joins', 'clients', 'dead',
-  'explain/orders.it%40milan', 'activity', 'config', 'find/orders',
+  'explain/address/orders.it%40milan', 'explain/message/ord-4180001', 'activity', 'config', 'find/orders',
 ];

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { findChromium, openPage, PAGES } from './browser.js';
-import { eventually, startNetwork } from './network.js';
+import { eventually, startAlone, startNetwork } from './network.js';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const chromium = findChromium();
@@ -135,6 +135,35 @@ test('what a client sends never becomes markup, and names may hold anything', op
   proves('CON-4');
 });
 
+test('a message is explained', options, async () => {
+  await network.sites.hamburg.rest('POST', '/messages', { to: 'orders', message_id: 'lost-1', body: 'x', properties: { region: 'eu' } });
+  await open('explain');
+  await page.getByLabel('Message id').fill('lost-1');
+  await page.keyboard.press('Enter');
+  await page.getByText("not taken, because its filter asks for region = 'EU'").waitFor();
+});
+
+test('the console asks for a login, and a page of another origin can not use it', options, async (t) => {
+  const own = await browser.newPage();
+  t.after(() => own.close());
+  const site = await startAlone(t, '[[user]]\nname = "ops"\npassword = "secret"\n');
+  await own.goto(site.url);
+  for (const [password, answer] of [['wrong', /wrong password/], ['secret', 'Needs attention']]) {
+    await own.getByLabel('User').fill('ops');
+    await own.getByLabel('Password').fill(password);
+    await own.getByRole('button', { name: 'Log in' }).click();
+    await own.getByText(answer).waitFor();
+  }
+  assert.equal(await own.evaluate(() => document.cookie), '');
+  // Another port is the same site, so the browser sends the cookie along.
+  await own.goto(`${network.sites.lyon.url}/healthz`);
+  await own.evaluate((url) => fetch(url, { method: 'POST', mode: 'no-cors', credentials: 'include' }).then(String, String), `${site.url}/api/v1/config/reload`);
+  await eventually('the refusal', () => readFileSync(site.log, 'utf8').includes('no page of this broker made'));
+  await own.goto(site.url);
+  await own.getByTitle('Log out').click();
+  await own.getByRole('button', { name: 'Log in' }).waitFor();
+});
+
 test('a phone shows what needs attention first', options, async () => {
   await page.setViewportSize({ width: 390, height: 844 });
   await open('network');
@@ -156,6 +185,13 @@ test('a hundred brokers and ten thousand stores stay usable', options, async () 
   await open('network');
   await page.getByText('100 brokers, 99 links, 10,000 stores, 500 clients').waitFor();
   assert.ok(Date.now() - began < 5_000, `it took ${Date.now() - began} ms`);
-  await page.unroute('**/api/v1/network');
+  const [real] = (await network.sites.hamburg.rest('GET', '/stores')).items;
+  const items = Array.from({ length: 100 }, (_, i) => ({ ...real, name: `store-${i}`, waits: i }));
+  await page.route('**/api/v1/at/*/stores?*', (route) => route.fulfill({ json: { items, total: items.length } }));
+  await open('stores');
+  await page.getByText('100 of 10,000').waitFor({ timeout: 120_000 });
+  assert.equal(await page.locator('main tbody tr').count(), 100);
+  await page.goto('about:blank');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
   assert.deepEqual(faults, []);
 });

@@ -114,7 +114,7 @@ address = "127.0.0.1:${port}"
 [[listener]]
 protocol = "http"
 address = "127.0.0.1:${http}"
-${DEFINITIONS[name]}`);
+${DEFINITIONS[name] ?? ''}`);
   }
 
   define(text) {
@@ -208,6 +208,19 @@ export function standStill(site, id, address, credit) {
   const receiver = connection.open_receiver({ source: address, credit_window: 0, autoaccept: false });
   receiver.once('receiver_open', () => receiver.add_credit(credit));
   return connection;
+}
+
+/** A broker of its own with these definitions, which ends with the test. */
+export async function startAlone(test, definitions) {
+  const site = new Site('alone', await freePorts(2));
+  test.after(async () => {
+    site.process?.kill('SIGKILL');
+    await site.ended;
+    rmSync(site.folder, { recursive: true, force: true });
+  });
+  site.define(definitions);
+  await site.start();
+  return site;
 }
 
 /** Starts everything, and waits until all links run. */

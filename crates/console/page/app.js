@@ -7,7 +7,8 @@ import { AllStores, Broker } from './broker.js';
 import { Store } from './store.js';
 import { Dead } from './dead.js';
 import { Joins } from './joins.js';
-import { Activity, Clients, Configuration, Explain, Found, Login } from './others.js';
+import { Explain } from './explain.js';
+import { Activity, Clients, Configuration, Found, Login } from './others.js';
 
 const sum = (network, ...keys) => network?.brokers.reduce((total, b) => total + keys.reduce((n, key) => n + b[key], 0), 0);
 const NAV = [['network', 'Network'], ['stores', 'Queues, channels', n => sum(n, 'queues', 'channels')], ['joins', 'Joins', n => sum(n, 'joins')], ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['config', 'Configuration']];
@@ -37,7 +38,7 @@ function Page({ route: [page, ...rest], network, error, brokers }) {
     case 'dead': return html`<${Dead} ...${props}/>`;
     case 'activity': return html`<${Activity} ...${props}/>`;
     case 'config': return html`<${Configuration} key=${rest[0]} at=${rest[0] || own} ...${props}/>`;
-    case 'explain': return html`<${Explain} key=${rest[0]} address=${rest[0]} at=${own}/>`;
+    case 'explain': return html`<${Explain} key=${rest.join('/')} what=${rest[0]} wanted=${rest[1]}/>`;
     case 'find': return html`<${Found} wanted=${rest[0]} ...${props}/>`;
     default: return html`<${Network} network=${network} error=${error}/>`;
   }

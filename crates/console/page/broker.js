@@ -15,12 +15,13 @@ export function Stores({ brokers, limit = 12, wanted = '' }) {
   const many = brokers.length > 1, [member, falls] = sort[0] === '-' ? [sort.slice(1), -1] : [sort, 1];
   const rows = (data?.found ?? []).flatMap(({ at, items }) => items.map(item => ({ at, ...item })));
   const order = (a, b) => (a[member] > b[member] ? 1 : a[member] < b[member] ? -1 : 0) * falls;
+  const shown = rows.sort(order).slice(0, Math.max(limit, 12));
   const total = (data?.found ?? []).reduce((n, page) => n + page.total, 0);
   return html`<${Panel} title="Queues and channels" tools=${html`<div class="chips" role="group" aria-label="Order">${ORDERS.map(([key, text]) => html`<button type="button" aria-pressed=${sort === key} onClick=${() => setSort(key)}>${text}</button>`)}</div>
-      <span class="grow"></span><span class="faint">${total > rows.length ? `${count(rows.length)} of ${count(total)}` : count(total)}</span>`}>
+      <span class="grow"></span><span class="faint">${total > shown.length ? `${count(shown.length)} of ${count(total)}` : count(total)}</span>`}>
     <${Fault} error=${error}/>
     <table><thead><tr><th>Name</th>${many && html`<th>At</th>`}<th class="num">Wait</th><th class="num">Oldest</th><th class="num">In /s</th><th class="num">Out /s</th><th>Last 2 min</th><th class="num">Taken by</th><th class="why">Why it waits</th></tr></thead><tbody>
-    ${rows.sort(order).slice(0, Math.max(limit, 12)).map(s => html`<tr key=${`${s.at} ${s.kind} ${s.name}`}><td><a href=${to.store(s.at, s.kind, s.name)}>${s.name}</a> ${(s.transmission || s.kind === 'channel') && html`<span class="faint">${s.transmission ? 'for a link' : 'channel'}</span>`}</td>
+    ${shown.map(s => html`<tr key=${`${s.at} ${s.kind} ${s.name}`}><td><a href=${to.store(s.at, s.kind, s.name)}>${s.name}</a> ${(s.transmission || s.kind === 'channel') && html`<span class="faint">${s.transmission ? 'for a link' : 'channel'}</span>`}</td>
       ${many && html`<td class="dim">${s.at}</td>`}<td class="num ${s.waits ? s.state : ''}">${count(s.waits)}</td><td class="num">${s.waits ? age(s.oldest_ms) : html`<span class="faint">–</span>`}</td>
       <td class="num">${count(s.in_rate)}</td><td class="num">${count(s.out_rate)}</td><td><${Spark} samples=${s.samples} width=${60} height=${16} tone=${tone(s.state)}/></td>
       <td class="num">${s.consumers}</td><td class="cut">${s.why && html`<${State} state=${s.state}>${s.why}</${State}>`}</td></tr>`)}

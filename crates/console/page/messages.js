@@ -1,6 +1,6 @@
 // Messages of a queue or channel: looked at without taking them, chosen by a filter, moved, deleted and sent.
 import { ask, enc, post, query, useLive } from './api.js';
-import { age, ago, bytes, clock, Command, count, Fault, Field, html, line, Mark, Nothing, Panel, plain, plural, Sure, useAction, word } from './parts.js';
+import { age, ago, bytes, clock, Command, count, Fault, Field, html, line, Mark, Nothing, Panel, plain, plural, Sure, to, useAction, word } from './parts.js';
 import { useState } from './preact.js';
 
 const PAGE = 50;
@@ -20,7 +20,7 @@ function pretty(body) {
 
 export function Message({ message: m, children }) {
   const dead = m.dead_letter, said = Object.entries(m.properties);
-  return html`<section class="panel message"><header><h2 class="mono">${line(m.message_id ?? `Number ${count(m.id)}`)}</h2></header>
+  return html`<section class="panel message"><header><h2 class="mono">${line(m.message_id ?? `Number ${count(m.id)}`)}</h2><span class="grow"></span>${m.message_id != null && html`<a class="flow" href=${to.message(m.message_id)}>Explain</a>`}</header>
     <dl><dt>Came</dt><dd>${clock(m.arrived)}, ${ago(m.arrived)} ago</dd>${m.expires > 0 && html`<dt>Expires</dt><dd>${clock(m.expires)}</dd>`}
       <dt>Size</dt><dd>${bytes(m.size)}${m.durable ? '' : ', not kept on disk'}</dd>${m.delivery_count > 0 && html`<dt>Failed</dt><dd>${plural(m.delivery_count, 'attempt')}</dd>`}
       <dt>Now</dt><dd>${m.in_delivery ? 'with a client' : 'waits'}</dd>

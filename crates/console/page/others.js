@@ -1,6 +1,6 @@
-// Clients, Activity, Configuration, Explain, and what the search finds.
+// Clients, Activity, Configuration, and what the search finds.
 import { ask, askAll, enc, post, query, useLive, usePath } from './api.js';
-import { age, clock, Command, count, Fault, Field, Head, html, line, Mark, Nothing, Panel, plain, plural, Spark, State, Sure, to, tone, useAction, word } from './parts.js';
+import { age, clock, Command, count, Fault, Field, Head, html, line, Mark, Nothing, Panel, plain, plural, Spark, State, Sure, to, tone, useAction } from './parts.js';
 import { Stores } from './broker.js';
 import { useState } from './preact.js';
 
@@ -53,25 +53,8 @@ export function Configuration({ at, brokers }) {
     <div class="narrow"><${Command} text=${`postroad config diff`}/></div></div>`;
 }
 
-const PARTS = { broker: 'Broker', queue: 'Queue', xmitq: 'Transmission queue' };
-
-/** Where does an address lead, and why? */
-export function Explain({ address, at }) {
-  const [typed, type] = useState(address ?? ''), { data, error } = useLive(() => address ? ask(query('/explain', { address, trace: true }), { at }) : Promise.resolve(null), address ?? '', 0);
-  const go = event => { event.preventDefault(); location.hash = `#/explain/${enc(typed)}` };
-  const stations = data ? [data, ...data.next] : [], last = stations.at(-1), end = last?.result;
-  const title = !last ? 'Where does an address lead, and why?' : last.error ? `It leads nowhere: ${last.error.message}.` : end.place === 'remote' ? `It leads to ${end.name} at ${end.broker}.` : end.place === 'created-by-use' ? `It leads to ${end.name} at ${last.at}, which first use makes.` : `It leads to the ${end.place} ${end.name} at ${last.at}.`;
-  return html`<${Head} title=${title} sub="Type it as a client writes it: orders, orders@munich, queue://orders."/>
-    <form class="state explain" onSubmit=${go}><input class="text mono" aria-label="Address" placeholder="orders@munich" value=${typed} onInput=${e => type(e.target.value)}/><button class="btn main">Explain</button></form><${Fault} error=${error}/>
-    ${stations.length > 0 && html`<div class="stack"><section class="panel route">${stations.map((s, i) => html`<div class="stone"><span class="rail"><svg width="21" height="24" viewBox="0 0 18 20" aria-hidden="true"><path d="M2 19V8a7 7 0 0 1 14 0v11z" fill="var(--ink2)"/></svg></span><div class="said"><b>${s.at}</b> ${i ? 'gets it as' : 'is asked for'} <code>${line(s.address)}</code></div></div>
-        ${s.steps.filter(step => step.matched).map(step => html`<div><span class="rail"><svg class="dot" width="12" height="12" aria-hidden="true"><circle cx="6" cy="6" r="4" fill="var(--panel)" stroke="var(--flow)" stroke-width="2"/></svg></span><div class="said">${PARTS[step.part] ?? step.part} ${step.name && html`<b>${line(step.name)}</b>`}: ${line(step.why)}</div></div>`)}
-        ${s.notes.map(note => html`<div><span class="rail"></span><div class="said">${line(note)}</div></div>`)}`)}
-        <div class="end"><span class="rail"><svg class="dot" width="12" height="12" aria-hidden="true"><circle cx="6" cy="6" r="5" fill=${last.error ? 'var(--bad-mark)' : 'var(--flow)'}/></svg></span><div class="said"><b>${last.error ? last.error.message : `${end.name} at ${end.broker ?? last.at}`}</b></div></div></section>
-      <${Command} text=${`postroad explain ${word(address)}`}/></div>`}`;
-}
-
 /** Stores and clients whose names have to do with what was typed. */
-export const Found = ({ wanted, brokers }) => html`<${Head} title="What is named like '${line(wanted)}'" sub="Queues, channels and clients of all brokers."/>
+export const Found = ({ wanted, brokers }) => html`<${Head} title="What is named like '${line(wanted)}'" sub="Queues, channels and clients of all brokers."><a class="btn" href=${to.message(wanted)}>Find a message with this id</a></${Head}>
   <div class="stack"><${Stores} brokers=${brokers} wanted=${wanted} limit=${50}/><${ClientTable} brokers=${brokers} wanted=${wanted}/></div>`;
 
 /** The login. The password goes to the broker and is not kept here. */

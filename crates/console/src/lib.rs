@@ -29,6 +29,7 @@ files! {
     "dead.js": "text/javascript; charset=utf-8",
     "joins.js": "text/javascript; charset=utf-8",
     "yard.js": "text/javascript; charset=utf-8",
+    "explain.js": "text/javascript; charset=utf-8",
     "others.js": "text/javascript; charset=utf-8",
 }
 

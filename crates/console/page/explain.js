@@ -1,0 +1,84 @@
+// Explain: where is a message, and who had it? Where does an address lead?
+import { ask, enc, query, useLive } from './api.js';
+import { clock, Command, count, Fault, Head, html, line, plural, State, to, word } from './parts.js';
+import { useState } from './preact.js';
+
+const STONE = html`<svg width="21" height="24" viewBox="0 0 18 20" aria-hidden="true"><path d="M2 19V8a7 7 0 0 1 14 0v11z" fill="var(--ink2)"/></svg>`;
+const dot = colour => html`<svg class="dot" width="12" height="12" aria-hidden="true"><circle cx="6" cy="6" r="4" fill="var(--panel)" stroke=${colour} stroke-width="2"/></svg>`;
+const capital = text => text[0].toUpperCase() + text.slice(1);
+
+/** One step of a way. A broker is a milestone. */
+const Step = ({ broker, time, colour = 'var(--flow)', children }) => html`<div class=${broker && 'stone'}>
+  <time>${time && clock(time)}</time><span class="rail">${broker ? STONE : dot(colour)}</span>
+  <div class="said">${broker && html`<b>${line(broker)}</b> `}${children}</div></div>`;
+
+const PARTS = { broker: 'Broker', queue: 'Queue', xmitq: 'Transmission queue' };
+
+function leads({ error, result, at }) {
+  if (error) return `It leads nowhere: ${error.message}.`;
+  if (result.place === 'remote') return `It leads to ${result.name} at ${result.broker}.`;
+  if (result.place === 'created-by-use') return `It leads to ${result.name} at ${at}, which first use makes.`;
+  return `It leads to the ${result.place} ${result.name} at ${at}.`;
+}
+
+function ofAddress(stations) {
+  const last = stations.at(-1);
+  const steps = stations.map((s, i) => html`<${Step} broker=${s.at}>${i ? 'gets it as' : 'is asked for'} <code>${line(s.address)}</code></${Step}>
+    ${s.steps.filter(step => step.matched).map(step => html`<${Step}>${PARTS[step.part] ?? step.part} <b>${line(step.name ?? '')}</b>: ${line(step.why)}</${Step}>`)}
+    ${s.notes.map(note => html`<${Step}>${line(note)}</${Step}>`)}`);
+  if (last.error) steps.push(html`<${Step} colour="var(--bad-mark)"><b>${line(last.error.message)}</b></${Step}>`);
+  return { title: leads(last), steps };
+}
+
+const Joins = ({ joins }) => joins.length > 0 && html`<table class="fates"><tbody>${joins.map(j => html`<tr>
+  <td><${State} state=${j.taken ? 'done' : j.taken === false ? 'no' : 'warn'}>${line(j.destination)}</${State}></td><td>${line(j.reason)}</td></tr>`)}</tbody></table>`;
+
+/** Everything that happened at one broker, in the order of its clock. */
+function happened({ broker, found }) {
+  const stored = found.map(f => [f.arrived, html`<${Step} time=${f.arrived}>
+    ${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored it as ${count(f.event)}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
+  // Each store that has the message knows the same returns.
+  const returns = new Map(found.flatMap(f => f.returns.map((r, i) => [`${i} ${r.time} ${r.client}`, r])));
+  const returned = [...returns.values()].map(r => [r.time, html`<${Step} time=${r.time} colour="var(--warn-mark)">
+    ${capital(line(r.client))} got it from <b>${line(r.store)}</b> and ${r.how}.</${Step}>`]);
+  const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} got it from <b>${line(f.name)}</b>. No answer yet.</${Step}>`));
+  return [...[...stored, ...returned].sort(([a], [b]) => a - b).map(([, step]) => step), ...held];
+}
+
+function ofMessage(stations) {
+  const way = station => station.found[0].passed;
+  const having = stations.filter(s => s.found.length).sort((a, b) => way(a).length - way(b).length);
+  const places = having.flatMap(s => s.found.map(f => ({ ...f, at: s.broker })));
+  const last = places.find(f => f.held_by.length) ?? places.at(-1), unsure = stations.filter(s => !s.complete);
+  const more = places.length > 1 ? `, and in ${plural(places.length - 1, 'more store')}` : '';
+  const title = last ? `It is at ${last.at}, in ${last.name}${more}.${last.held_by.length ? ' A client holds it.' : ''}`
+    : unsure.length ? 'It was not found, but the search is incomplete.' : 'No queue or channel has it. It was consumed, or never came.';
+  const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `got it from ${line(way(s).join(' over '))}` : 'has it'}</${Step}>${happened(s)}`);
+  return { title, steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(s.text.split('\n').at(-1))}</${Step}>`)] };
+}
+
+const QUESTIONS = {
+  message: {
+    chip: 'A message', label: 'Message id', question: 'Where is a message, and why?', hint: 'Type the id that its sender gave it. All brokers are asked.',
+    path: id => query('/explain/message', { id, trace: true }), answer: ofMessage,
+  },
+  address: {
+    chip: 'An address', label: 'Address', question: 'Where does an address lead, and why?', hint: 'Type it as a client writes it: orders, orders@munich, queue://orders.',
+    path: address => query('/explain', { address, trace: true }), answer: ofAddress,
+  },
+};
+
+export function Explain({ what, wanted = '' }) {
+  const kind = what === 'address' ? what : 'message', { label, question, hint, path, answer } = QUESTIONS[kind];
+  const [typed, type] = useState(wanted), { data, error, again } = useLive(async () => wanted && ask(path(wanted)), wanted, 0);
+  const { title, steps } = data ? answer([data, ...data.next]) : { title: question, steps: [] };
+  const go = event => { event.preventDefault(); if (typed === wanted) again(); else location.hash = `#/explain/${kind}/${enc(typed)}` };
+  return html`<${Head} title=${line(title)} sub=${wanted && !data && !error ? 'Asking …' : hint}/>
+    <form class="state explain" onSubmit=${go}>
+      <div class="chips" role="group" aria-label="What to explain">${Object.entries(QUESTIONS).map(([key, { chip }]) => html`
+        <button type="button" aria-pressed=${key === kind} onClick=${() => { location.hash = `#/explain/${key}` }}>${chip}</button>`)}</div>
+      <input class="text mono" aria-label=${label} placeholder=${label} value=${typed} onInput=${e => type(e.target.value)}/><button class="btn main">Explain</button></form>
+    <${Fault} error=${error}/>
+    ${steps.length > 0 && html`<div class="stack"><section class="panel route ${kind === 'message' ? 'timed' : ''}">${steps}</section>
+      <div class="narrow"><${Command} text=${`postroad explain ${kind} ${word(wanted)} --trace`}/></div></div>`}`;
+}

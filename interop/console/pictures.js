@@ -1,0 +1,30 @@
+// Pictures of every page, light and dark, while something is the matter: node pictures.js FOLDER
+
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { findChromium, openPage, PAGES } from './browser.js';
+import { standStill, startNetwork } from './network.js';
+
+const { sites, line, stop } = await startNetwork();
+try {
+  standStill(sites.munich, 'billing-2', 'orders.eu', 8);
+  const clerk = sites.munich.client('clerk');
+  clerk.open_receiver({ source: 'orders.eu', credit_window: 0, autoaccept: false }).add_credit(12);
+  clerk.on('message', ({ delivery }) => delivery.reject({ condition: 'app:unknown', description: 'unknown customer' }));
+  // Curves fill, and a client that stands still becomes an alarm.
+  await pause(100_000);
+  line.set(true);
+  await pause(15_000);
+  const { browser, page } = await openPage(findChromium());
+  for (const name of PAGES) {
+    await page.goto(`${sites.hamburg.url}/#/${name}`);
+    await pause(3_000);
+    for (const [theme, other] of [['light', 'Dark'], ['dark', 'Light']]) {
+      await page.screenshot({ path: join(process.argv[2], `${name.replace(/\W+/g, '-')}-${theme}.png`) });
+      await page.getByRole('button', { name: other, exact: true }).click();
+    }
+  }
+  await browser.close();
+} finally {
+  await stop();
+}
