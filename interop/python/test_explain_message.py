@@ -1,5 +1,7 @@
 """`postroad explain message`: where a message is, and which joins did not take it, over two brokers."""
 
+import re
+
 from harness import eventually, proves
 
 
@@ -23,6 +25,7 @@ def test_a_message_is_followed_over_joins_and_links(make_broker):
     text = said("--trace")
     assert "a: channel 'rates' has it as event 1" in text and "a: queue 'ALL' has it" in text, text
     assert "to US: not taken, because its filter asks for CCY = 'USD'" in text, text
+    assert "b:   it came from a" in text, text
     # A client holds it now.
     held = b.connect().receiver("EU", credit=1)
     held.receive()
@@ -30,3 +33,21 @@ def test_a_message_is_followed_over_joins_and_links(make_broker):
     assert "no queue or channel has it" in a.cli("explain", "message", "other").stdout
     assert a.cli("explain", "message", "other").returncode == 1
     proves("EXP-5")
+
+
+def test_the_clients_that_had_a_message_are_named(broker):
+    broker.queues("jobs")
+    broker.connect().sender("jobs").send("work", id="job-1")
+    crashing = broker.connect("crashing")
+    crashing.receiver("jobs").receive()
+    crashing.drop()
+    strict = broker.connect("strict")
+    message = strict.receiver("jobs").receive()
+    said = broker.cli("explain", "message", "job-1").stdout
+    assert re.search(r"client 'crashing' .* lost its connection.*\n.*client 'strict' .* holds it now", said), said
+    message.reject()
+    strict.round_trip()
+    eventually(lambda: broker.depth("DLQ", "queues"), 1)
+    [dead] = broker.api.must("GET", "explain", "message", query="?id=job-1")["found"]
+    assert [(one["store"], one["how"]) for one in dead["returns"]] == [("jobs", "lost its connection"), ("jobs", "rejected it")]
+    assert dead["held_by"] == []

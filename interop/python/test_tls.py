@@ -50,9 +50,6 @@ def test_proton_speaks_amqps(encrypted):
 
 def test_the_commands_of_the_page_work(encrypted):
     commands = blocks("sh")[1].split("export ", 1)[1].replace(":8161", f":{encrypted.http_port}").replace("tls/ca.pem", encrypted.ca)
-    # The client's commands go to AMQP's usual port, which this broker has not.
-    commands = commands.replace("'hello'", f"'hello' --url amqps://localhost:{encrypted.amqp_port}")
-    commands = commands.replace("--count 1", f"--count 1 --url amqps://localhost:{encrypted.amqp_port}")
     answer = encrypted.shell("export " + commands)
     assert answer.returncode == 0, answer.stderr
     assert "hello" in answer.stdout

@@ -94,7 +94,9 @@ impl Adapter {
         if connect.client_id.is_empty() && connect.version == Version::V3 && !connect.clean {
             return self.turn_away(reason::BAD_CLIENT_ID, "without a client id nobody finds a session again");
         }
-        if let Some(user) = self.certified.take().filter(|_| connect.user.as_deref().is_none_or(str::is_empty)) {
+        if let Some(user) =
+            self.certified.take().filter(|_| connect.user.as_deref().is_none_or(str::is_empty))
+        {
             connect.user = Some(user.into());
         }
         let Some(user) = connect.user.clone() else {

@@ -195,7 +195,11 @@ impl Connection {
             }
             response => {
                 let text = String::from_utf8_lossy(&response.unwrap_or_default()).into_owned();
-                self.events.push_back(if init.mechanism == EXTERNAL { Event::SaslExternal { authzid: text } } else { Event::SaslAnonymous { trace: text } });
+                self.events.push_back(if init.mechanism == EXTERNAL {
+                    Event::SaslExternal { authzid: text }
+                } else {
+                    Event::SaslAnonymous { trace: text }
+                });
                 self.stage = Stage::SaslQuestion;
                 Ok(())
             }

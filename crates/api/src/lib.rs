@@ -7,6 +7,7 @@ mod count;
 mod interest;
 mod network;
 mod overview;
+mod past;
 mod request;
 mod topics;
 mod view;
@@ -18,6 +19,7 @@ pub use network::{LinkOrder, NetworkRequest, RestingView, RouteView};
 pub use overview::{
     Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity,
 };
+pub use past::{Custody, DeletedRequest, DeletedView, ReturnView};
 pub use request::{ConsoleRequest, ObjectChange, Page, Request, Resend, RightOn, Selection, StoreKind};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
 pub use view::{

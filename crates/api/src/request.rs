@@ -412,6 +412,17 @@ pub enum ConsoleRequest {
         /// The message, as AMQP encodes it.
         message: Bytes,
     },
+    /// Asks which clients hold an event, and which have returned its message.
+    Custody {
+        /// The kind of its store.
+        kind: StoreKind,
+        /// The store.
+        name: String,
+        /// The event.
+        event: EventId,
+    },
+    /// Asks about deleted stores.
+    Deleted(crate::DeletedRequest),
     /// Asks for figures that change all the time.
     Count(CountRequest),
     /// Closes a client's connection.

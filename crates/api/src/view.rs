@@ -181,6 +181,13 @@ pub enum Response {
     Status(Box<StatusView>),
     /// Figures that change all the time.
     Counted(Counts),
+    /// The clients that have or had a message.
+    Custody(crate::Custody),
+    /// Deleted stores that can be brought back.
+    Kept {
+        /// In the order of their deletion.
+        items: Vec<crate::DeletedView>,
+    },
     /// The answer of another broker.
     Answered {
         /// As its HTTP interface wrote it.

@@ -1,6 +1,7 @@
 //! The configuration as the broker uses it: typed, complete, every default filled in.
 
 use crate::names::Names;
+use crate::telemetry::{LogSettings, TraceSettings};
 use postroad_api::Written;
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Refusal;
@@ -15,6 +16,9 @@ use std::path::{Path, PathBuf};
 
 /// The data folder used when nothing names one.
 pub const DEFAULT_DATA_DIR: &str = "data";
+
+/// Milliseconds for which deleted stores are kept.
+const KEEP_DELETED: u64 = 24 * 3_600_000;
 
 /// Everything that a broker is told before it starts.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +39,8 @@ pub struct Config {
     pub limits: LimitSettings,
     /// `[log]`.
     pub log: LogSettings,
+    /// `[traces]`.
+    pub traces: TraceSettings,
     /// `[security]`.
     pub security: SecuritySettings,
     /// `[tls]`.
@@ -75,11 +81,16 @@ impl Config {
             development: false,
             file: None,
             data_dir: PathBuf::from(DEFAULT_DATA_DIR),
-            broker: BrokerSettings { name: broker_name.to_owned(), ..BrokerSettings::default() },
+            broker: BrokerSettings {
+                name: broker_name.to_owned(),
+                keep_deleted: KEEP_DELETED,
+                ..BrokerSettings::default()
+            },
             dead_letters: DeadLetterSettings::default(),
             storage: StorageSettings::default(),
             limits: LimitSettings::default(),
             log: LogSettings::default(),
+            traces: TraceSettings::default(),
             security: SecuritySettings::default(),
             tls: TlsSettings::default(),
             listeners: Vec::new(),
@@ -107,11 +118,12 @@ impl Config {
             {
                 *path = folder.join(&*path).display().to_string();
             }
-for key in ["password_file", "certificate", "key"] {
-            let auth = defined.written.settings.get_mut("auth");
-            if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut(key)) {
- *path = folder.join(&*path).display().to_string();
-}            }
+            for key in ["password_file", "certificate", "key"] {
+                let auth = defined.written.settings.get_mut("auth");
+                if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut(key)) {
+                    *path = folder.join(&*path).display().to_string();
+                }
+            }
         }
     }
 }
@@ -177,49 +189,6 @@ impl Default for LimitSettings {
             max_frame_size: 64 << 10,
             idle_timeout: 60_000,
             login_timeout: 10_000,
-        }
-    }
-}
-
-/// `[log]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct LogSettings {
-    /// The least severe level that is written.
-    pub level: LogLevel,
-}
-
-impl Default for LogSettings {
-    fn default() -> Self {
-        Self { level: LogLevel::Info }
-    }
-}
-
-/// How much is logged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LogLevel {
-    /// An error.
-    Error,
-    /// And what may need attention.
-    Warn,
-    /// And what happened that an operator wants to know.
-    Info,
-    /// And what each part decided.
-    Debug,
-    /// And every frame.
-    Trace,
-}
-
-impl LogLevel {
-    /// The word, as logging filters take it.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warn => "warn",
-            Self::Info => "info",
-            Self::Debug => "debug",
-            Self::Trace => "trace",
         }
     }
 }

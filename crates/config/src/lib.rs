@@ -24,12 +24,12 @@ mod read;
 mod save;
 mod source;
 mod table;
+mod telemetry;
 mod value;
 
 pub use config::{
     Config, DEFAULT_DATA_DIR, DeadLetterCompat, DeadLetterSettings, Definition, LimitSettings, Listener,
-    LogLevel, LogSettings, Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings,
-    User,
+    Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,
 };
 pub use diagnostic::{Diagnostic, Report, Severity};
 pub use example::example;
@@ -37,6 +37,7 @@ pub use load::{Options, host_name, load, parse};
 pub use postroad_model::refusal::Code;
 pub use save::{Saved, save};
 pub use source::Position;
+pub use telemetry::{LogFormat, LogLevel, LogSettings, TraceSettings};
 
 #[cfg(test)]
 mod tests;

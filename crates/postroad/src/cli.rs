@@ -8,7 +8,7 @@ use crate::commands::operators::OperatorCommand;
 use crate::commands::print;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use postroad_config::Listener;
+use postroad_config::{Listener, LogFormat, LogSettings};
 use postroad_server::{EngineThread, ServeOptions};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -17,9 +17,8 @@ const ABOUT: &str = "Postroad, a federated message broker";
 
 const AFTER_HELP: &str = "\
 Environment:
-  POSTROAD_URL       The broker: http://HOST[:8161] for operators' commands,
-                     amqp://HOST[:5672] for clients' commands; each takes the
-                     host of the other form, and its own port. With TLS:
+  POSTROAD_URL       The broker: http://HOST[:8161] for all commands, or
+                     amqp://HOST[:5672] for those of clients. With TLS:
                      https:// and amqps://.
   POSTROAD_CA        With TLS: the authority of the broker's certificate, a
                      PEM file; else the system's authorities count.
@@ -118,6 +117,9 @@ struct ServeCommand {
     /// Let other machines connect without a login; for closed networks only
     #[arg(long)]
     allow_open_remote: bool,
+    /// Write each line of the log as a JSON object; overrides the configuration
+    #[arg(long)]
+    log_json: bool,
     /// Where the engine runs, for measurements: on a thread of its own, or on the reactor's
     #[arg(long, value_name = "own|reactor", hide = true, value_parser = engine_thread)]
     engine_thread: Option<EngineThread>,
@@ -152,8 +154,12 @@ impl Cli {
 
 impl ServeCommand {
     fn run(self) -> Outcome {
+        let mut log = log_settings(self.config.as_deref());
+        if self.log_json {
+            log.format = LogFormat::Json;
+        }
         // To be dropped last: it writes what is still to be logged.
-        let _log = postroad_server::logging::start(level(self.config.as_deref()))
+        let _log = postroad_server::logging::start(&log)
             .map_err(|error| Failure::failed(format!("the log can't be started: {error}")))?;
         let options = ServeOptions {
             config_file: self.config,
@@ -182,15 +188,15 @@ fn completions(shell: Shell) -> Outcome {
     print::line(String::from_utf8_lossy(&script).trim_end())
 }
 
-/// The level of the configuration, whatever else is in it: a file that can't be used says so when the broker starts, not here.
-fn level(config: Option<&Path>) -> &'static str {
+/// `[log]` of the configuration, whatever else is in it: a file that can't be used says so when the broker starts, not here.
+fn log_settings(config: Option<&Path>) -> LogSettings {
     let options = postroad_config::Options {
         allow_open_remote: true,
         stores_elsewhere: true,
         ..postroad_config::Options::default()
     };
     let read = config.and_then(|file| postroad_config::load(file, &options).0);
-    read.map_or("info", |config| config.log.level.as_str())
+    read.map(|config| config.log).unwrap_or_default()
 }
 
 #[cfg(test)]

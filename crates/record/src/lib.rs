@@ -165,6 +165,13 @@ pub enum Work {
         /// Which store.
         store: StoreKey,
     },
+    /// Keeps a deleted store, so that an operator can bring it back; its name is free already.
+    Keep {
+        /// Which store.
+        store: StoreKey,
+        /// When it goes for good.
+        until: WallMs,
+    },
 }
 
 /// One durable change.
@@ -655,5 +662,12 @@ pub enum Record {
         session: SessionKey,
         /// What.
         change: SessionChange,
+    },
+    /// A deleted store that was kept is there again. Its job ends.
+    StoreUndeleted {
+        /// Which store.
+        store: StoreKey,
+        /// Its name from now on.
+        name: String,
     },
 }

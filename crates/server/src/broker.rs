@@ -16,6 +16,7 @@ use crate::http::{
 use crate::listener::{Connections, accept, bind};
 use crate::loader::Loader;
 use crate::login::{Logins, Users};
+use crate::observe::Observer;
 use crate::storage::Storage;
 use crate::tls::Certificates;
 use crate::websocket::{self, Upgraded};
@@ -167,7 +168,9 @@ impl Broker {
         let loader = Loader::start(reader, to_engine.clone()).map_err(ServeError::Thread)?;
         let (dialler, dials) = mpsc::unbounded_channel();
         let (remote, asked) = mpsc::unbounded_channel();
-        let helpers = Helpers { loader, dials: dialler, remote };
+        let observer =
+            Observer::start(config, info.statistics.timings.clone()).map_err(ServeError::Thread)?;
+        let helpers = Helpers { loader, dials: dialler, remote, observer };
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(part);
         let (report, ended) = oneshot::channel();
@@ -420,7 +423,11 @@ async fn serve_http(
     sockets: mpsc::UnboundedSender<Upgraded>,
     stop: watch::Receiver<bool>,
 ) {
-    tokio::task::spawn_local(info.statistics.clone().keep(handle.clone(), certificates.clone(), stop.clone()));
+    tokio::task::spawn_local(info.statistics.clone().keep(
+        handle.clone(),
+        certificates.clone(),
+        stop.clone(),
+    ));
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let routes = crate::http::remote_router(handle.clone(), info.clone());
     tokio::task::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));

@@ -290,6 +290,7 @@ impl ReadFile {
             ("[storage]", started.storage != config.storage),
             ("[limits]", started.limits != config.limits),
             ("[log]", started.log != config.log),
+            ("[traces]", started.traces != config.traces),
             ("[security]", started.security != config.security),
             ("[[listener]]", started.listeners != config.listeners),
         ];

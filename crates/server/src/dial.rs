@@ -112,7 +112,11 @@ struct Peer {
 }
 
 /// Connects to an address of a link.
-async fn connect(address: &str, link: &LinkSettings, certificates: &Certificates) -> Result<(Peer, Connected), String> {
+async fn connect(
+    address: &str,
+    link: &LinkSettings,
+    certificates: &Certificates,
+) -> Result<(Peer, Connected), String> {
     let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
     let connecting = async {
         let Endpoint { transport, tls, host, port, path } = endpoint;
@@ -120,8 +124,11 @@ async fn connect(address: &str, link: &LinkSettings, certificates: &Certificates
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
-        let wire =
-            if tls { Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?) } else { Wire::Plain(stream) };
+        let wire = if tls {
+            Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)
+        } else {
+            Wire::Plain(stream)
+        };
         let connected = match (transport, wire) {
             (Transport::Tcp, Wire::Plain(stream)) => Connected::Tcp(stream),
             (Transport::Tcp, Wire::Tls(stream)) => Connected::Tls(stream),

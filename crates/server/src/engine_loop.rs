@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use crate::cluster::Part;
 use crate::http::AdminCall;
 use crate::loader::Loader;
+use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
 use postroad_engine::{Command, ConnId, Effect, Loaded, RemoteRequest};
@@ -12,6 +13,7 @@ use postroad_journal::{Event, Writer};
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
 /// Pieces of waiting work done between two looks at the inbox.
@@ -90,6 +92,8 @@ pub(crate) struct Helpers {
     pub(crate) dials: mpsc::UnboundedSender<Dial>,
     /// To who answers operators of other brokers.
     pub(crate) remote: mpsc::UnboundedSender<RemoteRequest>,
+    /// Measures the loop's work.
+    pub(crate) observer: Observer,
 }
 
 /// The engine with its inboxes and the writing threads.
@@ -163,7 +167,10 @@ impl EngineLoop {
                 self.wait(&mut inputs).await?;
             }
             self.take_inputs(&mut inputs)?;
+            let began = Instant::now();
+            self.helpers.observer.inputs(&inputs);
             more = self.turn(&mut inputs)?;
+            self.helpers.observer.timings.turn.record(began.elapsed());
             if self.advance_shutdown()? {
                 if let Some(part) = &mut self.part {
                     part.leave(&mut self.engine, self.clock).await;
@@ -314,13 +321,16 @@ impl EngineLoop {
     }
 
     fn admin_call(&mut self, (request, answer): AdminCall) {
+        let began = Instant::now();
         let reply = self.engine.ask(self.clock.now(), request);
+        self.helpers.observer.timings.request.record(began.elapsed());
         self.calls.insert(reply, answer);
     }
 
     /// Gives the disk what is to be written, and everybody else what they may know.
     fn pass_on(&mut self) -> Result<(), EngineLoopError> {
         if let Some(batch) = self.engine.take_batch() {
+            self.helpers.observer.submitted(batch.last());
             self.writer.submit(batch)?;
         }
         let loads = self.engine.take_loads();
@@ -342,6 +352,7 @@ impl EngineLoop {
             let _ = self.helpers.remote.send(request);
         }
         self.engine.send_ready(|_, route, effects| {
+            self.helpers.observer.effects(&effects);
             // A connection that is just ending has dropped its receiver; its Unregister is on the way.
             let _ = route.send(effects);
         });
@@ -356,7 +367,10 @@ impl EngineLoop {
 
     fn journal_event(&mut self, event: Event) -> Result<(), EngineLoopError> {
         match event {
-            Event::Durable(lsn) => self.engine.became_durable(lsn),
+            Event::Durable(lsn) => {
+                self.helpers.observer.durable(lsn);
+                self.engine.became_durable(lsn);
+            }
             Event::Space => {
                 if std::mem::take(&mut self.disk_full) {
                     tracing::info!("the disk has room again");

@@ -10,7 +10,7 @@
 //! Where to look: `broker` (start and stop), `engine_loop` (the loop around the engine), `storage` (the data folder),
 //! `listener`, `newcomers`, `dial`, `stream`, `tls`, `certificates`, `wire`, `websocket`, `connection` and `buffer` (sockets), `login`, `passwords` and `guesses` (who may come in),
 //! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files),
-//! `stats` (the table of statistics and alarms), [`logging`], [`http`] (REST).
+//! `stats` (the table of statistics and alarms), `observe` (histograms and traces), [`logging`], [`http`] (REST).
 
 mod adapter;
 mod broker;
@@ -30,6 +30,7 @@ mod loader;
 pub mod logging;
 mod login;
 mod newcomers;
+mod observe;
 mod offline;
 mod passwords;
 mod starting;
@@ -41,11 +42,11 @@ mod websocket;
 mod wire;
 
 pub use broker::Broker;
+pub use certificates::check_certificates;
 pub use cluster::MemberError;
 pub use login::{Caller, LoginError, Logins, Users, Via};
 pub use offline::{check_data, separate};
 pub use storage::{BACKUP, StorageError};
-pub use certificates::check_certificates;
 
 use broker::{bind_all, setup};
 use clock::Clock;
@@ -161,7 +162,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     // Before anything is served: a signal that comes right after the start must not end the process unheard.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signal)?;
     let clock = Clock::new();
-    let mut reading = starting::answer_during(&config, || Storage::read(&config.data_dir, setup(&config, clock)))?;
+    let mut reading =
+        starting::answer_during(&config, || Storage::read(&config.data_dir, setup(&config, clock)))?;
     let mut bound = None;
     if !options.join.is_empty() && !reading.is_member() {
         if !reading.is_empty() {

@@ -79,7 +79,8 @@ impl Users {
     pub(crate) fn read(config: &Config) -> Result<Self, ServeError> {
         let read = |user: &postroad_config::User| {
             let written = user.password.as_ref().map(postroad_config::Password::read).transpose();
-            let written = written.map_err(|source| ServeError::Password { user: user.name.clone(), source })?;
+            let written =
+                written.map_err(|source| ServeError::Password { user: user.name.clone(), source })?;
             let password = written.map_or(Password::Absent, |text| Password::Written(Code::of(&text)));
             let (groups, brokers) = (user.groups.as_slice().into(), user.speaks_for().into());
             let certificate = user.certificate;
@@ -93,7 +94,10 @@ impl Users {
         let user = |(name, settings): (String, UserSettings)| {
             let UserSettings { password, certificate, groups, brokers, invited_until } = settings;
             let password = Password::kept(password);
-            (name, User { password, certificate, groups: groups.into(), brokers: brokers.into(), invited_until })
+            (
+                name,
+                User { password, certificate, groups: groups.into(), brokers: brokers.into(), invited_until },
+            )
         };
         Self { known: users.into_iter().map(user).collect() }
     }
@@ -111,7 +115,16 @@ impl FromIterator<(String, String)> for Users {
     fn from_iter<T: IntoIterator<Item = (String, String)>>(users: T) -> Self {
         let user = |(name, password): (String, String)| {
             let password = Password::Written(Code::of(&password));
-            (name, User { password, certificate: false, groups: Arc::default(), brokers: Arc::default(), invited_until: 0 })
+            (
+                name,
+                User {
+                    password,
+                    certificate: false,
+                    groups: Arc::default(),
+                    brokers: Arc::default(),
+                    invited_until: 0,
+                },
+            )
         };
         Self { known: users.into_iter().map(user).collect() }
     }

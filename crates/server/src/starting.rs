@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
 use postroad_config::{Config, Protocol};
-use postroad_model::refusal::Code;
 use serde_json::json;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -53,7 +52,7 @@ async fn answer(config: &Config, mut over: watch::Receiver<bool>) -> Result<(), 
 fn routes() -> Router {
     let not_yet = || async {
         let message = "the broker is reading its journal: try again";
-        let body = json!({ "code": Code::Unavailable.as_str(), "message": message, "object": "broker" });
+        let body = json!({ "code": "UNAVAILABLE", "message": message, "object": "broker" });
         (StatusCode::SERVICE_UNAVAILABLE, Json(body))
     };
     Router::new().route("/healthz", get(|| async { Json(json!({ "status": "ok" })) })).fallback(not_yet)

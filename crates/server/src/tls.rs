@@ -33,12 +33,22 @@ impl Certificates {
     }
 
     /// The same, and shows the certificate of a link's login, if that has one. The files are read for each call.
-    pub(crate) async fn connect_as(&self, stream: TcpStream, host: &str, ca: &str, auth: Option<&LinkAuth>) -> Result<Box<Tls>, String> {
+    pub(crate) async fn connect_as(
+        &self,
+        stream: TcpStream,
+        host: &str,
+        ca: &str,
+        auth: Option<&LinkAuth>,
+    ) -> Result<Box<Tls>, String> {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("'{host}' is no host name"))?;
         let (usual, ca) = (self.trust(), ca.to_owned());
         let own = auth.and_then(|auth| auth.certificate.clone().zip(auth.key.clone()));
         let read = move || -> Result<Trust, FileError> {
-            let trust = if ca.is_empty() { usual.unwrap_or_else(Trust::of_system) } else { Trust::of_file(ca.as_ref())? };
+            let trust = if ca.is_empty() {
+                usual.unwrap_or_else(Trust::of_system)
+            } else {
+                Trust::of_file(ca.as_ref())?
+            };
             let Some((certificate, key)) = own else { return Ok(trust) };
             Ok(trust.showing(Identity::read(certificate.as_ref(), key.as_ref())?))
         };
@@ -187,8 +197,15 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             Some(path)
         };
-        let (certificate, key) = (write("broker.pem", &made.broker.certificate), write("broker.key", &made.broker.key));
-        Certificates::read(&TlsSettings { certificate, key, ca: write("ca.pem", &made.authority.certificate), ..TlsSettings::default() }).unwrap()
+        let (certificate, key) =
+            (write("broker.pem", &made.broker.certificate), write("broker.key", &made.broker.key));
+        Certificates::read(&TlsSettings {
+            certificate,
+            key,
+            ca: write("ca.pem", &made.authority.certificate),
+            ..TlsSettings::default()
+        })
+        .unwrap()
     }
 
     async fn pair() -> (TcpStream, TcpStream) {

@@ -41,7 +41,9 @@ pub fn reason(error: &io::Error) -> Option<String> {
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::BadCertificate) => {
             "the other end does not trust our certificate".to_owned()
         }
-        Error::AlertReceived(AlertDescription::CertificateExpired) => "our certificate has expired".to_owned(),
+        Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            "our certificate has expired".to_owned()
+        }
         Error::AlertReceived(AlertDescription::CertificateRevoked) => "our certificate is revoked".to_owned(),
         other => other.to_string(),
     })

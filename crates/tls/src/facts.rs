@@ -35,7 +35,8 @@ impl Facts {
     /// Reads a certificate; `None` if it is damaged.
     #[must_use]
     pub fn of_der(certificate: &[u8]) -> Option<Self> {
-        let parts = |der: &[u8]| yasna::parse_der(der, |all| all.collect_sequence_of(|one| one.read_der())).ok();
+        let parts =
+            |der: &[u8]| yasna::parse_der(der, |all| all.collect_sequence_of(|one| one.read_der())).ok();
         let signed = parts(parts(certificate)?.first()?)?;
         let [_version, _serial, _algorithm, _issuer, validity, subject, _key, rest @ ..] = &signed[..] else {
             return None;

@@ -23,9 +23,10 @@ impl Identity {
         let secret =
             PrivateKeyDer::from_pem_file(key).map_err(|error| FileError::pem(key, "private key", &error))?;
         let pair = CertifiedKey::from_der(chain, secret, &provider()).map_err(|error| match error {
-            Error::InconsistentKeys(_) => {
-                FileError::new(key, format!("it is not the key of the certificate in {}", certificate.display()))
-            }
+            Error::InconsistentKeys(_) => FileError::new(
+                key,
+                format!("it is not the key of the certificate in {}", certificate.display()),
+            ),
             Error::InvalidCertificate(wrong) => {
                 FileError::new(certificate, format!("the certificate is damaged: {wrong}"))
             }

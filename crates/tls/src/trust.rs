@@ -99,7 +99,8 @@ impl ClientAuthorities {
 }
 
 fn revocation_lists(file: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
-    let read = CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let read =
+        CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let lists = read.map_err(|error| FileError::pem(file, "revocation list", &error))?;
     if lists.is_empty() {
         return Err(FileError::new(file, "it holds no revocation list (-----BEGIN X509 CRL-----)"));

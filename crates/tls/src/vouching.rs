@@ -70,7 +70,8 @@ mod tests {
             (crate::make(&["hamburg".into()]).unwrap(), crate::make(&["hamburg".into()]).unwrap());
         let (certificate, ca) = (folder.path().join("broker.pem"), folder.path().join("ca.pem"));
         std::fs::write(&certificate, &ours.broker.certificate).unwrap();
-        std::fs::write(&ca, format!("{}{}", other.authority.certificate, ours.authority.certificate)).unwrap();
+        std::fs::write(&ca, format!("{}{}", other.authority.certificate, ours.authority.certificate))
+            .unwrap();
         let vouching = Vouching::read(&certificate, &ca).unwrap();
         assert_eq!(vouching.authority_for("hamburg").unwrap(), &*vouching.authorities[1]);
         let why = vouching.authority_for("munich").unwrap_err();

@@ -35,7 +35,7 @@ class Client:
     """One connection with one session."""
 
     def __init__(self, port, container=None, user=None, password=None, desired=(), max_frame=None, idle_s=None,
-                 channel_max=None, properties=None, open_now=True, tls=None):
+                 channel_max=None, properties=None, open_now=True, tls=None, external=False):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
@@ -56,6 +56,8 @@ class Client:
         if idle_s:
             self.transport.idle_timeout = idle_s
         self._authenticate(user, password)
+        if external:
+            self.transport.sasl().allowed_mechs("EXTERNAL")
         self.transport.bind(self.connection)
         self.links = 0
         self.session = None

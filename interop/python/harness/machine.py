@@ -12,7 +12,7 @@ from harness.broker import BINARY
 # `postroad serve … &` on a page is typed, and then its reader waits until the broker says that it serves.
 PRELUDE = """
 set -euo pipefail
-trap 'kill $(jobs -p) 2>/dev/null; cat broker-*.log' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true; cat broker-*.log' EXIT
 brokers=0
 serving() {
   for _ in {1..600}; do
@@ -28,7 +28,7 @@ def run_alone(command, folder, timeout=120):
     """Run a command in `folder`, with `postroad` in the path and only a loopback interface of its own."""
     namespace = ["unshare", "--net"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--net"]
     path = f"{pathlib.Path(BINARY).parent}:{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "PYTHON": sys.executable}
+    environment = {**os.environ, "PATH": path, "PYTHON": sys.executable, "XDG_CONFIG_HOME": str(folder)}
     return subprocess.run(
         [*namespace, "bash", "-c", 'ip link set lo up && exec "$@"', "-", *map(str, command)], cwd=folder,
         env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout,
@@ -41,7 +41,7 @@ def page_as_script(text):
     for kind, code in re.findall(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         name = re.match(r"# ([\w.-]+)\n", code)
         if kind == "sh":
-            script.append(re.sub(r"^(postroad serve .*?) ?&$", _served, code, flags=re.MULTILINE))
+            script.append(re.sub(r"^(postroad serve [^>\n]*?) ?&$", _served, code, flags=re.MULTILINE))
         elif name:
             script.append(f"cat > {name[1]} <<< {shlex.quote(code)}\n")
     return "\n".join(script)

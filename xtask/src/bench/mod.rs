@@ -17,6 +17,7 @@ mod rabbitmq;
 mod servers;
 mod stores;
 mod table;
+mod watching;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -175,6 +176,7 @@ impl Options {
             .map(|line| line.id)
             .chain(pairs::PAIRS.iter().map(|pair| pair.id))
             .chain(OTHER_LINES)
+            .chain(["watching"])
             .collect();
         match options.only.iter().find(|id| !known.contains(&id.as_str())) {
             Some(unknown) => Err(format!("there is no line `{unknown}`; there are {}", known.join(", "))),
@@ -204,6 +206,9 @@ impl Bench {
         }
         if options.wants("store") {
             rows.extend(stores::measure(self)?);
+        }
+        if options.wants("watching") {
+            rows.push(watching::measure(self)?);
         }
         Ok(rows)
     }

@@ -36,9 +36,16 @@ pub(super) fn check(draft: &Draft, allow_open_remote: bool, sink: &Sink<'_>) {
             }
         }
     }
-    for user in draft.users.iter().filter(|user| user.value.certificate && draft.config.tls.client_ca.is_none()) {
+    for user in
+        draft.users.iter().filter(|user| user.value.certificate && draft.config.tls.client_ca.is_none())
+    {
         let message = "this user logs in with a certificate, and [tls] names no authority for clients";
-        sink.error(Code::MissingKey, user.places.of("certificate"), message, "write [tls] client_ca = \"FILE\"");
+        sink.error(
+            Code::MissingKey,
+            user.places.of("certificate"),
+            message,
+            "write [tls] client_ca = \"FILE\"",
+        );
     }
     if security.mode == SecurityMode::Secure && draft.users.is_empty() {
         let message = "logins are demanded and there are no users, so nobody can log in";

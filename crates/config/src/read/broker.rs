@@ -3,11 +3,11 @@
 
 use super::{Defined, check_name, set};
 use crate::config::{
-    Config, LimitSettings, LogSettings, Password, SecurityMode, SecuritySettings, StorageSettings,
-    TlsSettings, User,
+    Config, LimitSettings, Password, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,
 };
 use crate::source::Located;
 use crate::table::{Places, Table};
+use crate::telemetry::{LogSettings, TraceSettings};
 use crate::value::quote;
 use postroad_model::name;
 use postroad_model::refusal::Code;
@@ -60,6 +60,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     set(&mut broker.spool_max_events, table.integer("spool_max_events", 1..=u64::from(u32::MAX)));
     set(&mut broker.spool_max_bytes, table.size("spool_max_bytes", 1..=1 << 50));
     set(&mut broker.transaction_timeout, table.duration("transaction_timeout"));
+    set(&mut broker.keep_deleted, table.duration("keep_deleted"));
     set(&mut broker.max_scheduled, table.integer("max_scheduled", 1..=u64::from(u32::MAX)));
     set(&mut broker.max_topic_bytes, table.integer("max_topic_bytes", 1..=65_535));
     set(&mut broker.max_levels, table.integer("max_levels", 1..=1_024));
@@ -228,6 +229,19 @@ fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u64> {
 /// Reads `[log]`.
 pub(super) fn log(mut table: Table<'_>, log: &mut LogSettings) {
     set(&mut log.level, table.word("level"));
+    set(&mut log.format, table.word("format"));
+    table.finish();
+}
+
+/// Reads `[traces]`.
+pub(super) fn traces(mut table: Table<'_>, traces: &mut TraceSettings) {
+    if let Some(url) = table.text("endpoint") {
+        if !matches!(url.value.split_once("://"), Some(("http" | "https", host)) if !host.is_empty()) {
+            let advice = "write the collector's URL for OTLP over HTTP, such as \"http://127.0.0.1:4318\"";
+            table.bad_value("endpoint", url.span, "is no HTTP URL", advice);
+        }
+        traces.endpoint = Some(url.value);
+    }
     table.finish();
 }
 
@@ -251,7 +265,13 @@ pub(super) fn tls(mut table: Table<'_>, tls: &mut TlsSettings) {
         }
         Some(PathBuf::from(written.value))
     };
-    *tls = TlsSettings { certificate: file("certificate"), key: file("key"), ca: file("ca"), client_ca: file("client_ca"), client_crl: file("client_crl") };
+    *tls = TlsSettings {
+        certificate: file("certificate"),
+        key: file("key"),
+        ca: file("ca"),
+        client_ca: file("client_ca"),
+        client_crl: file("client_crl"),
+    };
     if tls.client_crl.is_some() && !table.has("client_ca") {
         table.missing(Code::MissingKey, "client_ca", "\"the file of the authority that made the list\"");
     }
@@ -308,12 +328,12 @@ pub(super) fn user(mut table: Table<'_>) -> Option<Defined<User>> {
     }
     let places = table.finish();
     if password.is_none() && !certificate {
- return None;
-}
+        return None;
+    }
     let value = User {
         name: written?.value,
         password,
-certificate,
+        certificate,
         link,
         brokers: brokers.into_iter().map(|broker| broker.value).collect(),
         groups: groups.unwrap_or_else(|| vec!["admin".to_owned()]),

@@ -84,6 +84,15 @@ fn definition<S>(defined: Defined<Thing<S>>) -> Definition {
     defined.value.definition
 }
 
+fn telemetry(root: &mut Table<'_>, config: &mut Config) {
+    if let Some(table) = root.table("log", "[log]") {
+        broker::log(table, &mut config.log);
+    }
+    if let Some(table) = root.table("traces", "[traces]") {
+        broker::traces(table, &mut config.traces);
+    }
+}
+
 /// Reads a whole file.
 pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     let mut config = Config::with_file(broker_name);
@@ -113,9 +122,7 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     for table in root.tables("zone", "[[zone]]") {
         broker::zone(table, &mut config.broker);
     }
-    if let Some(table) = root.table("log", "[log]") {
-        broker::log(table, &mut config.log);
-    }
+    telemetry(&mut root, &mut config);
     let rules = root.tables("dlq_rule", "[[dlq_rule]]");
     config.broker.dead_letter_rules = rules.into_iter().filter_map(broker::dead_letter_rule).collect();
     let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();

@@ -27,7 +27,10 @@ fn read_back<S: Settings>(config: &Config, name: &str) -> S {
 #[test]
 fn an_empty_file_means_the_defaults() {
     let config = sound("");
-    assert_eq!(config.broker, BrokerSettings { name: "A".into(), ..BrokerSettings::default() });
+    assert_eq!(
+        config.broker,
+        BrokerSettings { name: "A".into(), keep_deleted: 86_400_000, ..BrokerSettings::default() }
+    );
     assert_eq!(config.listeners, Listener::loopback());
     assert_eq!(config.security.mode, SecurityMode::Open);
     assert!(!config.development);
@@ -95,6 +98,7 @@ fn every_key_of_the_broker_arrives() {
         cache: 7 << 20,
         max_topic_bytes: 512,
         max_levels: 16,
+        keep_deleted: 86_400_000,
         ..BrokerSettings::default()
     };
     assert_eq!(config.broker, broker);
@@ -127,7 +131,7 @@ fn users_and_listeners_arrive() {
         [User {
             name: "u".into(),
             password: Some(Password::Environment("U".into())),
-certificate: false,
+            certificate: false,
             link: true,
             brokers: vec!["munich".into()],
             groups: vec!["bridges".into()],
@@ -156,7 +160,7 @@ fn users_are_there_to_be_asked_for() {
     let user = |name: &str, variable: &str, link| User {
         name: name.into(),
         password: Some(Password::Environment(variable.into())),
-certificate: false,
+        certificate: false,
         link,
         brokers: Vec::new(),
         groups: vec!["admin".into()],

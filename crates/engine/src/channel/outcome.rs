@@ -43,6 +43,8 @@ impl Broker {
             Settlement::Rejected { reason } => {
                 for &(_, id) in closed {
                     let text = reason.clone().unwrap_or_else(|| self.rejected_by(consumer));
+                    let event = (self.storage.state.readers[key].store, id);
+                    self.clients.remember_return(&self.storage.state, consumer, event, "rejected it");
                     self.dead_letter_from_reader(key, id, Code::Rejected, &text);
                 }
             }
@@ -63,6 +65,7 @@ impl Broker {
             return;
         }
         let store = reader.store;
+        self.clients.remember_return(&self.storage.state, consumer, (store, id), back.action());
         let back = if self.storage.state.is_over(store, id) { Return::Released } else { back };
         let Attempts { failed, counted, after } = reader.attempts.get(&id).copied().unwrap_or_default();
         let (held, ahead) = (Tries { failed, counted }, u32::from(reader.counted_ahead.contains(&id)));

@@ -137,6 +137,11 @@ impl Consumer {
         held.next().map(|(tag, _)| *tag)
     }
 
+    /// Whether it was sent this event and has not answered.
+    pub(crate) fn holds(&self, id: EventId) -> bool {
+        self.open.entries.iter().any(|(_, event)| *event == Some(id))
+    }
+
     /// Whether it takes only some messages, so that it must be asked about each.
     #[must_use]
     pub(crate) fn is_selective(&self) -> bool {

@@ -9,6 +9,7 @@ pub(crate) mod place;
 pub(crate) mod post;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
+pub(crate) mod returns;
 pub(crate) mod settle;
 pub(crate) mod withheld;
 
@@ -31,6 +32,7 @@ pub(crate) struct Clients {
     pub(crate) on_the_way: i64,
     /// Producers that get no credit because the messages held take as much memory as they may.
     pub(crate) starved: BTreeSet<ProducerKey>,
+    returns: returns::Returns,
 }
 
 impl Clients {

@@ -5,6 +5,7 @@ mod configure;
 mod counts;
 mod dead_letters;
 mod definitions;
+pub(crate) mod deleted;
 mod excerpt;
 mod interest;
 mod joins;
@@ -159,6 +160,11 @@ impl Engine {
                 self.storage().new_join(name, settings)?;
                 Response::Done
             }
+            ConsoleRequest::Custody { kind, name, event } => {
+                let store = self.state().store_key(kind, &name)?;
+                Response::Custody(self.broker.clients.custody(self.state(), store, event))
+            }
+            ConsoleRequest::Deleted(request) => deleted::answer(self, request)?,
             ConsoleRequest::Count(request) => self.count(request),
             ConsoleRequest::CloseClient { number, by } => self.close_client(number, &by)?,
             ConsoleRequest::AskBroker { broker, text } => {

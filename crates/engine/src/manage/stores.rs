@@ -15,6 +15,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, QueueSettings};
 use postroad_model::suggest::{did_you_mean, nearest_in};
 use postroad_record::{MadeBy, Record, StoreDefinition, Work};
+use std::ops::Bound;
 
 impl Engine {
     pub(super) fn put_channel(
@@ -119,7 +120,8 @@ impl Engine {
             StoreKind::Queue => &self.state().queues,
             StoreKind::Channel => &self.state().channels,
         };
-        let wanted = names.iter().filter(|(name, _)| after.is_none_or(|after| &***name > after));
+        let wanted =
+            names.range::<str, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
         let stores = wanted
             .filter_map(|(_, &key)| self.state().store(key))
             .filter(|store| !State::is_temporary(store));
@@ -166,7 +168,7 @@ impl Engine {
         for join in joins {
             self.broker.end_join(join);
         }
-        self.broker.delete_store_now(key);
+        super::deleted::delete(&mut self.broker, key);
         Ok(Response::Deleted { name })
     }
 
@@ -248,7 +250,7 @@ pub(super) fn selection_range(selection: &Selection, name: &str) -> Result<(Even
     Ok((from, to.min(EventId::MAX - 1)))
 }
 
-fn check_dead_event_store(name: &str, dead_event_store: Option<&str>) -> Result<(), Refusal> {
+pub(super) fn check_dead_event_store(name: &str, dead_event_store: Option<&str>) -> Result<(), Refusal> {
     if dead_event_store == Some(name) {
         let text = format!("'{name}' can't be its own dead event store: name another one");
         return Err(Refusal::new(Code::DesSelf, name, text));

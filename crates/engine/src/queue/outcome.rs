@@ -42,6 +42,7 @@ impl Broker {
             Settlement::Rejected { reason } => {
                 for &(_, id) in closed {
                     let text = reason.clone().unwrap_or_else(|| self.rejected_by(consumer));
+                    self.clients.remember_return(&self.storage.state, consumer, (key, id), "rejected it");
                     self.dead_letter_from_queue(key, id, Code::Rejected, &text);
                 }
             }
@@ -70,6 +71,7 @@ impl Broker {
         let back = if self.storage.state.is_expired(key, id) { Return::Released } else { back };
         let store = &self.storage.state.stores[key];
         let Some(entry) = store.log.get(id).filter(|entry| entry.hold == Hold::Delivered) else { return };
+        self.clients.remember_return(&self.storage.state, consumer, (key, id), back.action());
         let queue = store.expect_queue();
         let settings = &queue.settings.redelivery;
         let (held, on_disk) = (Tries { failed: entry.failed, counted: entry.counted }, entry.on_disk);

@@ -129,6 +129,7 @@ impl Storage {
             store @ (Record::StoreCreated { .. }
             | Record::StoreAltered { .. }
             | Record::StoreDeleted { .. }
+            | Record::StoreUndeleted { .. }
             | Record::StoreUidRenewed { .. }
             | Record::IdsReserved { .. }
             | Record::OriginTaken { .. }
@@ -197,6 +198,7 @@ impl Storage {
                 self.note_channel(store);
             }
             Record::StoreDeleted { store } => self.state.drop_store(store),
+            Record::StoreUndeleted { store, name } => self.apply_undeleted(store, &name),
             Record::StoreUidRenewed { store, uid, from } => {
                 self.state.stores.renew_identity(store, uid, from);
             }
@@ -229,6 +231,16 @@ impl Storage {
                 }
             }
             other => unreachable!("{other:?} is no record about a store"),
+        }
+    }
+
+    fn apply_undeleted(&mut self, key: StoreKey, name: &str) {
+        let Some(mut store) = self.state.stores.take(key) else { return };
+        (store.name, store.deleted) = (name.into(), false);
+        self.state.jobs.retain(|_, job| job.store() != Some(key));
+        self.state.insert_store(*store);
+        if self.state.takes_commands(key) {
+            self.renew_streams();
         }
     }
 

@@ -59,7 +59,15 @@ impl Broker {
     /// Removes a store with everything that refers to it: jobs, named objects, joins that read it, flows, and links of clients.
     pub(crate) fn delete_store_now(&mut self, key: StoreKey) {
         let Some(store) = self.storage.state.store(key) else { return };
-        let (name, durable) = (store.name.to_string(), !store.in_memory);
+        let durable = !store.in_memory;
+        self.isolate_store(key);
+        self.storage.remove_store(key, durable);
+    }
+
+    /// Ends everything that refers to a store.
+    pub(crate) fn isolate_store(&mut self, key: StoreKey) {
+        let store = &self.storage.state.stores[key];
+        let name = store.name.to_string();
         let joins: Vec<JoinKey> = store.joins_out.iter().chain(&store.archives_out).copied().collect();
         // Temporary stores go by the thousand, and each look at all objects would take as long as there are any.
         let has_objects = store.channel().is_some_and(|channel| channel.readers.objects > 0);
@@ -95,7 +103,6 @@ impl Broker {
         if let Some(conn) = owner.and_then(|conn| self.clients.conns.get_mut(&conn)) {
             conn.temporaries.remove(&key);
         }
-        self.storage.remove_store(key, durable);
     }
 
     /// Publishers that were held up for a store may go on.

@@ -92,7 +92,7 @@ impl State {
         for store in &stores {
             visit_store(store, visit);
             self.visit_jobs(|job| store.deleted && job.store() == Some(store.key), visit);
-            if store.remembers_on_disk() && !store.deleted {
+            if store.remembers_on_disk() && !self.is_gone(store) {
                 visit_memory(store, self.now.wall, visit);
             }
         }
@@ -109,7 +109,7 @@ impl State {
         for ((noun, name), text) in &self.said {
             visit(Record::Said { noun: noun.clone(), name: name.clone(), text: text.clone() });
         }
-        let deletes = |job: &Job| matches!(job.work, Work::Delete { .. });
+        let deletes = |job: &Job| matches!(job.work, Work::Delete { .. } | Work::Keep { .. });
         self.visit_jobs(|job| !deletes(job), visit);
         match form {
             Form::Plain => self.visit_body_pages(visit),

@@ -75,7 +75,7 @@ impl Job {
                 (if joins.is_empty() { *from } else { 0 }, filter.as_deref())
             }
             Work::PurgeObject { from, filter, .. } => (*from, filter.as_deref()),
-            Work::Delete { .. } => (0, None),
+            Work::Delete { .. } | Work::Keep { .. } => (0, None),
         };
         // The selector was parsed before the job began.
         let filter = filter.and_then(|text| Selector::parse(text).ok());
@@ -97,7 +97,7 @@ impl Job {
     /// The store that it works on.
     pub(crate) const fn store(&self) -> Option<StoreKey> {
         match self.work {
-            Work::Purge { store, .. } | Work::Delete { store } => Some(store),
+            Work::Purge { store, .. } | Work::Delete { store } | Work::Keep { store, .. } => Some(store),
             Work::PurgeObject { .. } => None,
         }
     }
@@ -106,7 +106,7 @@ impl Job {
     pub(crate) const fn object(&self) -> Option<ObjectKey> {
         match self.work {
             Work::PurgeObject { object, .. } => Some(object),
-            Work::Purge { .. } | Work::Delete { .. } => None,
+            Work::Purge { .. } | Work::Delete { .. } | Work::Keep { .. } => None,
         }
     }
 }
@@ -153,6 +153,10 @@ impl Broker {
 
     /// Does a piece of a job; whether there is more to do.
     pub(crate) fn run_job(&mut self, key: JobKey) -> bool {
+        if let Some(&Job { work: Work::Keep { store, until }, .. }) = self.storage.state.jobs.get(&key) {
+            crate::manage::deleted::wait(self, key, store, until);
+            return false;
+        }
         let Some(mut job) = self.storage.state.jobs.remove(&key) else { return false };
         let more = self.do_piece(&mut job);
         let (durable, stage, at, done) = (job.durable, job.stage, job.at, job.done);
@@ -196,6 +200,7 @@ impl Broker {
                 }
             },
             Work::PurgeObject { object, to, .. } => self.storage.purge_piece_of_object(job, object, to),
+            Work::Keep { .. } => None,
             Work::Delete { store } => {
                 let found = self.storage.state.find(store, job.at, EventId::MAX, |_| Match::Yes);
                 self.take_out(store, &found.ids, Removal::Purged);
@@ -250,7 +255,7 @@ impl Storage {
         let (store, last) = match job.work {
             Work::Purge { store, .. } => (store, job.scheduled),
             Work::Delete { store } => (store, u64::MAX),
-            Work::PurgeObject { .. } => return false,
+            Work::PurgeObject { .. } | Work::Keep { .. } => return false,
         };
         let batch = self.state.settings.job_batch.max(1) as usize;
         let numbers = self.state.first_scheduled(store, last, batch);
@@ -321,7 +326,7 @@ impl Storage {
     /// A job began: live, or before the crash.
     pub(crate) fn insert_job(&mut self, key: JobKey, work: Work, durable: bool) {
         self.state.next_job = self.state.next_job.max(key.0.saturating_add(1));
-        if let Work::Delete { store } = work {
+        if let Work::Delete { store } | Work::Keep { store, .. } = work {
             self.state.free_name(store);
         }
         self.state.jobs.insert(key, Job::new(key, work, durable));
@@ -406,7 +411,8 @@ impl State {
 
     /// The jobs on some things as operators see them, in the order of their beginning.
     pub(crate) fn job_views(&self, of: impl Fn(&Job) -> bool) -> Vec<JobView> {
-        self.jobs.values().filter(|job| of(job)).map(|job| self.job_view(job)).collect()
+        let working = self.jobs.values().filter(|job| !matches!(job.work, Work::Keep { .. }));
+        working.filter(|job| of(job)).map(|job| self.job_view(job)).collect()
     }
 
     fn job_view(&self, job: &Job) -> JobView {
@@ -420,7 +426,7 @@ impl State {
                 let full = state.map(|o| format!("{}::{}", name(o.store), o.name)).unwrap_or_default();
                 ("purge", full, Some((*from, *to)), filter)
             }
-            Work::Delete { store } => ("delete", name(*store), None, &None),
+            Work::Delete { store } | Work::Keep { store, .. } => ("delete", name(*store), None, &None),
         };
         JobView {
             id: job.key.0,

@@ -4,12 +4,13 @@
 use super::Draft;
 use super::broker::Broker;
 use super::script::{attempt, continue_with};
-use crate::admin::{Request, Selection, StoreKind};
+use crate::admin::{ConsoleRequest, DeletedRequest, Request, Selection, StoreKind};
 use crate::command::{CloseMode, ConsumerSource, ConsumerSpec, Leftover, Settlement};
 use crate::{Command, ProducerTarget};
 use postroad_amqp_codec::Value;
 use postroad_model::address::Address;
 use postroad_model::settings::{BrokerSettings, Start};
+use postroad_record::Work;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 
@@ -255,6 +256,18 @@ fn remake(broker: &mut Broker, store: &str) {
     let request = Request::DeleteStore { kind, name, cascade: true, force: true, discard: true };
     let now = broker.now;
     broker.engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
+    // The store of this name that was deleted first comes back, or goes for good, or stays as it is.
+    let state = broker.engine.state();
+    let is_it = |key| *state.stores[key].name == *store;
+    let kept = state.jobs.values().find(|job| matches!(job.work, Work::Keep { store, .. } if is_it(store)));
+    if let Some(number) = kept.map(|job| job.key.0)
+        && let Some(request) =
+            [DeletedRequest::Undelete { number, name: None }, DeletedRequest::Forget { number }]
+                .get(broker.seen_steps.len() % 3)
+    {
+        let request = Box::new(Request::Console(ConsoleRequest::Deleted(request.clone())));
+        broker.engine.handle(now, Command::Admin { reply: 0, request });
+    }
     let makes = |line: &&str| line.split(' ').nth(1) == Some(store);
     let line = WORLD.lines().map(str::trim).find(makes);
     attempt(broker, line.unwrap_or_default());
@@ -271,7 +284,7 @@ const fn range(from: u64, count: u64) -> Selection {
 
 /// Plays a history; the broker syncs nothing by itself.
 fn history(ops: &[Op], pieces: usize, cache: u64) -> Broker {
-    let settings = BrokerSettings { job_batch: 2, cache, ..Broker::settings() };
+    let settings = BrokerSettings { job_batch: 2, cache, keep_deleted: 30_000, ..Broker::settings() };
     let mut broker = Broker::with(settings);
     broker.pieces = pieces;
     continue_with(&mut broker, WORLD);

@@ -455,3 +455,18 @@ fn a_browse_goes_by_pages_of_bounded_cost() {
     assert_eq!(refused.unwrap_err().code.as_str(), "BAD_VALUE");
     proves("OP-1");
 }
+
+#[test]
+fn a_deleted_store_is_kept_until_the_disk_is_full() {
+    let settings = BrokerSettings { keep_deleted: 3_600_000, ..small_pieces() };
+    let mut broker = check_with(settings, "queue q\npublish q 1..20");
+    let (kind, name) = (StoreKind::Queue, "q".to_owned());
+    broker.ask(Request::DeleteStore { kind, name, cascade: false, force: false, discard: true }).unwrap();
+    broker.restart_clean(true);
+    broker.wait(5_000);
+    assert_eq!(broker.engine.status().messages, 20);
+    broker.engine.set_disk_full(true);
+    broker.wait(1_000);
+    assert_eq!(broker.engine.status().messages, 0);
+    broker.check_digest();
+}

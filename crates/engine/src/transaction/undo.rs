@@ -90,7 +90,7 @@ impl Coordinator<'_> {
     pub(super) fn reclaim(&mut self, mut enlisted: Enlisted) -> Option<Enlisted> {
         let engine = &mut *self.engine;
         let store = engine.broker.storage.state.store(enlisted.store)?;
-        if store.deleted || !store.was_identity(enlisted.uid) {
+        if engine.broker.storage.state.is_gone(store) || !store.was_identity(enlisted.uid) {
             return None;
         }
         let Taken::Reader(key) = enlisted.source else { return Some(enlisted) };

@@ -292,10 +292,15 @@ impl LinkSettings {
 
     fn bad_auth(&self) -> Option<Fault> {
         let auth = self.auth.as_ref()?;
-        let proofs = [&auth.password_file, &auth.password_env, &auth.certificate].into_iter().flatten().count();
+        let proofs =
+            [&auth.password_file, &auth.password_env, &auth.certificate].into_iter().flatten().count();
         let bad = auth.user.is_empty() || proofs != 1 || auth.certificate.is_some() != auth.key.is_some();
         bad.then(|| {
-            Fault::new("auth", "is incomplete", "write user, and password_file, password_env, or certificate and key")
+            Fault::new(
+                "auth",
+                "is incomplete",
+                "write user, and password_file, password_env, or certificate and key",
+            )
         })
     }
 

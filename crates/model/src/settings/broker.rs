@@ -149,6 +149,8 @@ pub struct BrokerSettings {
     pub transaction_timeout: u64,
     /// Messages of all stores that may wait for their delivery time (QU-9); each takes 200 to 400 bytes of memory.
     pub max_scheduled: u64,
+    /// Milliseconds for which a deleted store with messages can be brought back. A configuration begins with a day.
+    pub keep_deleted: u64,
     /// Bytes of messages in memory above which producers get no more credit; consumers go on.
     pub memory: u64,
     /// Events that one piece of a purge or of a deletion removes at most.
@@ -205,6 +207,7 @@ impl Default for BrokerSettings {
             interest_grace: 60_000,
             transaction_timeout: 60 * 60 * 1000,
             max_scheduled: 1_000_000,
+            keep_deleted: 0,
             memory: 2 * 1024 * 1024 * 1024,
             job_batch: 256,
             cache: 32 * 1024 * 1024,

@@ -55,7 +55,7 @@ impl ApiArgs {
     /// The same for another broker.
     pub(crate) fn at(&self, url: &str) -> Self {
         let target = Target { url: Some(url.to_owned()), ..self.target.0.clone() };
- Self { target: Resolved(target), ..self.clone() }
+        Self { target: Resolved(target), ..self.clone() }
     }
 
     /// The interface of the broker that is meant.
@@ -80,6 +80,21 @@ impl ApiArgs {
         let prefix = format!("/api/v1{}", at.unwrap_or_default());
         Ok(Api { agent: config.new_agent(), root: place.root, prefix, login, json: self.json })
     }
+}
+
+/// Asks the broker of an HTTP URL for the port of its AMQP listener with or without TLS. `None`: the usual one is to be tried.
+pub(crate) fn amqp_port(target: &Target, tls: bool) -> Outcome<Option<u16>> {
+    let api = ApiArgs { target: Resolved(target.clone()), at: None, json: false }.connect()?;
+    let session = match api.get(&Path::of("session")) {
+        // Beside another port, the usual one for AMQP may be another broker's.
+        Err(_) if api.root.ends_with(&format!(":{DEFAULT_PORT}")) => return Ok(None),
+        answer => answer?,
+    };
+    let listener = session["amqp"].as_array().into_iter().flatten().find(|listener| listener["tls"] == tls);
+    let port = listener.and_then(|listener| u16::try_from(listener["port"].as_u64()?).ok());
+    let kind = if tls { "with" } else { "without" };
+    port.map(Some)
+        .ok_or_else(|| Failure::failed(format!("the broker at {} has no AMQP listener {kind} TLS", api.root)))
 }
 
 /// The TLS settings of the HTTP client.

@@ -73,7 +73,9 @@ impl Signing {
         let file = self.dir.join("broker.pem");
         let mut hosts = match Facts::of_file(&file) {
             Ok(old) => old.hosts,
-            Err(error) if more.is_empty() => return Err(failed(error).with_advice("name all hosts with --host")),
+            Err(error) if more.is_empty() => {
+                return Err(failed(error).with_advice("name all hosts with --host"));
+            }
             Err(_) => Vec::new(),
         };
         hosts.retain(|host| !more.contains(host));
@@ -88,7 +90,9 @@ impl Signing {
         check_object_name(user).map_err(|refusal| Failure::usage(refusal.message))?;
         let [file, key] = ["pem", "key"].map(|ending| PathBuf::from(format!("{user}.{ending}")));
         if let Some(there) = [&file, &key].into_iter().find(|file| file.exists()) {
-            return Err(Failure::failed(format!("{} exists", there.display())).with_advice("move it away first"));
+            return Err(
+                Failure::failed(format!("{} exists", there.display())).with_advice("move it away first")
+            );
         }
         // Not ca.pem: the authorities of neighbours are appended there, and they must not make users here.
         let ca = self.dir.join("client-ca.pem");
@@ -123,7 +127,12 @@ impl Signing {
 fn show(file: &Path) -> Outcome {
     let Facts { name, hosts, expires } = Facts::of_file(file).map_err(failed)?;
     let names = if hosts.is_empty() { name.unwrap_or_else(|| "nobody".to_owned()) } else { hosts.join(", ") };
-    print::line(&format!("{}: for {}, until {}", file.display(), print::harmless(&names), print::time(expires)))
+    print::line(&format!(
+        "{}: for {}, until {}",
+        file.display(),
+        print::harmless(&names),
+        print::time(expires)
+    ))
 }
 
 fn failed(error: impl std::error::Error) -> Failure {

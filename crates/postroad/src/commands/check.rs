@@ -54,7 +54,9 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
     let mut found = report.diagnostics;
     let Some(config) = config else { return found };
     for user in &config.users {
-        if let Some(password @ Password::File(path)) = &user.password && let Err(error) = password.read() {
+        if let Some(password @ Password::File(path)) = &user.password
+            && let Err(error) = password.read()
+        {
             let message = format!("the password of user '{}' can't be read: {error}", user.name);
             let advice = "write the password into this file, readable for the broker's user alone";
             found.push(Diagnostic::of_file(

@@ -54,7 +54,7 @@ pub(super) struct Context {
     /// The broker: http://HOST[:8161], or https:// with TLS
     #[arg(value_parser = without_login)]
     pub(super) url: String,
-    /// Its AMQP listener, if that has another host or not the usual port
+    /// Its AMQP listener, if that is reached at another host or port than the broker knows
     #[arg(long, value_name = "URL", value_parser = without_login)]
     pub(super) amqp_url: Option<String>,
     /// The user to log in as
@@ -96,7 +96,8 @@ pub(super) struct Contexts {
 
 impl Contexts {
     fn place() -> Option<PathBuf> {
-        let named = std::env::var_os("XDG_CONFIG_HOME").filter(|folder| !folder.is_empty()).map(PathBuf::from);
+        let named =
+            std::env::var_os("XDG_CONFIG_HOME").filter(|folder| !folder.is_empty()).map(PathBuf::from);
         Some(named.or_else(|| Some(std::env::home_dir()?.join(".config")))?.join("postroad/contexts.json"))
     }
 
@@ -107,7 +108,8 @@ impl Contexts {
     }
 
     fn write(&self) -> Outcome {
-        let file = Self::place().ok_or_else(|| Failure::failed("there is no home folder: set XDG_CONFIG_HOME"))?;
+        let file =
+            Self::place().ok_or_else(|| Failure::failed("there is no home folder: set XDG_CONFIG_HOME"))?;
         file.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(|error| unwritable(&file, &error))?;
         replace(&file, &format!("{:#}\n", json!(self)), 0o600)
     }
@@ -142,9 +144,13 @@ impl ContextCommand {
             Verb::List => return all.list(),
             Verb::Add { name, context } => {
                 if all.contexts.insert(name.clone(), *context).is_some() {
-                    return Err(Failure::failed(format!("context '{name}' exists")).with_advice("delete it first"));
+                    return Err(
+                        Failure::failed(format!("context '{name}' exists")).with_advice("delete it first")
+                    );
                 }
-                format!("context '{name}' added: name it with --context, or run 'postroad context use {name}'")
+                format!(
+                    "context '{name}' added: name it with --context, or run 'postroad context use {name}'"
+                )
             }
             Verb::Use { name } => {
                 all.in_use = name;

@@ -7,7 +7,7 @@ use postroad_config::Code;
 use postroad_model::definition::{AliasSettings, BrokerAliasSettings, LinkSettings, RemoteSettings};
 use postroad_model::fields::Settings;
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
-use postroad_server::http::paths;
+use postroad_server::http::{Metric, metric_list, paths};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -41,6 +41,8 @@ enum Part {
     Rest,
     /// The codes of refusals and of dead letters
     Codes,
+    /// The metrics for Prometheus
+    Metrics,
 }
 
 impl ManualCommand {
@@ -85,6 +87,7 @@ fn page(part: Part, program: &Command) -> String {
         }
         Part::Settings => settings(&mut text),
         Part::Rest => rest(&mut text),
+        Part::Metrics => metrics(&mut text),
         Part::Codes => codes(&mut text),
     }
     text
@@ -131,7 +134,26 @@ fn rest(text: &mut String) {
          `code` for programs and a `message` for people.\n\n| request | right | |\n| --- | --- | --- |\n",
     );
     for path in paths() {
-        add(text, format_args!("| `{} {}` | {} | {} |\n", path.method, path.path, path.right.as_str(), cell(&path.does)));
+        add(
+            text,
+            format_args!(
+                "| `{} {}` | {} | {} |\n",
+                path.method,
+                path.path,
+                path.right.as_str(),
+                cell(&path.does)
+            ),
+        );
+    }
+}
+
+fn metrics(text: &mut String) {
+    text.push_str(
+        "# Metrics\n\n`GET /metrics` gives them as OpenMetrics text. Counters begin at 0 with each start. Labels name the store, \
+         object, join or link.\n\n| metric | type | |\n| --- | --- | --- |\n",
+    );
+    for Metric { name, kind, help } in metric_list() {
+        add(text, format_args!("| `{name}` | {kind} | {} |\n", cell(help)));
     }
 }
 

@@ -35,5 +35,6 @@ pub(crate) mod status;
 pub(crate) mod stores;
 pub(crate) mod target;
 pub(crate) mod topics;
+pub(crate) mod undelete;
 pub(crate) mod users;
 pub(crate) mod values;

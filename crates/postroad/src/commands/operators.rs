@@ -3,10 +3,10 @@
 use super::authorities::AuthorityCommand;
 use super::backup::{BackupCommand, RestoreCommand, UpgradeCommand};
 use super::certificates::CertificateCommand;
-use super::contexts::ContextCommand;
 use super::check::CheckCommand;
 use super::config::ConfigCommand;
 use super::connected::ConnectedCommand;
+use super::contexts::ContextCommand;
 use super::dead_letters::DeadLetterCommand;
 use super::definitions::{AliasCommand, BrokerAliasCommand, LinkCommand, RemoteCommand, TemplateCommand};
 use super::failure::Outcome;
@@ -21,6 +21,7 @@ use super::network::{ExplainCommand, NetCommand};
 use super::status::StatusCommand;
 use super::stores::{ChannelCommand, QueueCommand};
 use super::topics::{StreamCommand, SubscriptionCommand, TopicCommand};
+use super::undelete::UndeleteCommand;
 use super::users::UserCommand;
 use clap::Subcommand;
 
@@ -52,6 +53,7 @@ pub(crate) enum OperatorCommand {
     Check(CheckCommand),
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    Undelete(UndeleteCommand),
     Upgrade(UpgradeCommand),
     Journal(JournalCommand),
     Init(InitCommand),
@@ -89,6 +91,7 @@ impl OperatorCommand {
             Self::Check(command) => command.run(),
             Self::Backup(command) => command.run(),
             Self::Restore(command) => command.run(),
+            Self::Undelete(command) => command.run(),
             Self::Upgrade(command) => command.run(),
             Self::Journal(command) => command.run(),
             Self::Init(command) => command.run(),

@@ -75,7 +75,7 @@ enum Verb<S: Args> {
     /// List all, or those whose names match; with a condition or an order: how fast they work, and why messages wait
     #[command(visible_alias = "ls", after_help = LEGEND)]
     List(ListArgs),
-    /// Delete one; asks before messages go with it
+    /// Delete one; asks before messages go with it. 'postroad undelete' brings them back
     #[command(visible_alias = "rm")]
     Delete(Deletion),
     /// Remove events

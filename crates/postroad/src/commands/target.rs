@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 struct TargetFlags {
-    /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. A command that needs the other
-    /// protocol takes the host and that protocol's default port [default: this machine]
+    /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. Commands of clients ask an HTTP
+    /// listener for the AMQP port; those of operators take port 8161 of an AMQP host [default: this machine]
     #[arg(long, global = true, env = "POSTROAD_URL", value_name = "URL")]
     url: Option<String>,
     /// The broker and the login that 'postroad context add' has kept under this name
@@ -104,7 +104,7 @@ impl<T: TryFrom<Target, Error: std::fmt::Display>> FromArgMatches for Resolved<T
         let invalid = |text: &str| clap::Error::raw(clap::error::ErrorKind::ValueValidation, text);
         let target = TargetFlags::from_arg_matches(matches)?.resolve(matches);
         let target = target.map_err(|failure| invalid(failure.what()))?;
-        T::try_from(target).map(Self).map_err(|error| invalid(&format!("invalid --url: {error}")))
+        T::try_from(target).map(Self).map_err(|error| invalid(&error.to_string()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

@@ -1,6 +1,5 @@
 //! How single values are written on the command line.
 
-
 /// Reads `A..B`, both included, either of which may be left out.
 pub(crate) fn id_range(text: &str) -> Result<(Option<u64>, Option<u64>), String> {
     let advice = || "write FIRST..LAST, FIRST.. or ..LAST, such as 10..20".to_owned();

@@ -182,13 +182,13 @@ async fn certificates_are_read_again_with_the_configuration() {
     let mut b = Encrypted::new("B", &Authority::new(), "[[queue]]\nname = \"PAY\"\n");
     b.node.start();
     let before = b.connect().await.unwrap();
-    let old = std::fs::read_to_string(b.node.path("ca.pem")).unwrap();
-    let reload = |ca: &Path| run(&["config", "reload"], &format!("https://127.0.0.1:{}", b.http), ca);
+    let reload =
+        || run(&["config", "reload"], &b.node.web_url().replace("ws:", "http:"), &b.node.path("ca.pem"));
 
     // A file that can't be used is named, and changes nothing.
     let certificate = std::fs::read_to_string(b.node.path("broker.pem")).unwrap();
     b.node.file("broker.pem", "nothing");
-    let said = String::from_utf8(reload(&b.node.path("ca.pem")).stderr).unwrap();
+    let said = String::from_utf8(reload().stderr).unwrap();
     assert!(said.contains("broker.pem can't be used for TLS: it holds no certificate"), "{said}");
     let checked = run(
         &["check", b.node.path("broker.toml").to_str().unwrap()],
@@ -201,10 +201,8 @@ async fn certificates_are_read_again_with_the_configuration() {
     b.connect().await.unwrap();
 
     // Another authority from now on. Whoever is connected stays.
-    let old = b.node.file("old.pem", &old);
     Authority::new().equip(&b.node, "127.0.0.1");
-    assert!(b.connect().await.is_err());
-    assert!(reload(old.as_ref()).status.success());
+    assert!(reload().status.success());
     b.connect().await.unwrap();
     let sender = before.sender("PAY", SenderOptions::default()).await.unwrap();
     sender.send_encoded(&[numbered(1)]).await.unwrap();

@@ -92,6 +92,7 @@ names! {
     ObjectBound,
     ObjectSet,
     Session,
+    StoreUndeleted,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -228,6 +229,8 @@ fn jobs() -> Vec<Record> {
             work: Work::PurgeObject { object: ObjectKey(2), from: 0, to: 300, filter: None },
         },
         Record::JobStarted { job, work: Work::Delete { store } },
+        Record::JobStarted { job, work: Work::Keep { store, until: 7 } },
+        Record::StoreUndeleted { store, name: "q".into() },
         Record::JobMoved { job, stage: 1, at: 300, done: 256 },
         Record::JobEnded { job },
     ]

@@ -22,7 +22,9 @@ impl Certified {
 
     /// Prepares a client's request for the leader.
     pub(crate) fn pass_on(request: &mut Request, secret: &[u8]) {
-        let Some((name, text)) = request.extensions().get::<Self>().map(|own| own.header(secret)) else { return };
+        let Some((name, text)) = request.extensions().get::<Self>().map(|own| own.header(secret)) else {
+            return;
+        };
         request.headers_mut().insert(name, HeaderValue::try_from(text).expect("base64 is text for a header"));
     }
 

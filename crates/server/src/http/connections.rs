@@ -207,8 +207,8 @@ async fn serve_one(
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(visitor.clone());
         if let Some(certified) = &certified {
- request.extensions_mut().insert(certified.clone());
-}
+            request.extensions_mut().insert(certified.clone());
+        }
         router.clone().call(request)
     });
     let stream = TokioIo::new(Patient { stream, patience: limits.unread, deadline: None });

@@ -49,11 +49,18 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
     next.run(request).await
 }
 
-async fn log_in(logins: &Logins, headers: &HeaderMap, certified: Option<String>, visitor: Option<&Visitor>) -> Result<Caller, ApiError> {
+async fn log_in(
+    logins: &Logins,
+    headers: &HeaderMap,
+    certified: Option<String>,
+    visitor: Option<&Visitor>,
+) -> Result<Caller, ApiError> {
     let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     let via = Via { protocol: Protocol::Http, peer: visitor.map_or(nowhere, Visitor::peer) };
     let Some((user, password)) = credentials(headers) else {
-        return certified.and_then(|name| logins.by_certificate(&name, via)).ok_or_else(ApiError::login_required);
+        return certified
+            .and_then(|name| logins.by_certificate(&name, via))
+            .ok_or_else(ApiError::login_required);
     };
     logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)
 }
@@ -73,7 +80,12 @@ fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
 pub(super) fn foreign_page(request: &Request) -> ApiError {
     let origin = request.headers().get(header::ORIGIN).and_then(|origin| origin.to_str().ok());
     let peer = request.extensions().get::<Visitor>().map(|visitor| visitor.peer().to_string());
-    tracing::warn!(origin, peer, path = request.uri().path(), "a request that no page of this broker made was refused");
+    tracing::warn!(
+        origin,
+        peer,
+        path = request.uri().path(),
+        "a request that no page of this broker made was refused"
+    );
     let text = "a page of another site made this request: use the command line or the broker's own console";
     Refusal::new(Code::NotAuthorized, "request", text).into()
 }

@@ -40,6 +40,8 @@ const PREFIX: &str = "prl1.";
 pub(crate) struct Reach {
     /// Its AMQP listeners, as a neighbour writes them.
     addresses: Vec<String>,
+    /// The port of each AMQP listener, and whether it has TLS. Those for other machines come first.
+    pub(super) ports: Vec<(u16, bool)>,
     tls: TlsSettings,
     /// Where the passwords and authorities of accepted invitations are kept.
     secrets: PathBuf,
@@ -66,9 +68,15 @@ impl Reach {
             };
             format!("{scheme}://{host}:{}", address.port())
         };
+        let (near, far): (Vec<_>, Vec<_>) = amqp().partition(|(listener, _)| listener.is_loopback());
         let secrets = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
         Self {
             addresses: wanted.map(address).collect(),
+            ports: far
+                .iter()
+                .chain(&near)
+                .map(|(listener, (_, address))| (address.port(), listener.tls))
+                .collect(),
             tls: config.tls.clone(),
             secrets: secrets.join("secrets"),
         }

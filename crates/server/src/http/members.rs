@@ -63,8 +63,8 @@ impl MemberGate {
 
     /// The secret that only members know.
     pub(super) const fn secret(&self) -> &[u8] {
- &self.secret
-}
+        &self.secret
+    }
 
     /// Whether a request shows what only members know.
     fn knows(&self, request: &Request) -> bool {

@@ -1,17 +1,20 @@
 //! `/metrics`: OpenMetrics text, one table per noun.
 
-use super::App;
 use super::errors::{ApiError, ApiResult};
+use super::{App, ServerInfo};
 use crate::login::Caller;
+use crate::observe::{Histogram, Timings};
+use crate::stats::{CODES, LinkLine, Table};
 use axum::Extension;
-use postroad_model::definition::Right;
 use axum::extract::State;
 use axum::http::{HeaderName, header};
 use postroad_api::{
     InterestRequest, InterestedView, JoinView, ObjectView, Request, Response, StatusView, StoreKind,
     StoreView,
 };
-use std::fmt::Write;
+use postroad_model::definition::Right;
+use std::fmt::{Display, Write};
+use std::sync::atomic::Ordering;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Stores asked for at a time, so that no scrape holds up the engine.
@@ -56,6 +59,17 @@ const JOINS: &[Family<JoinView>] = &[
     }),
 ];
 
+const LINKS: &[Family<LinkLine>] = &[
+    ("link_up", false, "Whether the link runs", |l| l.runs().into()),
+    ("link_enabled", false, "Whether the link is to run", |l| l.enabled.into()),
+    ("link_waiting", false, "Messages that the neighbour was not sent yet", |l| l.view.waiting.into()),
+    ("link_unconfirmed", false, "Messages that the neighbour has not confirmed", |l| l.view.given.into()),
+    ("link_oldest_seconds", false, "Age of the oldest message for the neighbour", |l| {
+        (l.view.oldest_ms.unwrap_or(0) / 1_000).into()
+    }),
+    ("link_forwarded", true, "Messages that the neighbour has confirmed", |l| l.view.forwarded_total.into()),
+];
+
 /// Metrics of a channel and a neighbour.
 const INTEREST: &[Family<(String, InterestedView)>] = &[
     ("interest_subscribed", false, "Whether the neighbour has subscribers", |(_, to)| to.subscribers.into()),
@@ -92,7 +106,10 @@ const BROKER: &[Family<StatusView>] = &[
 const JOIN_STATES: [&str; 4] = ["running", "paused", "waiting", "blocked"];
 
 /// Everything that is counted, for a scraper.
-pub(super) async fn metrics(State(app): State<App>, caller: Option<Extension<Caller>>) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+pub(super) async fn metrics(
+    State(app): State<App>,
+    caller: Option<Extension<Caller>>,
+) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
     if let Some(Extension(caller)) = &caller {
         super::rights::check(&app, caller, Right::View, "/metrics").await?;
     }
@@ -110,20 +127,71 @@ pub(super) async fn metrics(State(app): State<App>, caller: Option<Extension<Cal
     else {
         return Err(ApiError::odd_answer());
     };
-    let mut page = Page::default();
-    page.family("build", "info", "The program");
-    page.sample("build_info", &[("version", &app.info.version), ("broker", &app.info.name)], 1);
-    page.family("uptime_seconds", "gauge", "Seconds since the start");
-    page.sample("uptime_seconds", &[], app.info.started.elapsed().as_secs().into());
-    page.table(BROKER, &[*broker], |_| Vec::new());
-    page.table(STORES, &stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
-    page.table(OBJECTS, &objects, |o| vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]);
-    page.table(JOINS, &joins, |j| vec![("join", &j.name)]);
-    page.join_states(&joins);
-    page.table(INTEREST, &all_interest(&app).await?, |(channel, to)| {
-        vec![("channel", channel), ("neighbour", &to.broker)]
-    });
-    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], page.end()))
+    let figures =
+        Figures { broker: Some(*broker), stores, joins, objects, interest: all_interest(&app).await? };
+    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], figures.page(&app.info).end()))
+}
+
+/// A metric, as the manual shows it.
+#[derive(Clone, Debug)]
+pub struct Metric {
+    /// Its name, as queries write it.
+    pub name: String,
+    /// Its type.
+    pub kind: &'static str,
+    /// Its meaning.
+    pub help: &'static str,
+}
+
+/// All metrics, for the manual.
+#[must_use]
+pub fn metric_list() -> Vec<Metric> {
+    Figures::default().page(&ServerInfo::new(String::new())).metrics
+}
+
+/// The engine's answers for one scrape.
+#[derive(Default)]
+struct Figures {
+    broker: Option<StatusView>,
+    stores: Vec<StoreView>,
+    joins: Vec<JoinView>,
+    objects: Vec<ObjectView>,
+    interest: Vec<(String, InterestedView)>,
+}
+
+impl Figures {
+    fn page(&self, info: &ServerInfo) -> Page {
+        let Self { broker, stores, joins, objects, interest } = self;
+        let mut page = Page::default();
+        page.family("build", "info", "The program");
+        page.sample("build_info", &[("version", &info.version), ("broker", &info.name)], 1);
+        page.family("uptime_seconds", "gauge", "Seconds since the start");
+        page.sample("uptime_seconds", &[], info.started.elapsed().as_secs());
+        page.table(BROKER, broker.as_slice(), |_| Vec::new());
+        page.table(STORES, stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
+        page.table(OBJECTS, objects, |o| {
+            vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]
+        });
+        page.table(JOINS, joins, |j| vec![("join", &j.name)]);
+        page.join_states(joins);
+        page.table(INTEREST, interest, |(channel, to)| vec![("channel", channel), ("neighbour", &to.broker)]);
+        page.statistics(&info.statistics.table());
+        let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
+        page.histogram("engine_turn_seconds", "Time of the engine for one batch of commands", turn);
+        page.histogram(
+            "engine_request_seconds",
+            "Time of the engine for one request of an operator or of the statistics",
+            request,
+        );
+        page.histogram(
+            "journal_sync_seconds",
+            "Time until a batch is on this disk; confirmations wait for it",
+            sync,
+        );
+        page.family("spans_dropped", "counter", "Spans that did not reach the collector");
+        page.sample("spans_dropped_total", &[], spans_dropped.load(Ordering::Relaxed));
+        page
+    }
 }
 
 async fn all_stores(app: &App, kind: StoreKind) -> ApiResult<Vec<StoreView>> {
@@ -172,6 +240,7 @@ const fn kind_word(kind: StoreKind) -> &'static str {
 #[derive(Default)]
 struct Page {
     text: String,
+    metrics: Vec<Metric>,
 }
 
 impl Page {
@@ -195,11 +264,56 @@ impl Page {
         }
     }
 
-    fn family(&mut self, name: &str, kind: &str, help: &str) {
+    /// Figures of the table of statistics: they are up to 2 seconds old.
+    fn statistics(&mut self, table: &Table) {
+        self.table(LINKS, &table.links().cloned().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
+        self.family("store_oldest_seconds", "gauge", "Age of the oldest event");
+        for count in table.stores().map(|line| &line.count) {
+            let age = if count.depth == 0 { 0 } else { table.at().saturating_sub(count.oldest) / 1_000 };
+            self.sample(
+                "store_oldest_seconds",
+                &[("kind", kind_word(count.kind)), ("name", &count.name)],
+                age,
+            );
+        }
+        self.family("alarms", "gauge", "Alarms of this broker, by their code");
+        for code in CODES {
+            self.sample(
+                "alarms",
+                &[("code", code)],
+                table.alarms().iter().filter(|alarm| alarm.code == code).count(),
+            );
+        }
+        let expiry = "certificate_expiry_timestamp_seconds";
+        self.family(expiry, "gauge", "Expiry of the broker's certificate");
+        if let Some(expires) = table.certificates.expires {
+            self.sample(expiry, &[], expires / 1_000);
+        }
+    }
+
+    fn histogram(&mut self, name: &str, help: &'static str, histogram: &Histogram) {
+        self.family(name, "histogram", help);
+        for (bound, count) in histogram.buckets() {
+            let label = bound.map_or_else(|| "+Inf".to_owned(), |seconds| seconds.to_string());
+            self.sample(&format!("{name}_bucket"), &[("le", &label)], count);
+            if bound.is_none() {
+                self.sample(&format!("{name}_count"), &[], count);
+            }
+        }
+        self.sample(&format!("{name}_sum"), &[], histogram.sum().as_secs_f64());
+    }
+
+    fn family(&mut self, name: &str, kind: &'static str, help: &'static str) {
+        let ending = match kind {
+            "counter" => "_total",
+            "info" => "_info",
+            _ => "",
+        };
+        self.metrics.push(Metric { name: format!("postroad_{name}{ending}"), kind, help });
         let _ = writeln!(self.text, "# TYPE postroad_{name} {kind}\n# HELP postroad_{name} {help}.");
     }
 
-    fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: i128) {
+    fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
         let _ = write!(self.text, "postroad_{name}");
         for (at, (label, text)) in labels.iter().enumerate() {
             let open = if at == 0 { '{' } else { ',' };

@@ -1,9 +1,9 @@
 //! `/api/v1/at/BROKER/…`: the same questions, asked of another broker of the network. The request crosses the links as it is, and
 //! the broker that is meant hands it to its own routes.
 
-use super::{App, rights, routes};
 use super::errors::{ApiError, ApiResult};
 use super::handle::AdminHandle;
+use super::{App, rights, routes};
 use crate::login::Caller;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request as HttpRequest, State};

@@ -7,8 +7,8 @@ use super::errors::ApiError;
 use super::remote::FromAfar;
 use super::{
     AdminHandle, ServerInfo, backups, busy, causes, clients, configuration, dead_letters, definitions,
-    interest, invitations, joins, members, named_objects, network, overview, remote, rights, scheduled, send,
-    session, status, stores, streams, topics, trace, users,
+    deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
+    scheduled, send, session, status, stores, streams, topics, trace, users,
 };
 use crate::login::Caller;
 use axum::Json;
@@ -137,7 +137,7 @@ fn of_network() -> Vec<Route> {
     ]
 }
 
-/// Routes for the configuration file and for backups.
+/// Routes for the configuration file, for backups and for deleted stores.
 fn of_files() -> Vec<Route> {
     vec![
         look(
@@ -155,6 +155,19 @@ fn of_files() -> Vec<Route> {
             get(backups::read),
         ),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
+        look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list)),
+        change(
+            "POST",
+            "/deleted/{number}/undelete",
+            "Bring back deleted store {number}",
+            post(deleted::undelete),
+        ),
+        change(
+            "DELETE",
+            "/deleted/{number}",
+            "Remove deleted store {number} for good",
+            delete(deleted::forget),
+        ),
     ]
 }
 
@@ -218,7 +231,12 @@ pub fn paths() -> Vec<Path> {
     let (calls, _) = tokio::sync::mpsc::channel(1);
     let info = Arc::new(ServerInfo::new(String::new()));
     let routes = table(&App { admin: AdminHandle::new(calls), info });
-    let path = |Route { method, path, right, does, .. }| Path { method, path: format!("/api/v1{path}"), right, does };
+    let path = |Route { method, path, right, does, .. }| Path {
+        method,
+        path: format!("/api/v1{path}"),
+        right,
+        does,
+    };
     routes.into_iter().map(path).collect()
 }
 

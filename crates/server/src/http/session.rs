@@ -93,14 +93,18 @@ pub(super) fn caller(app: &App, headers: &HeaderMap) -> Option<Caller> {
     (logins.still_has(&caller) && logins.password_of(&caller.user).is_same(&password)).then_some(caller)
 }
 
-/// Shows the user who is logged in.
+/// Shows the user who is logged in, and the ports at which that user can speak AMQP.
 pub(super) async fn show(
     State(app): State<App>,
     caller: Option<Extension<Caller>>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     let user = caller.map(|Extension(caller)| caller.user);
-    Ok(Json(json!({ "broker": app.info.name, "user": user, "open": app.info.logins.is_open() })))
+    let amqp: Vec<Value> =
+        app.info.reach.ports.iter().map(|(port, tls)| json!({ "port": port, "tls": tls })).collect();
+    Ok(Json(
+        json!({ "broker": app.info.name, "user": user, "open": app.info.logins.is_open(), "amqp": amqp }),
+    ))
 }
 
 /// Logs in: `{"user": …, "password": …}`.
@@ -119,7 +123,8 @@ async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
     let name = cookie_name(request.headers());
     // The page's own address says whether the browser uses TLS, also behind a proxy.
     let origin = request.headers().get(header::ORIGIN);
-    let secure = if origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:")) { "; Secure" } else { "" };
+    let secure =
+        if origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:")) { "; Secure" } else { "" };
     let JsonBody(mut body) = JsonBody::from_request(request, &()).await?;
     let mut text = |key: &str| match body.remove(key) {
         Some(Value::String(text)) => Ok(text),

@@ -1,16 +1,20 @@
 //! `/api/v1/explain/message`: where a message is, how it came there, and which joins did not take it and why, over all brokers
 //! of the network.
 //!
-//! Nothing is kept for this: stores are looked through for the message's id, and filters are tried again. So a message that was
+//! Only the latest returns are kept for this. Stores are looked through for the message's id, and filters are tried again. So a message that was
 //! consumed everywhere is not found.
 
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::remote::{self, percent_encoded};
+use crate::stats;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{EventView, JoinView, NetworkRequest, Page, Request, Response, Selection, StoreKind};
+use postroad_api::{
+    ConsoleRequest, EventView, JoinView, NetworkRequest, Page, Request, Response, ReturnView, Selection,
+    StoreKind,
+};
 use postroad_model::id::EventId;
 use postroad_selector::Selector;
 use serde::Deserialize;
@@ -81,12 +85,11 @@ async fn ask_others(app: &App, id: &str) -> ApiResult<JoinSet<Value>> {
 
 /// What this broker has of the message.
 async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
-    let stores: Vec<Store> = {
-        let table = app.info.statistics.table();
-        let known = table.stores().map(|line| &line.count).filter(|count| count.depth > 0);
-        let wanted = known.filter(|count| only.is_none_or(|only| *count.name == *only));
-        wanted.map(|count| (count.kind, count.name.to_string())).collect()
-    };
+    // Not from the table of statistics: the message may have come since the last round.
+    let mut counts = stats::stores(&app.admin, StoreKind::Channel).await?;
+    counts.extend(stats::stores(&app.admin, StoreKind::Queue).await?);
+    counts.retain(|count| count.depth > 0 && only.is_none_or(|only| *count.name == *only));
+    let stores: Vec<Store> = counts.iter().map(|count| (count.kind, count.name.to_string())).collect();
     let (until, mut found, mut unfinished) = (Instant::now() + WITHIN, Vec::new(), Vec::new());
     for store in stores {
         let (events, whole) = search(app, &store, id, until).await?;
@@ -146,8 +149,25 @@ async fn search(
 
 /// One place where the message is, in words and for programs.
 async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiResult<Value> {
-    let mut text =
-        vec![format!("{} '{name}' has it as event {}: {}", kind.noun().as_str(), event.id, state(event))];
+    let mut text = vec![format!(
+        "{} '{name}' has it as event {}: {}. It first came to {}",
+        kind.noun().as_str(),
+        event.id,
+        state(event),
+        event.origin
+    )];
+    let request = ConsoleRequest::Custody { kind: *kind, name: name.clone(), event: event.id };
+    let Response::Custody(custody) = app.admin.request(Request::Console(request)).await? else {
+        return Err(ApiError::odd_answer());
+    };
+    if !custody.passed.is_empty() {
+        text.push(format!("  it came from {}", custody.passed.join(" over ")));
+    }
+    for ReturnView { time, store, client, how } in &custody.returns {
+        let ago = stats::age(app.info.statistics.now().saturating_sub(*time));
+        text.push(format!("  {client} got it from '{store}' and {how}, {ago} ago"));
+    }
+    text.extend(custody.held_by.iter().map(|client| format!("  {client} holds it now")));
     let mut joins = Vec::new();
     if *kind == StoreKind::Channel {
         let request = Request::ListJoins { store: Some(name.clone()) };
@@ -163,7 +183,8 @@ async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiRes
     }
     Ok(json!({
         "kind": kind, "name": name, "event": event.id, "arrived": event.arrived, "origin": event.origin,
-        "joins": joins, "text": text,
+        "state": state(event), "passed": custody.passed,
+        "held_by": custody.held_by, "returns": custody.returns, "joins": joins, "text": text,
     }))
 }
 
@@ -181,7 +202,6 @@ fn state(event: &EventView) -> String {
     if event.delivery_count > 0 {
         text.push_str(&format!("; {} attempts to consume it have failed", event.delivery_count));
     }
-    text.push_str(&format!(". It first came to {}", event.origin));
     text
 }
 

@@ -54,7 +54,9 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     tokio::spawn(async move {
         match upgraded.await.map(super::connections::into_socket) {
             // A broker that stops serves nobody.
-            Ok(Some(upgraded)) => drop(gate.sockets.send(Upgraded { protocol: gate.protocol, certified, ..upgraded })),
+            Ok(Some(upgraded)) => {
+                drop(gate.sockets.send(Upgraded { protocol: gate.protocol, certified, ..upgraded }));
+            }
             Ok(None) => tracing::error!("a WebSocket has no TCP socket"),
             Err(error) => tracing::debug!(%error, "a client left before it had its WebSocket"),
         }

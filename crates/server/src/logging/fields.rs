@@ -6,7 +6,7 @@ use tracing_subscriber::field::{MakeVisitor, VisitFmt, VisitOutput};
 use tracing_subscriber::fmt::format::Writer;
 
 /// Characters of a value that are written at most: clients choose names, and names get into many lines.
-const LONGEST: usize = 1_000;
+pub(super) const LONGEST: usize = 1_000;
 
 /// Fields as `name=value`, with one blank between. Control characters are escaped wherever they come from, and values with
 /// blanks are quoted: nobody can add a line, a field, or a command for the terminal.
@@ -87,7 +87,7 @@ fn escape(writer: &mut Writer<'_>, text: &str) -> fmt::Result {
 }
 
 /// Whether a character ends a line, commands a terminal, or changes the order in which others are shown.
-fn is_harmful(character: char) -> bool {
+pub(super) fn is_harmful(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -6,8 +6,10 @@
 //! **What it must never know:** what is logged.
 
 mod fields;
+mod json;
 mod writer;
 
+use postroad_config::{LogFormat, LogSettings};
 use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 use writer::LineWriter;
@@ -22,21 +24,25 @@ pub struct Log {
     _writer: LineWriter,
 }
 
-/// Logs to standard error from now on. `POSTROAD_LOG` wins over `level`.
+/// Logs to standard error from now on. `POSTROAD_LOG` wins over the level of the settings.
 ///
 /// # Errors
 /// If the system gives no thread.
-pub fn start(level: &str) -> std::io::Result<Log> {
-    let filter = EnvFilter::try_from_env("POSTROAD_LOG").unwrap_or_else(|_| EnvFilter::new(level));
-    let writer = LineWriter::start(std::io::stderr(), BUFFER)?;
-    tracing_subscriber::fmt()
+pub fn start(settings: &LogSettings) -> std::io::Result<Log> {
+    let filter =
+        EnvFilter::try_from_env("POSTROAD_LOG").unwrap_or_else(|_| EnvFilter::new(settings.level.as_str()));
+    let is_json = settings.format == LogFormat::Json;
+    let writer =
+        LineWriter::start(std::io::stderr(), BUFFER, if is_json { json::notice } else { writer::notice })?;
+    // Internal errors go to standard error, and a program panics that can't write there.
+    let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer.lines())
-        .with_ansi(std::io::stderr().is_terminal())
-        .compact()
-        .fmt_fields(fields::Escaped)
-        // They go to standard error, and a program panics that can't write there.
-        .log_internal_errors(false)
-        .init();
+        .log_internal_errors(false);
+    if is_json {
+        log.event_format(json::Json).init();
+    } else {
+        log.with_ansi(std::io::stderr().is_terminal()).compact().fmt_fields(fields::Escaped).init();
+    }
     Ok(Log { _writer: writer })
 }

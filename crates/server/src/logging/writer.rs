@@ -47,10 +47,14 @@ impl LineWriter {
     ///
     /// # Errors
     /// If the system gives no thread.
-    pub(super) fn start(output: impl Write + Send + 'static, most: usize) -> io::Result<Self> {
+    pub(super) fn start(
+        output: impl Write + Send + 'static,
+        most: usize,
+        notice: fn(u64) -> String,
+    ) -> io::Result<Self> {
         let shared = Arc::new(Shared { state: Mutex::default(), changed: Condvar::new(), most });
         let lines = Lines { shared: Arc::clone(&shared) };
-        let write = move || write_all(&shared, Output { output, lost: 0, torn: false });
+        let write = move || write_all(&shared, Output { output, notice, lost: 0, torn: false });
         std::thread::Builder::new().name("postroad-log".to_owned()).spawn(write)?;
         Ok(Self { lines })
     }
@@ -133,6 +137,8 @@ fn write_all(shared: &Shared, mut output: Output<impl Write>) {
 /// Where the lines go, and what did not get there.
 struct Output<W> {
     output: W,
+    /// Makes the line that says how many are missing.
+    notice: fn(u64) -> String,
     /// Lines that are missing in the log behind the last one that was written.
     lost: u64,
     /// The last line was not written whole.
@@ -143,7 +149,7 @@ impl<W: Write> Output<W> {
     /// Writes lines, behind a line that says how many are missing before them.
     fn write(&mut self, lines: &[u8]) {
         if self.lost > 0 {
-            let notice = notice(self.lost);
+            let notice = (self.notice)(self.lost);
             let start = if self.torn { "\n" } else { "" };
             if self.try_write(format!("{start}{notice}").as_bytes()).is_err() {
                 self.lost += count(lines);
@@ -177,7 +183,7 @@ impl<W: Write> Output<W> {
 }
 
 /// The line that stands for others. It does not go through the log's own ways, which may be full.
-fn notice(lost: u64) -> String {
+pub(super) fn notice(lost: u64) -> String {
     let mut time = String::new();
     if SystemTime.format_time(&mut Writer::new(&mut time)).is_err() {
         time.clear();
@@ -214,7 +220,7 @@ mod tests {
     /// A writer with room for 40 bytes, what its output does, and what it got.
     fn scripted() -> (LineWriter, mpsc::Sender<io::Result<usize>>, mpsc::Receiver<Vec<u8>>) {
         let ((does, script), (written, got)) = (mpsc::channel(), mpsc::channel());
-        (LineWriter::start(Scripted { script, written }, 40).unwrap(), does, got)
+        (LineWriter::start(Scripted { script, written }, 40, notice).unwrap(), does, got)
     }
 
     fn text(got: &mpsc::Receiver<Vec<u8>>) -> String {
@@ -256,7 +262,7 @@ mod tests {
     #[test]
     fn a_full_disk_costs_lines_and_the_log_says_how_many() {
         let ((does, script), (written, got)) = (mpsc::channel(), mpsc::channel());
-        let mut output = Output { output: Scripted { script, written }, lost: 0, torn: false };
+        let mut output = Output { output: Scripted { script, written }, notice, lost: 0, torn: false };
         let full = || Err(ErrorKind::StorageFull.into());
         does.send(Ok(8)).unwrap();
         does.send(full()).unwrap();

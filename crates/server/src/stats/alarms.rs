@@ -7,10 +7,9 @@ use postroad_api::{Alarm, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-#[cfg(test)]
-pub(super) const CODES: [&str; 11] = [
-"CERTIFICATE_EXPIRES",
-"CERTIFICATE_UNUSABLE",
+pub(crate) const CODES: [&str; 11] = [
+    "CERTIFICATE_EXPIRES",
+    "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
     "BROKER_SILENT",
     "LINK_CUT",
@@ -74,7 +73,13 @@ pub(super) fn over(alarm: &Alarm) -> String {
 
 fn of_certificates(health: &Health, now: WallMs) -> impl Iterator<Item = Alarm> {
     let alarm = |code: &'static str, severity, what, why| Alarm {
-        code: code.into(), severity, noun: "broker".into(), since: now, what, why, ..Alarm::default()
+        code: code.into(),
+        severity,
+        noun: "broker".into(),
+        since: now,
+        what,
+        why,
+        ..Alarm::default()
     };
     let left = health.expires.map(|expires| expires.saturating_sub(now));
     let expires = left.filter(|&left| left < EXPIRES_SOON).map(|left| {
@@ -87,7 +92,12 @@ fn of_certificates(health: &Health, now: WallMs) -> impl Iterator<Item = Alarm> 
     });
     let unusable = health.fault.as_ref().map(|fault| {
         let why = format!("{fault}. The earlier files stay in use, but the broker would not start again.");
-        alarm("CERTIFICATE_UNUSABLE", Severity::Warn, "Changed certificate files can't be used".to_owned(), why)
+        alarm(
+            "CERTIFICATE_UNUSABLE",
+            Severity::Warn,
+            "Changed certificate files can't be used".to_owned(),
+            why,
+        )
     });
     expires.into_iter().chain(unusable)
 }
@@ -234,7 +244,7 @@ fn events(count: u64) -> String {
 }
 
 /// A duration as people say it: its largest unit.
-fn age(ms: u64) -> String {
+pub(crate) fn age(ms: u64) -> String {
     match ms / 1_000 {
         0 => "less than 1 s".to_owned(),
         seconds @ 1..60 => format!("{seconds} s"),

@@ -25,8 +25,12 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("JOIN_WAITS", |(count, _), _| {
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),
-    ("CERTIFICATE_EXPIRES", |(count, _), _| counted(count, "certificate", "certificates", "must be renewed.")),
-    ("CERTIFICATE_UNUSABLE", |(count, _), _| counted(count, "new certificate", "new certificates", "can't be used.")),
+    ("CERTIFICATE_EXPIRES", |(count, _), _| {
+        counted(count, "certificate", "certificates", "must be renewed.")
+    }),
+    ("CERTIFICATE_UNUSABLE", |(count, _), _| {
+        counted(count, "new certificate", "new certificates", "can't be used.")
+    }),
     ("CLIENT_STUCK", |(count, _), _| counted(count, "client stands", "clients stand", "still.")),
     ("MESSAGES_REFUSED", |(count, _), _| counted(count, "store refuses", "stores refuse", "messages.")),
     ("LINK_WARNED", |(count, _), _| counted(count, "link has", "links have", "a warning.")),

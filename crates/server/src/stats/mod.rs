@@ -12,8 +12,9 @@ mod headline;
 mod series;
 mod table;
 
+pub(crate) use alarms::{CODES, age};
 pub(crate) use headline::{Situation, headline};
-pub(crate) use table::{ClientLine, StoreLine, Table};
+pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
 use crate::certificates::Certificates;
 use crate::clock::Clock;
@@ -39,6 +40,8 @@ const AT_ONCE: usize = 500;
 pub(crate) struct Statistics {
     table: Arc<Mutex<Table>>,
     clock: Clock,
+    /// Durations that the engine loop measures.
+    pub(crate) timings: Arc<crate::observe::Timings>,
 }
 
 /// All counters at one time.
@@ -66,7 +69,12 @@ impl Statistics {
     }
 
     /// Keeps the table up to date until the broker stops.
-    pub(crate) async fn keep(self, admin: AdminHandle, certificates: Certificates, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn keep(
+        self,
+        admin: AdminHandle,
+        certificates: Certificates,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let mut ticks = tokio::time::interval(PERIOD);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut linked = BTreeSet::new();
@@ -118,7 +126,7 @@ pub(crate) async fn look(admin: &AdminHandle, at: WallMs) -> Result<Round, Admin
     Ok(Round { at, status: *status, stores, clients, joins, links })
 }
 
-async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
+pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
     let mut all: Vec<StoreCount> = Vec::new();
     loop {
         let after = all.last().map(|store| Arc::clone(&store.name));

@@ -285,7 +285,8 @@ impl Table {
         found.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
         let before = std::mem::take(&mut self.alarms);
         let key = |alarm: &Alarm| (alarm.code.clone(), alarm.noun.clone(), alarm.object.clone());
-        let index = |list: &[Alarm]| list.iter().map(|alarm| (key(alarm), alarm.since)).collect::<BTreeMap<_, _>>();
+        let index =
+            |list: &[Alarm]| list.iter().map(|alarm| (key(alarm), alarm.since)).collect::<BTreeMap<_, _>>();
         let (were, are) = (index(&before), index(&found));
         let time = self.at;
         let notice = |alarm: &Alarm, severity, text| Notice {
@@ -296,8 +297,12 @@ impl Table {
             ..Notice::default()
         };
         let ended = before.iter().filter(|alarm| !are.contains_key(&key(alarm)));
+        let ended = ended
+            .inspect(|alarm| tracing::info!(alarm = %alarm.code, object = alarm.object, "alarm cleared"));
         let ended = ended.map(|alarm| notice(alarm, Severity::Info, alarms::over(alarm)));
         let begun = found.iter().filter(|alarm| !were.contains_key(&key(alarm)));
+        let begun =
+            begun.inspect(|alarm| tracing::info!(alarm = %alarm.code, object = alarm.object, "alarm raised"));
         let begun = begun.map(|alarm| notice(alarm, alarm.severity, alarm.what.clone()));
         for notice in ended.chain(begun).collect::<Vec<_>>() {
             self.note(notice);

@@ -7,6 +7,7 @@ use postroad_client::{Client, ConnectOptions, Url, UrlError};
 
 use super::failure::Failure;
 use super::parse;
+use crate::commands::api::amqp_port;
 use crate::commands::target::{Resolved, Target};
 use postroad_tls::Trust;
 
@@ -32,10 +33,17 @@ struct AmqpTarget {
 }
 
 impl TryFrom<Target> for AmqpTarget {
-    type Error = UrlError;
+    type Error = String;
 
-    fn try_from(target: Target) -> Result<Self, UrlError> {
-        let mut url = url(target.amqp_url.or(target.url).as_deref().unwrap_or("amqp://127.0.0.1:5672"))?;
+    fn try_from(target: Target) -> Result<Self, String> {
+        let text =
+            target.amqp_url.as_ref().or(target.url.as_ref()).map_or("amqp://127.0.0.1:5672", String::as_str);
+        let mut url = url(text).map_err(|error| format!("invalid --url: {error}"))?;
+        if matches!(text.split_once("://"), Some(("http" | "https", _))) {
+            let port = amqp_port(&target, url.tls)
+                .map_err(|failure| format!("the AMQP port is unknown: {}", failure.what()))?;
+            url.port = port.unwrap_or(url.port);
+        }
         if url.user.is_none() && target.user.is_some() {
             (url.user, url.password) = (target.user, target.password);
         }

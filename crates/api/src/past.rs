@@ -1,0 +1,66 @@
+//! Questions about the past: deleted stores that are kept, and the clients that had a message.
+
+use crate::StoreKind;
+use postroad_model::id::WallMs;
+use serde::Serialize;
+use std::sync::Arc;
+
+/// A request about deleted stores (UND-1).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DeletedRequest {
+    /// Lists those that are kept.
+    List,
+    /// Brings one back.
+    Undelete {
+        /// Its number in the list.
+        number: u32,
+        /// Another name for it.
+        name: Option<String>,
+    },
+    /// Removes one for good.
+    Forget {
+        /// Its number in the list.
+        number: u32,
+    },
+}
+
+/// A deleted store that can be brought back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct DeletedView {
+    /// Tells it from others of the same name.
+    pub number: u32,
+    /// Queue or channel.
+    pub kind: StoreKind,
+    /// The name that it had.
+    pub name: Arc<str>,
+    /// Its messages, with those that wait for their delivery time.
+    pub messages: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// When it goes for good.
+    pub until: WallMs,
+}
+
+/// The brokers and clients that have or had a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Custody {
+    /// The brokers that it has passed on its way here, in order.
+    pub passed: Vec<String>,
+    /// The clients that hold it now, without an answer.
+    pub held_by: Vec<String>,
+    /// The latest deliveries that came back, the oldest first. They may have come from other stores of this broker.
+    pub returns: Vec<ReturnView>,
+}
+
+/// A delivery that came back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ReturnView {
+    /// When.
+    pub time: WallMs,
+    /// The store that had delivered it.
+    pub store: Arc<str>,
+    /// The client, with its address.
+    pub client: Arc<str>,
+    /// The client's action, such as "released it".
+    pub how: &'static str,
+}

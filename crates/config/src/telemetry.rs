@@ -1,0 +1,65 @@
+//! `[log]` and `[traces]`: the broker's reports about its work.
+
+use serde::{Deserialize, Serialize};
+
+/// `[log]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LogSettings {
+    /// The least severe level that is written.
+    pub level: LogLevel,
+    /// The form of a line.
+    pub format: LogFormat,
+}
+
+impl Default for LogSettings {
+    fn default() -> Self {
+        Self { level: LogLevel::Info, format: LogFormat::Text }
+    }
+}
+
+/// How much is logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogLevel {
+    /// An error.
+    Error,
+    /// And what may need attention.
+    Warn,
+    /// And what happened that an operator wants to know.
+    Info,
+    /// And what each part decided.
+    Debug,
+    /// And every frame.
+    Trace,
+}
+
+impl LogLevel {
+    /// The word, as logging filters take it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warn => "warn",
+            Self::Info => "info",
+            Self::Debug => "debug",
+            Self::Trace => "trace",
+        }
+    }
+}
+
+/// The form of a log line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object, for programs.
+    Json,
+}
+
+/// `[traces]`: OpenTelemetry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct TraceSettings {
+    /// The collector's URL for OTLP over HTTP. Without one the broker looks at no message for a trace.
+    pub endpoint: Option<String>,
+}

@@ -1,0 +1,160 @@
+//! Deleted stores that are kept for a while, so that an operator can bring them back (UND-1). Each is a job that waits.
+
+use super::stores::noun_of;
+use crate::admin::{DeletedRequest, DeletedView, Response, StoreKind};
+use crate::broker::Broker;
+use crate::engine::Engine;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::work::Task;
+use postroad_model::id::{JobKey, StoreKey, WallMs};
+use postroad_model::name::{check_channel_name, check_queue_name, normalise_channel_name};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::Retention;
+use postroad_record::{MadeBy, Record, StoreDefinition, Work};
+
+/// Stores that are kept at most. One more ends the oldest.
+const MOST: usize = 64;
+/// Milliseconds between two looks at whether their space is needed.
+const LOOK_EVERY: u64 = 1_000;
+
+impl State {
+    /// The stores that are kept, the oldest first.
+    fn kept(&self) -> impl Iterator<Item = (JobKey, &Store, WallMs)> {
+        self.jobs.values().filter_map(|job| match job.work {
+            Work::Keep { store, until } => Some((job.key, self.store(store)?, until)),
+            _ => None,
+        })
+    }
+
+    /// Whether a store is deleted and can't be brought back.
+    pub(crate) fn is_gone(&self, store: &Store) -> bool {
+        store.deleted && self.kept().all(|(_, kept, _)| kept.key != store.key)
+    }
+}
+
+/// Deletes a store for an operator. One with messages is kept.
+pub(super) fn delete(broker: &mut Broker, key: StoreKey) {
+    let state = &broker.storage.state;
+    let (store, time) = (&state.stores[key], state.settings.keep_deleted);
+    // The neighbour may have messages of a transmission queue, and forgets their numbers with the flow.
+    let is_plain = !store.in_memory && !store.is_transmission() && !store.name.starts_with('$');
+    if time == 0 || !is_plain || store.log.len() + store.schedule.len() == 0 || is_needed(broker) {
+        return broker.delete_store_now(key);
+    }
+    broker.isolate_store(key);
+    let storage = &mut broker.storage;
+    let kept: Vec<_> = storage.state.kept().map(|(job, store, _)| (job, store.key)).collect();
+    if kept.len() >= MOST {
+        forget(storage, kept[0], "too many deleted stores are kept");
+    }
+    let work = Work::Keep { store: key, until: storage.state.now.wall.saturating_add(time) };
+    storage.record(Record::JobStarted { job: JobKey(storage.state.next_job), work }, true);
+}
+
+/// Whether producers lack something that deleted stores take.
+fn is_needed(broker: &Broker) -> bool {
+    let state = &broker.storage.state;
+    state.disk_full || !broker.clients.starved.is_empty() || state.scheduled >= state.settings.max_scheduled
+}
+
+/// The job of a store that is kept.
+pub(crate) fn wait(broker: &mut Broker, job: JobKey, store: StoreKey, until: WallMs) {
+    let now = broker.storage.state.now;
+    if now.wall >= until {
+        forget(&mut broker.storage, (job, store), "keep_deleted is over");
+    } else if is_needed(broker) {
+        forget(&mut broker.storage, (job, store), "its space is needed");
+    } else {
+        // At a round time, so that a job which is woken twice has one timer.
+        broker.storage.work.wake_at((now.mono + 1).next_multiple_of(LOOK_EVERY), Task::Job(job));
+    }
+}
+
+fn forget(storage: &mut Storage, (job, store): (JobKey, StoreKey), reason: &str) {
+    tracing::info!(store = %storage.state.stores[store].name, reason, "a deleted store is removed for good");
+    storage.record(Record::JobStarted { job, work: Work::Delete { store } }, true);
+}
+
+pub(super) fn answer(engine: &mut Engine, request: DeletedRequest) -> Result<Response, Refusal> {
+    match request {
+        DeletedRequest::List => Ok(Response::Kept { items: engine.state().kept().map(view).collect() }),
+        DeletedRequest::Forget { number } => {
+            let store = find(engine.state(), number)?;
+            let (key, name) = (store.key, store.name.to_string());
+            forget(engine.storage(), (JobKey(number), key), "an operator asked for it");
+            Ok(Response::Deleted { name })
+        }
+        DeletedRequest::Undelete { number, name } => {
+            let store = find(engine.state(), number)?;
+            let (key, name) = (store.key, free_name(engine.state(), store, name.as_deref())?);
+            let warning = undelete(engine.storage(), key, name);
+            let mut view = engine.store_view(&engine.state().stores[key], true);
+            view.warnings.extend(warning);
+            Ok(Response::Store(Box::new(view)))
+        }
+    }
+}
+
+fn view((job, store, until): (JobKey, &Store, WallMs)) -> DeletedView {
+    let kind = if store.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
+    let messages = store.log.len() + store.schedule.len();
+    DeletedView { number: job.0, kind, name: store.name.clone(), messages, bytes: store.bytes, until }
+}
+
+fn find(state: &State, number: u32) -> Result<&Store, Refusal> {
+    state.kept().find(|(job, ..)| job.0 == number).map(|(_, store, _)| store).ok_or_else(|| {
+        let text = format!("no deleted queue or channel with the number {number} is kept: see their list");
+        Refusal::new(Code::UnknownQueue, number.to_string(), text)
+    })
+}
+
+/// The name under which a store comes back, if nothing else has it.
+fn free_name(state: &State, store: &Store, wanted: Option<&str>) -> Result<String, Refusal> {
+    let mut name = wanted.unwrap_or(&store.name).to_owned();
+    let names = if store.is_queue() {
+        check_queue_name(&name)?;
+        state.check_name_is_free(&name, None)?;
+        state.check_diverts_nobody(&name)?;
+        &state.queues
+    } else {
+        name = normalise_channel_name(&name);
+        check_channel_name(&name)?;
+        &state.channels
+    };
+    super::stores::check_dead_event_store(&name, store.dead_event_store())?;
+    if names.contains_key(name.as_str()) {
+        let text =
+            format!("{} exists: bring the deleted one back under another name", noun_of(store).named(&name));
+        return Err(Refusal::new(Code::NameTaken, name, text));
+    }
+    Ok(name)
+}
+
+/// Brings a store back; a warning if one of its settings had to change.
+fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Option<String> {
+    let store = &storage.state.stores[key];
+    let is_files = store.made_by == MadeBy::Configuration && *store.name == name;
+    let made_by = if is_files { MadeBy::Configuration } else { MadeBy::Operator };
+    let (mut definition, mut warning) = (store.definition(), None);
+    if let StoreDefinition::Channel(settings) = &mut definition
+        && settings.retention == Retention::Interest
+    {
+        settings.retention = Retention::Log;
+        let text = "retention is now 'log': without their readers the events would go at once. Make the named objects \
+                    and joins again, then set it to 'interest'";
+        warning = Some(text.to_owned());
+    }
+    if store.is_queue() && storage.state.may_leave(&name) {
+        storage.work.schedule(Task::PlanRoutes(key));
+    }
+    storage.record(Record::StoreUndeleted { store: key, name }, true);
+    storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
+    storage.join_destination_appeared();
+    // Its timers were dropped meanwhile. Tasks for the other kind of store do nothing.
+    for task in [Task::Expire, Task::Due, Task::Undelay, Task::Dispatch, Task::FanOut, Task::Evict] {
+        storage.work.schedule(task(key));
+    }
+    warning
+}

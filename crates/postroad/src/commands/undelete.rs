@@ -1,0 +1,86 @@
+//! `postroad undelete`.
+
+use super::api::{ApiArgs, Path};
+use super::events::number;
+use super::failure::{Failure, Outcome};
+use super::print::{self, Column, member};
+use clap::Args;
+use serde_json::{Map, Value};
+
+/// Bring back a deleted queue or channel with its messages; without a name, list those that are kept
+///
+/// A store that is deleted with messages is kept for a day (keep_deleted of [broker]), unless its space is needed. Its joins and
+/// named objects do not come back.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  postroad undelete
+  postroad undelete orders.eu
+  postroad undelete orders.eu --as orders.rescued
+  postroad undelete orders.eu --forget")]
+pub(crate) struct UndeleteCommand {
+    /// The name that it had
+    name: Option<String>,
+    /// Its number in the list, where several had this name
+    #[arg(long, requires = "name")]
+    number: Option<u64>,
+    /// Bring it back under another name
+    #[arg(long, value_name = "NAME", requires = "name")]
+    r#as: Option<String>,
+    /// Remove it for good instead
+    #[arg(long, requires = "name", conflicts_with = "as")]
+    forget: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+const COLUMNS: &[Column] = &[
+    ("NUMBER", |d| member(d, "number")),
+    ("KIND", |d| member(d, "kind")),
+    ("NAME", |d| member(d, "name")),
+    ("MESSAGES", |d| member(d, "messages")),
+    ("SIZE", |d| print::bytes(number(d, "bytes"))),
+    ("KEPT UNTIL", |d| print::time(number(d, "until"))),
+];
+
+impl UndeleteCommand {
+    /// Does it.
+    pub(crate) fn run(self) -> Outcome {
+        let api = self.api.connect()?;
+        let kept = api.list(&Path::of("deleted"))?;
+        let one = match &self.name {
+            Some(name) => choose(kept, name, self.number)?,
+            None if api.json => return print::json_items(kept),
+            None => return print::table(COLUMNS, &kept, "no deleted queue or channel is kept"),
+        };
+        let path = Path::of("deleted").name(&number(&one, "number").to_string());
+        let (answer, done) = if self.forget {
+            (api.delete(&path)?, "is removed for good".to_owned())
+        } else {
+            let path = self.r#as.iter().fold(path.word("undelete"), |path, name| path.query("name", name));
+            let answer = api.post(&path, Map::new()).map_err(|failure| match failure.code() {
+                "NAME_TAKEN" => failure.with_advice("add --as NAME"),
+                _ => failure,
+            })?;
+            (
+                answer.body,
+                format!("is back, without joins and named objects. Messages: {}", member(&one, "messages")),
+            )
+        };
+        if api.json {
+            return print::json(&answer);
+        }
+        print::warnings(&answer);
+        print::line(&format!("{} '{}' {done}", member(&one, "kind"), member(&answer, "name")))
+    }
+}
+
+fn choose(mut kept: Vec<Value>, name: &str, wanted: Option<u64>) -> Outcome<Value> {
+    kept.retain(|one| one["name"] == name && wanted.is_none_or(|wanted| one["number"] == wanted));
+    let what = match kept.len() {
+        1 => return Ok(kept.remove(0)),
+        0 => format!("no deleted queue or channel '{name}' is kept"),
+        count => format!("{count} deleted stores had the name '{name}': choose one with --number"),
+    };
+    Err(Failure::failed(what).with_advice("'postroad undelete' lists those that are kept"))
+}

@@ -1,0 +1,81 @@
+//! Measurements at the engine loop: histograms of its work, and OpenTelemetry spans of traced messages.
+//!
+//! This module reads commands and effects. It must never change one, or make the loop wait. Histograms count batches, not
+//! messages; without `[traces]` no message is looked at.
+
+mod histogram;
+mod otlp;
+mod spans;
+
+pub(crate) use histogram::Histogram;
+
+use crate::engine_loop::Input;
+use postroad_config::Config;
+use postroad_engine::Effect;
+use postroad_journal::Lsn;
+use spans::Tracer;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Instant;
+
+/// Figures that the engine loop writes and `/metrics` reads.
+#[derive(Debug, Default)]
+pub(crate) struct Timings {
+    /// Turns of the engine.
+    pub(crate) turn: Histogram,
+    /// Batches, from their hand-over to the journal until they are durable.
+    pub(crate) sync: Histogram,
+    /// The engine's time for requests of operators and of the table of statistics.
+    pub(crate) request: Histogram,
+    /// Spans that did not reach the collector.
+    pub(crate) spans_dropped: AtomicU64,
+}
+
+/// The engine loop's instruments.
+pub(crate) struct Observer {
+    pub(crate) timings: Arc<Timings>,
+    /// Batches on their way to the disk.
+    writing: VecDeque<(Lsn, Instant)>,
+    tracer: Option<Box<Tracer>>,
+}
+
+impl Observer {
+    /// Starts the exporter of spans, if the configuration names a collector.
+    pub(crate) fn start(config: &Config, timings: Arc<Timings>) -> std::io::Result<Self> {
+        let exporter = |url| otlp::Exporter::start(url, &config.broker.name, Arc::clone(&timings));
+        let exporter = config.traces.endpoint.as_deref().map(exporter).transpose()?;
+        Ok(Self { timings, writing: VecDeque::new(), tracer: exporter.map(Tracer::new).map(Box::new) })
+    }
+
+    /// The engine is about to take these inputs.
+    pub(crate) fn inputs(&mut self, inputs: &[Input]) {
+        let Some(tracer) = &mut self.tracer else { return };
+        for input in inputs {
+            match input {
+                Input::Commands(commands) => commands.iter().for_each(|command| tracer.command(command)),
+                Input::Unregister { conn } => tracer.disconnected(*conn),
+                _ => {}
+            }
+        }
+    }
+
+    /// These effects leave for a connection.
+    pub(crate) fn effects(&mut self, effects: &[Effect]) {
+        if let Some(tracer) = &mut self.tracer {
+            effects.iter().for_each(|effect| tracer.effect(effect));
+        }
+    }
+
+    /// A batch that ends with this frame goes to the disk.
+    pub(crate) fn submitted(&mut self, last: Lsn) {
+        self.writing.push_back((last, Instant::now()));
+    }
+
+    /// Everything up to this frame is on disk.
+    pub(crate) fn durable(&mut self, up_to: Lsn) {
+        while let Some((_, began)) = self.writing.pop_front_if(|(last, _)| *last <= up_to) {
+            self.timings.sync.record(began.elapsed());
+        }
+    }
+}

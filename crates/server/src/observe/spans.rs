@@ -1,0 +1,285 @@
+//! Spans of messages that carry a sampled `traceparent` (W3C Trace Context). A span is one delivery on one link, from its
+//! transfer to its outcome. Messages are never changed, so the spans of all brokers are children of the sender's span.
+
+use super::otlp::Exporter;
+use postroad_amqp_codec::message::{ValueRef, find_in_map};
+use postroad_engine::{
+    Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, Publication, Settlement,
+};
+use postroad_model::message::Message;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+/// Spans that may wait for their outcome.
+const MOST_OPEN: usize = 65_536;
+/// A longer message id is left out.
+const LONGEST_ID: usize = 128;
+
+/// The span in which a message was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Parent {
+    pub(super) trace: u128,
+    pub(super) span: u64,
+}
+
+impl Parent {
+    fn of(message: &Message) -> Option<Self> {
+        const KEY: &str = "traceparent";
+        let value = message.application_property(KEY).or_else(|| find_in_map(message.annotations()?, KEY))?;
+        Self::parse(value.as_str()?)
+    }
+
+    /// `None` unless the text is valid and its trace is sampled.
+    fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.split('-');
+        let mut next = |digits: usize| {
+            let is_hex = |part: &&str| {
+                part.len() == digits && part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+            };
+            u128::from_str_radix(parts.next().filter(is_hex)?, 16).ok()
+        };
+        let (version, trace, span, flags) = (next(2)?, next(32)?, u64::try_from(next(16)?).ok()?, next(2)?);
+        // Only later versions may have further parts.
+        let is_known = if version == 0 { parts.next().is_none() } else { version != 0xff };
+        (is_known && trace != 0 && span != 0 && flags & 1 == 1).then_some(Self { trace, span })
+    }
+}
+
+/// The broker's work on a link.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Operation {
+    /// It stores a client's message.
+    Store,
+    /// It gives a message to a neighbour.
+    Forward,
+    /// It stores a neighbour's message.
+    Arrive,
+    /// It gives a message to a client.
+    Deliver,
+}
+
+/// The end of a delivery: its outcome, or the kind of its failure.
+pub(super) type Outcome = Result<&'static str, &'static str>;
+
+/// A delivery that has begun.
+#[derive(Debug)]
+pub(super) struct Span {
+    pub(super) parent: Parent,
+    pub(super) operation: Operation,
+    /// The address of the link; empty if each message names its own.
+    pub(super) address: Arc<str>,
+    /// The client id, or the neighbour's name.
+    pub(super) peer: Arc<str>,
+    pub(super) message_id: Option<String>,
+    pub(super) bytes: usize,
+    pub(super) began: SystemTime,
+}
+
+/// A link within its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Lane {
+    Link(LinkNo),
+    Flow(FlowAttach),
+}
+
+type Place = (ConnId, Lane);
+
+/// A link as commands name it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Handle {
+    Producer(ProducerKey),
+    Consumer(ConsumerKey),
+}
+
+struct Link {
+    operation: Operation,
+    address: Arc<str>,
+    handle: Option<Handle>,
+    /// The number of a flow's next delivery.
+    next: u64,
+}
+
+/// Follows links and their deliveries.
+pub(super) struct Tracer {
+    exporter: Exporter,
+    peers: BTreeMap<ConnId, Arc<str>>,
+    links: BTreeMap<Place, Link>,
+    handles: BTreeMap<Handle, Place>,
+    /// By link and delivery number.
+    open: BTreeMap<(Place, u64), Span>,
+}
+
+impl Tracer {
+    pub(super) const fn new(exporter: Exporter) -> Self {
+        Self {
+            exporter,
+            peers: BTreeMap::new(),
+            links: BTreeMap::new(),
+            handles: BTreeMap::new(),
+            open: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn command(&mut self, command: &Command) {
+        match command {
+            Command::Connect { conn, client } => drop(self.peers.insert(*conn, client.id.as_str().into())),
+            Command::Link { conn, neighbour } => {
+                drop(self.peers.insert(*conn, neighbour.hello.name.as_str().into()));
+            }
+            Command::Publish { producer, tag, message, .. }
+            | Command::Arrive { producer, tag, message, .. } => {
+                if let Some(&place) = self.handles.get(&Handle::Producer(*producer)) {
+                    self.begin(
+                        place,
+                        *tag,
+                        &message.message,
+                        matches!(command, Command::Publish { settled: true, .. }),
+                    );
+                }
+            }
+            Command::Settle { consumer, first, last, outcome, txn, .. } => {
+                let outcome = match outcome {
+                    Settlement::Accepted if txn.is_some() => Ok("in a transaction"),
+                    Settlement::Accepted => Ok("accepted"),
+                    Settlement::Released | Settlement::Modified { failed: false, .. } => Ok("released"),
+                    Settlement::Modified { .. } => Err("failed"),
+                    Settlement::Rejected { .. } => Err("rejected"),
+                };
+                if let Some(&place) = self.handles.get(&Handle::Consumer(*consumer)) {
+                    self.end(place, (*first, *last), outcome);
+                }
+            }
+            Command::Flow { conn, attach, event } => {
+                let place = (*conn, Lane::Flow(*attach));
+                match *event {
+                    FlowEvent::Accepted { first, last } => self.end(place, (first, last), Ok("accepted")),
+                    FlowEvent::TooLarge { delivery, .. } => {
+                        self.end(place, (delivery, delivery), Err("too large"));
+                    }
+                    FlowEvent::Ended { .. } => self.detach(place),
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn effect(&mut self, effect: &Effect) {
+        let Some(conn) = effect.conn() else { return };
+        let at = |link: &LinkNo| (conn, Lane::Link(*link));
+        match effect {
+            Effect::ProducerOpened { link, producer, resolved, .. } => {
+                let address = resolved.as_ref().map_or("", |resolved| &resolved.address);
+                self.attach(at(link), Operation::Store, address, Some(Handle::Producer(*producer)));
+            }
+            Effect::FlowOpened { link, producer, .. } => {
+                self.attach(at(link), Operation::Arrive, "", Some(Handle::Producer(*producer)));
+            }
+            Effect::ConsumerOpened { link, consumer, resolved, .. } => self.attach(
+                at(link),
+                Operation::Deliver,
+                &resolved.address,
+                Some(Handle::Consumer(*consumer)),
+            ),
+            Effect::AttachFlow { attach, request, .. } => {
+                self.attach((conn, Lane::Flow(*attach)), Operation::Forward, &request.name, None);
+            }
+            Effect::LinkClosed { link, .. } | Effect::DetachLink { link, .. } => self.detach(at(link)),
+            Effect::DetachFlow { attach, .. } => self.detach((conn, Lane::Flow(*attach))),
+            Effect::Published { link, first, last, outcome, .. } => {
+                let outcome = match outcome {
+                    Publication::Accepted => Ok("accepted"),
+                    Publication::Enlisted(_) => Ok("in a transaction"),
+                    Publication::Refused(refusal) => Err(refusal.code.as_str()),
+                };
+                self.end(at(link), (*first, *last), outcome);
+            }
+            Effect::Deliver(delivery) => {
+                self.begin(at(&delivery.link), delivery.tag, &delivery.message, delivery.settled);
+            }
+            Effect::Transfer(transfer) => {
+                let place = (conn, Lane::Flow(transfer.attach));
+                let Some(link) = self.links.get_mut(&place) else { return };
+                let number = link.next;
+                link.next += 1;
+                self.begin(place, number, &transfer.message, false);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn disconnected(&mut self, conn: ConnId) {
+        let all = (conn, Lane::Link(LinkNo(0)))..=(conn, Lane::Flow(FlowAttach(u64::MAX)));
+        while let Some((&place, _)) = self.links.range(all.clone()).next() {
+            self.detach(place);
+        }
+        self.peers.remove(&conn);
+    }
+
+    fn attach(&mut self, place: Place, operation: Operation, address: &str, handle: Option<Handle>) {
+        self.detach(place);
+        self.handles.extend(handle.map(|handle| (handle, place)));
+        self.links.insert(place, Link { operation, address: address.into(), handle, next: 0 });
+    }
+
+    fn detach(&mut self, place: Place) {
+        self.end(place, (0, u64::MAX), Err("no outcome"));
+        if let Some(handle) = self.links.remove(&place).and_then(|link| link.handle) {
+            self.handles.remove(&handle);
+        }
+    }
+
+    fn begin(&mut self, place: Place, number: u64, message: &Message, settled: bool) {
+        let Some(parent) = Parent::of(message) else { return };
+        let Some(link) = self.links.get(&place) else { return };
+        let message_id = message.message_id().and_then(ValueRef::as_str).filter(|id| id.len() <= LONGEST_ID);
+        let span = Span {
+            parent,
+            operation: link.operation,
+            address: Arc::clone(&link.address),
+            peer: self.peers.get(&place.0).cloned().unwrap_or_default(),
+            message_id: message_id.map(str::to_owned),
+            bytes: message.len(),
+            began: SystemTime::now(),
+        };
+        if settled {
+            self.exporter.export(span, Ok("sent settled"));
+        } else if self.open.len() < MOST_OPEN {
+            self.open.insert((place, number), span);
+        } else {
+            self.exporter.count_dropped();
+        }
+    }
+
+    fn end(&mut self, place: Place, (first, last): (u64, u64), outcome: Outcome) {
+        for (_, span) in self.open.extract_if((place, first)..=(place, last.max(first)), |_, _| true) {
+            self.exporter.export(span, outcome);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_valid_and_sampled_parent_counts() {
+        let good = format!("00-{:032x}-{:016x}-01", 0xab, 0xcd);
+        assert_eq!(Parent::parse(&good), Some(Parent { trace: 0xab, span: 0xcd }));
+        assert!(Parent::parse(&format!("01{}-later", &good[2..])).is_some());
+        for (part, bad) in [
+            ("-01", "-00"),
+            ("-01", "-01-x"),
+            ("-01", ""),
+            ("ab", "00"),
+            ("cd", "00"),
+            ("ab", "AB"),
+            ("ab", "é"),
+            ("00-", "ff-"),
+            ("-0", "-+"),
+        ] {
+            assert_eq!(Parent::parse(&good.replacen(part, bad, 1)), None, "{part} as {bad}");
+        }
+    }
+}

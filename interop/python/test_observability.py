@@ -1,0 +1,104 @@
+"""Logs as JSON, histograms, and OpenTelemetry traces over two sites (docs/behaviour/monitoring.md)."""
+
+import http.server
+import json
+import threading
+
+import pytest
+
+from harness import eventually, proves
+
+TRACE, PARENT = "5b" * 16, "c3" * 8
+TRACED = {"traceparent": f"00-{TRACE}-{PARENT}-01"}
+
+
+@pytest.fixture
+def collector():
+    """The configuration that leads to a collector, and the spans that it got."""
+    spans = []
+
+    def flat(attributes):
+        return {one["key"]: next(iter(one["value"].values())) for one in attributes}
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            assert (self.path, self.headers["content-type"]) == ("/v1/traces", "application/json")
+            [sent] = json.loads(self.rfile.read(int(self.headers["content-length"])))["resourceSpans"]
+            spans.extend({**span, **flat(sent["resource"]["attributes"] + span["attributes"])} for span in sent["scopeSpans"][0]["spans"])
+            self.send_response(200)
+            self.send_header("connection", "close")
+            self.end_headers()
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f'[traces]\nendpoint = "http://127.0.0.1:{server.server_port}"\n', spans
+        server.shutdown()
+
+
+def test_a_trace_follows_a_message_over_two_sites(collector, make_broker):
+    config, spans = collector
+    a, b = make_broker(config, name="a"), make_broker(config, name="b")
+    b.queues("PAY")
+    a.link(b)
+    a.channels("orders")
+    a.join("orders", "PAY@b")
+    sender = a.connect("shop").sender("orders")
+    for other in ["nonsense", 7, f"00-{TRACE}-{PARENT}-00"]:
+        sender.send("not traced", properties={"traceparent": other})
+    sender.send("traced", id="order-7", properties=TRACED)
+    crashing = b.connect("crashing")
+    crashing.receiver("PAY").take(4)
+    crashing.drop()
+    billing = b.connect("billing")
+    billing.receiver("PAY").accept(4)
+    billing.round_trip()
+    eventually(lambda: len(spans), 5)
+    spans.sort(key=lambda span: int(span["startTimeUnixNano"]))
+    assert [(s["service.name"], s["name"], s.get("messaging.client.id"), s.get("error.type")) for s in spans] == [
+        ("a", "store orders", "shop", None),
+        ("a", "forward to b", None, None),
+        ("b", "store from a", None, None),
+        ("b", "deliver PAY", "crashing", "no outcome"),
+        ("b", "deliver PAY", "billing", None),
+    ]
+    assert {(s["traceId"], s["parentSpanId"], s["messaging.message.id"]) for s in spans} == {(TRACE, PARENT, "order-7")}
+    proves("MON-3")
+
+
+def test_a_collector_that_is_gone_costs_only_spans(make_broker):
+    broker = make_broker('[traces]\nendpoint = "http://127.0.0.1:1"\n', auto_create=True)
+    broker.connect().sender("jobs").send_all(range(700), properties=TRACED)
+    eventually(lambda: broker.metrics()["postroad_spans_dropped_total"], 700)
+    eventually(lambda: broker.tail().count("takes no spans"), 1)
+
+
+def test_histograms_count_turns_and_syncs(broker):
+    broker.queues("jobs", type="persistent")
+    sender, before = broker.connect().sender("jobs"), broker.metrics()
+    for number in range(20):
+        sender.send(number)
+    after = broker.metrics()
+    for name in ["postroad_journal_sync_seconds", "postroad_engine_turn_seconds"]:
+        assert after[f"{name}_count"] >= before[f"{name}_count"] + 20 and after[f"{name}_sum"] > before[f"{name}_sum"]
+        assert after[f'{name}_bucket{{le="+Inf"}}'] == after[f"{name}_count"]
+    proves("MON-2")
+
+
+def test_lines_of_json_have_stable_names(make_broker):
+    broker = make_broker('[log]\nformat = "json"\n[[user]]\nname = "admin"\npassword = "secret"\n')
+    broker.api.login, hostile = ("admin", "secret"), 'x"\n{"level":"error"}\x1b[2J\x9b\u202e'
+    assert broker.api.call("POST", "session", body={"user": hostile, "password": "x"}).status == 401
+    broker.api.must("POST", "messages", body={"to": "DLQ", "body": "x"})
+    eventually(lambda: "alarm raised" in broker.tail())
+    broker.api.must("POST", "queues", "DLQ", "purge", body={"from": 1, "to": 1})
+    eventually(lambda: "alarm cleared" in broker.tail())
+    broker.stop()
+    assert broker.log.read_text().replace("\n", "").isprintable()
+    lines = [json.loads(line) for line in broker.log.read_text().splitlines()]
+    assert all(list(line) == ["time", "level", "message", "fields"] for line in lines)
+    fields = {line["message"]: line["fields"] for line in lines}
+    assert fields["login refused"]["user"] == hostile and {"peer", "protocol", "reason"} <= set(fields["login refused"])
+    assert fields["alarm raised"] == fields["alarm cleared"] == {"alarm": "DEAD_LETTERS", "object": "DLQ"}
+    assert set(fields["an operator changed something"]) == {"user", "peer", "change"}
+    assert fields["started"]["broker"] == "A" and isinstance(fields["started"]["took_ms"], int) and "stopped" in fields
+    proves("MON-1")

@@ -1,0 +1,100 @@
+"""Operators: the right of every route, logins of the console, guessed passwords, contexts."""
+
+import concurrent.futures
+import http.client
+import json
+import re
+
+import pytest
+
+from harness import eventually, proves
+from harness.rest import Rest
+
+RIGHTS = ["view", "browse", "manage"]
+
+
+@pytest.fixture
+def secure(make_broker):
+    broker = make_broker('[[user]]\nname = "admin"\npassword = "secret"\n')
+    broker.api.login = ("admin", "secret")
+    return broker
+
+
+def user(broker, name, *rights):
+    broker.api.must("PUT", "users", name, body={"password": name, "groups": [name]})
+    if rights:
+        broker.api.must("PUT", "authorities", name, body={"who": f"group:{name}", "allow": rights})
+    api = Rest(broker.http_port)
+    api.login = (name, name)
+    return api
+
+
+def ask(broker, method, path, headers, body=None):
+    connection = http.client.HTTPConnection("127.0.0.1", broker.http_port, timeout=120)
+    try:
+        connection.request(method, f"/api/v1{path}", body and json.dumps(body), headers)
+        return connection.getresponse()
+    finally:
+        connection.close()
+
+
+def test_every_route_refuses_without_its_right(secure):
+    # Each has all rights below the one that it lacks.
+    lacks = {right: user(secure, f"no-{right}", *RIGHTS[:at]) for at, right in enumerate(RIGHTS)}
+    routes = secure.api.raw("GET", "/api/v1").body["items"]
+    assert len(routes) > 100 and {route["right"] for route in routes} == set(RIGHTS)
+    for route in routes:
+        path = re.sub(r"\{[^}]*\}", "1", route["path"])
+        assert Rest(secure.http_port).raw(route["method"], f"/api/v1{path}").status == 401, route
+        for way in ["", "/at/A"]:
+            answer = lacks[route["right"]].raw(route["method"], f"/api/v1{way}{path}")
+            assert (answer.status, answer.code) == (403, "NOT_AUTHORIZED"), (way, route)
+    assert lacks["view"].raw("GET", "/metrics").status == 403
+    assert lacks["browse"].raw("GET", "/metrics").status == 200
+    lacks["browse"].must("GET", "at", "A", "queues")
+    lacks["manage"].must("GET", "at", "A", "queues", "DLQ", "browse")
+    proves("CON-8")
+
+
+def test_a_stolen_cookie_changes_nothing_and_ends_with_the_password(secure):
+    user(secure, "jo", *RIGHTS)
+    page = {"Origin": f"https://127.0.0.1:{secure.http_port}"}
+    cookie = ask(secure, "POST", "/session", page, {"user": "jo", "password": "jo"}).getheader("set-cookie")
+    assert "; Secure" in cookie
+    stolen = {"Cookie": cookie.split(";")[0]}
+    assert ask(secure, "PUT", "/queues/q", stolen).status == 403
+    assert ask(secure, "PUT", "/queues/q", {**stolen, "Origin": "https://elsewhere.example"}).status == 403
+    eventually(lambda: secure.tail().count("no page of this broker made"), 2)
+    assert ask(secure, "PUT", "/queues/q", {**stolen, **page}).status == 201
+    secure.api.must("PATCH", "users", "jo", body={"password": "another"})
+    assert ask(secure, "GET", "/queues", stolen).status == 401
+
+
+def test_a_thousand_guesses_are_not_tried_and_do_not_fill_the_log(secure):
+    def guess(number):
+        return ask(secure, "POST", "/session", {}, {"user": "admin", "password": f"guess-{number}"}).status
+
+    with concurrent.futures.ThreadPoolExecutor(24) as pool:
+        answers = list(pool.map(guess, range(1000)))
+    assert set(answers) == {401, 429} and answers.count(401) < 200
+    eventually(lambda: secure.tail(2000).count("login refused"), answers.count(401))
+
+
+def test_the_login_of_a_context_goes_to_its_broker_alone(secure):
+    url = f"http://127.0.0.1:{secure.http_port}"
+
+    def shell(commands):
+        return secure.shell(f"export XDG_CONFIG_HOME=$PWD\n{commands}")
+
+    done = shell(f"""echo secret > password
+        postroad context add prod {url} --user admin --password-file password
+        POSTROAD_URL=http://127.0.0.1:1 POSTROAD_USER=other postroad queue create jobs --context prod
+        postroad context use prod
+        postroad send jobs "to the AMQP port of this broker"
+        postroad queue show jobs""")
+    assert done.returncode == 0, done.stderr
+    assert secure.depth("jobs", "queues") == 1
+    assert "give --user" in shell(f"postroad queue list --url {url}").stderr
+    assert "both name a broker" in shell(f"postroad queue list --url {url} --context prod").stderr
+    assert "no context 'prod'" in shell("postroad context rm prod; postroad status --context prod").stderr
+    proves("CON-9")
