@@ -1,0 +1,28 @@
+name: packages
+on:
+  push: { tags: ["v*"] }
+  pull_request: { paths: ["packaging/**", "docs/**"] }
+  workflow_dispatch:
+permissions: { contents: read }
+
+jobs:
+  packages:
+    runs-on: ubuntu-22.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with: { persist-credentials: false }
+      - run: rustup default 1.95 && cargo install mdbook --locked
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends prometheus
+      - run: cargo build --release --locked
+      - run: packaging/build-deb && sudo packaging/test-deb target/postroad_*.deb
+      - run: packaging/check target/release/postroad && helm package packaging/helm/postroad --destination target
+      - run: packaging/build-site
+      - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: |
+            target/postroad_*.deb
+            target/postroad-*.tgz
+            target/site

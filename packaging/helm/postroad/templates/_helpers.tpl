@@ -1,0 +1,13 @@
+{{- define "postroad.labels" -}}
+app.kubernetes.io/name: postroad
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{/* The port of each protocol that is served, as YAML. */}}
+{{- define "postroad.ports" -}}
+{{- $usual := ternary (dict "amqp" 5671 "mqtt" 8883 "stomp" 61614) (dict "amqp" 5672 "mqtt" 1883 "stomp" 61613) .Values.tls.enabled -}}
+http: 8161
+{{- range .Values.protocols }}
+{{ . }}: {{ get $usual . | required (printf "unknown protocol '%s': write amqp, mqtt or stomp" .) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,34 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "postroad.labels" . | nindent 4 }}
+data:
+  postroad.toml: |
+    [broker]
+    name = {{ .Values.brokerName | default .Release.Name | quote }}
+    data_dir = "/data/broker"
+
+    [[user]]
+    name = "admin"
+    password_file = "secrets/admin"
+    {{- range $protocol, $port := include "postroad.ports" . | fromYaml }}
+
+    [[listener]]
+    protocol = "{{ $protocol }}"
+    address = "0.0.0.0:{{ $port }}"
+    tls = {{ $.Values.tls.enabled }}
+    {{- end }}
+    {{- if .Values.tls.enabled }}
+
+    [tls]
+    certificate = "tls/tls.crt"
+    key = "tls/tls.key"
+    {{- with .Values.tls.caKey }}
+    ca = "tls/{{ . }}"
+    {{- end }}
+    {{- with .Values.tls.clientCaKey }}
+    client_ca = "tls/{{ . }}"
+    {{- end }}
+    {{- end }}
+    {{- .Values.config | nindent 4 }}

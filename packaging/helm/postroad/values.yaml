@@ -1,0 +1,42 @@
+image:
+  # Where you pushed the image of packaging/Containerfile.
+  repository: postroad
+  # The default is the chart's appVersion.
+  tag: ""
+  pullSecrets: []
+
+# Unique in your network of brokers. The default is the name of the release.
+brokerName: ""
+
+# A Secret with the key `admin`: the administrator's password. Its other keys are files in `secrets/` too, for users of `config`.
+passwordSecret: ""
+
+tls:
+  # false: passwords and messages cross the network unencrypted.
+  enabled: true
+  # A Secret with `tls.crt` and `tls.key`, as cert-manager writes it. The broker takes a renewed one without a restart.
+  secret: ""
+  # Keys of that Secret with the authorities of neighbours and of clients, such as `ca.crt`.
+  caKey: ""
+  clientCaKey: ""
+
+# Besides HTTP: amqp, mqtt, stomp. Each has its usual port.
+protocols: [amqp]
+
+# Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the broker.
+config: ""
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+storage:
+  size: 20Gi
+  className: ""
+
+resources:
+  requests: { cpu: 500m, memory: 512Mi }
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []

@@ -1,0 +1,53 @@
+# Alert rules for Prometheus. The scrape job is named "postroad".
+groups:
+  - name: postroad
+    rules:
+      - alert: PostroadDown
+        expr: up{job="postroad"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: "Look at the process and its log."
+      - alert: PostroadDiskFull
+        expr: postroad_alarms{code="DISK_FULL"} > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: "Publishers are refused. Free space, or purge a backlog."
+      - alert: PostroadLinkCut
+        expr: postroad_link_up == 0 and postroad_link_enabled == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Link {{ $labels.link }} of {{ $labels.instance }} is cut"
+          description: "Run 'postroad link list' for the reason."
+      - alert: PostroadAlarm
+        expr: postroad_alarms{code!~"DISK_FULL|LINK_CUT"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has the alarm {{ $labels.code }}"
+          description: "Run 'postroad status' for the object and the reason."
+      - alert: PostroadCertificateExpires
+        expr: postroad_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} has less than 3 days left"
+          description: "Replace its files, or run 'postroad certificate renew'."
+      - alert: PostroadConsumersBehind
+        expr: postroad_store_oldest_seconds{kind="queue"} > 900 and postroad_store_consumers > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages of {{ $labels.name }} have waited for {{ $value | humanizeDuration }}"
+          description: "Run 'postroad client list' to see who holds them."
+      - alert: PostroadSlowDisk
+        expr: histogram_quantile(0.99, rate(postroad_journal_sync_seconds_bucket[5m])) > 0.25
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow"
+          description: "Each confirmation of a persistent message waits for it."
