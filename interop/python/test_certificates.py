@@ -9,6 +9,7 @@ import threading
 
 import pytest
 import stomp
+from proton import SSLDomain
 
 from harness import Broker, eventually, proves
 from harness.broker import free_ports
@@ -89,6 +90,14 @@ def showing(keys, name=None):
     return context
 
 
+def proton_as_shop(keys):
+    domain = SSLDomain(SSLDomain.MODE_CLIENT)
+    domain.set_trusted_ca_db(f"{keys.folder}/tls/ca.pem")
+    domain.set_peer_authentication(SSLDomain.VERIFY_PEER)
+    domain.set_credentials(f"{keys.folder}/shop.pem", f"{keys.folder}/shop.key", None)
+    return domain
+
+
 def user_over_https(broker, context, headers=None):
     """Whom the broker takes the client for; `None` if it is refused."""
     connection = http.client.HTTPSConnection("127.0.0.1", broker.tls["http"], context=context, timeout=30)
@@ -118,7 +127,7 @@ def alarms(broker):
 
 def test_a_certificate_logs_in_over_every_protocol(make_secure, keys):
     broker, shop = make_secure(), showing(keys, "shop")
-    broker.connect(tls=shop, external=True).sender("orders").send("by AMQP")
+    broker.connect(external=proton_as_shop(keys)).sender("orders").send("by AMQP")
     program = stomp.Connection12([("127.0.0.1", broker.tls["stomp"])])
     files = {"key_file": "shop.key", "cert_file": "shop.pem", "ca_certs": "tls/ca.pem"}
     program.set_ssl([("127.0.0.1", broker.tls["stomp"])], **{what: str(keys.folder / name) for what, name in files.items()})
@@ -165,7 +174,7 @@ def test_a_follower_passes_the_certificate_on(make_secure, keys):
     leader = make_secure()
     follower = make_secure("--join", f"http://admin:secret@127.0.0.1:{leader.http_port}")
     eventually(lambda: user_over_https(follower, showing(keys, "shop")), "shop", 60)
-    follower.connect(tls=showing(keys, "shop"), external=True).sender("orders").send("through the follower")
+    follower.connect(external=proton_as_shop(keys)).sender("orders").send("through the follower")
     assert user_over_https(follower, showing(keys), {"postroad-certified": "c2hvcA== AAAA"}) is None
 
 
@@ -182,7 +191,7 @@ def test_a_certificate_is_renewed_under_load(make_secure, make_broker, keys, sch
     eventually(lambda: neighbour.link_state("A"), "running")
     since = neighbour.api.must("GET", "links", "A")["since"]
     sender = neighbour.connect().sender("orders@A")
-    receiver = broker.connect(tls=showing(keys, "shop"), external=True).receiver("orders")
+    receiver = broker.connect(external=proton_as_shop(keys)).receiver("orders")
     received, stop = [], threading.Event()
 
     def load():

@@ -29,7 +29,7 @@ def test_every_command_of_a_task(page, tmp_path):
 GUIDES = [
     ("javascript", "work.cjs", "node/package*.json", "npm ci --no-audit --no-fund --prefer-offline >&2 && node work.cjs"),
     ("go", "work.go", "go/go.*", "go run work.go"),
-    ("c", "work.c", None, "cc -Wall work.c -lqpid-proton-core -lqpid-proton-proactor && ./a.out"),
+    ("c", "work.c", None, "cc -Wall work.c -lqpid-proton && ./a.out"),
 ]
 
 

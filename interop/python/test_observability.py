@@ -84,6 +84,14 @@ def test_histograms_count_turns_and_syncs(broker):
     proves("MON-2")
 
 
+def test_a_scrape_is_bounded_and_keeps_the_longest_queues(make_broker):
+    broker = make_broker("".join(f'[[queue]]\nname = "q{number:04}"\n' for number in range(2_020)))
+    broker.connect().sender("q2019").send("waits")
+    series = broker.metrics()
+    assert (series["postroad_omitted"], series['postroad_store_depth{kind="queue",name="q2019"}']) == (21, 1)
+    assert broker.api.raw("GET", "/metrics?prefix=q201").body.count("postroad_store_depth{") == 10
+
+
 def test_lines_of_json_have_stable_names(make_broker):
     broker = make_broker('[log]\nformat = "json"\n[[user]]\nname = "admin"\npassword = "secret"\n')
     broker.api.login, hostile = ("admin", "secret"), 'x"\n{"level":"error"}\x1b[2J\x9b\u202e'

@@ -8,7 +8,7 @@ import socket
 import ssl
 import time
 
-from proton import Connection, Endpoint, Terminus, Transport, symbol
+from proton import SSL, Connection, Endpoint, Terminus, Transport, symbol
 
 from harness.links import Receiver, Sender, filters
 
@@ -35,7 +35,7 @@ class Client:
     """One connection with one session."""
 
     def __init__(self, port, container=None, user=None, password=None, desired=(), max_frame=None, idle_s=None,
-                 channel_max=None, properties=None, open_now=True, tls=None, external=False):
+                 channel_max=None, properties=None, open_now=True, tls=None, external=None):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
@@ -57,6 +57,8 @@ class Client:
             self.transport.idle_timeout = idle_s
         self._authenticate(user, password)
         if external:
+            # Proton offers EXTERNAL only over its own TLS: `external` is an `SSLDomain` with a certificate.
+            self.ssl = SSL(self.transport, external)
             self.transport.sasl().allowed_mechs("EXTERNAL")
         self.transport.bind(self.connection)
         self.links = 0

@@ -82,6 +82,11 @@ impl Importer<'_> {
             for name in ["name", "prefix"] {
                 self.reading.attribute(*rule, name, Fate::Changed, note);
             }
+            let (fate, note) = match self.reading.flag(*rule, "selectorAware") {
+                Some(true) => (Fate::Missing, "write the consumers' selector as the filter of the join"),
+                _ => (Fate::Needless, ""),
+            };
+            self.reading.attribute(*rule, "selectorAware", fate, note);
             self.virtual_topics.push(VirtualTopic { topics, prefix });
         }
         if explicit.is_empty() {
@@ -113,7 +118,7 @@ impl Importer<'_> {
         for rule in block.descendants().filter(Element::is_element) {
             match tag(rule) {
                 "compositeTopic" => self.composite_topic(rule),
-                "compositeQueue" => {
+                "compositeQueue" | "mirroredQueue" => {
                     let note = "queues pass nothing on: let programs send to a topic, and join its channel to the queues";
                     self.reading.whole(rule, Fate::Missing, note);
                 }

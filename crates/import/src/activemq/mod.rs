@@ -26,6 +26,7 @@ const BROKER: &[Known] = &[
             "start",
             "startAsync",
             "useShutdownHook",
+            "destroyApplicationContextOnStop",
             "useJmx",
             "brokerId",
             "enableStatistics",
@@ -212,6 +213,7 @@ impl<'o> Importer<'o> {
                 "networkConnectors" => self.network_connectors(block)?,
                 "systemUsage" => self.system_usage(block),
                 "persistenceAdapter" | "persistenceFactory" => self.store(block),
+                "commandAgent" => self.reading.whole(block, Fate::Missing, "use the REST interface"),
                 "managementContext" => {
                     self.reading.whole(
                         block,

@@ -27,7 +27,11 @@ const OTHERS: &[(&str, Fate, &str)] = &[
         "everybody logs in as a user, by password or certificate; filter addresses with a firewall",
     ),
     ("START", Fate::Needless, "links and listeners start with the broker"),
-    ("STOP", Fate::Missing, "the link starts with the broker: write enabled = false"),
+    (
+        "STOP",
+        Fate::Missing,
+        "links and listeners start with the broker: remove a listener, or write enabled = false at a link",
+    ),
     ("DISPLAY", Fate::Needless, "see 'postroad queue list', 'postroad link list' and so on"),
     ("CLEAR", Fate::Needless, "the new broker has no messages; 'postroad queue purge' removes some"),
 ];

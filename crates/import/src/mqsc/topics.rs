@@ -16,10 +16,12 @@ impl Importer {
         let Some(topic) = object.take("TOPICSTR").filter(|topic| !topic.value.is_empty()) else {
             return self.whole(object, Fate::Missing, "it has no topic string");
         };
-        match self.define_topic(&topic.value, &description) {
+        // Scripts often write 'dev/' for the topics below 'dev'.
+        let branch = topic.value.trim_end_matches('/');
+        match self.define_topic(&topic.value, &description).and_then(|()| self.define_topic(branch, "")) {
             Ok(()) => {
                 self.note(&topic, Fate::Taken, "[[channel]]");
-                self.topic_settings(&mut object, normalise_channel_name(&topic.value));
+                self.topic_settings(&mut object, normalise_channel_name(branch));
                 self.whole(object, Fate::Changed, "a [[channel]]; topics below it are channels of their own");
             }
             Err(why) => {

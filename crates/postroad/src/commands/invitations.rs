@@ -25,6 +25,10 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>) -> Outcome {
         "Paste this line at {broker} within an hour. That broker must reach {address}. The line is secret: whoever has it can \
          connect as {broker}."
     ));
+    print::note(&format!(
+        "If this broker has logins, {broker} needs rights here: 'postroad authority create {broker} --who user:{broker} \
+         --allow send,receive'."
+    ));
     print::line(&format!("postroad link accept {}", member(&answer, "invitation")))
 }
 

@@ -1,5 +1,6 @@
 //! `/metrics`: OpenMetrics text, one table per noun.
 
+use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::{App, ServerInfo};
 use crate::login::Caller;
@@ -19,6 +20,8 @@ use std::sync::atomic::Ordering;
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Stores asked for at a time, so that no scrape holds up the engine.
 const STORES_PER_LOOK: usize = 200;
+/// Stores that have series in one scrape, and likewise joins and named objects.
+const MOST_OF_A_KIND: usize = 2_000;
 
 /// A family: its name without prefix and `_total`, whether it counts, what it means, and its value.
 type Family<V> = (&'static str, bool, &'static str, fn(&V) -> i128);
@@ -105,10 +108,18 @@ const BROKER: &[Family<StatusView>] = &[
 /// The states that a join can be in.
 const JOIN_STATES: [&str; 4] = ["running", "paused", "waiting", "blocked"];
 
+/// `?prefix=`: only stores whose names begin so, with their joins and named objects.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(default)]
+pub(super) struct ScrapeParams {
+    prefix: String,
+}
+
 /// Everything that is counted, for a scraper.
 pub(super) async fn metrics(
     State(app): State<App>,
     caller: Option<Extension<Caller>>,
+    Params(ScrapeParams { prefix }): Params<ScrapeParams>,
 ) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
     if let Some(Extension(caller)) = &caller {
         super::rights::check(&app, caller, Right::View, "/metrics").await?;
@@ -116,19 +127,21 @@ pub(super) async fn metrics(
     let Response::Status(broker) = app.admin.request(Request::Status).await? else {
         return Err(ApiError::odd_answer());
     };
-    let mut stores = all_stores(&app, StoreKind::Channel).await?;
-    stores.extend(all_stores(&app, StoreKind::Queue).await?);
-    let Response::Joins { items: joins } = app.admin.request(Request::ListJoins { store: None }).await?
-    else {
+    let mut figures = Figures { broker: Some(*broker), ..Figures::default() };
+    let mut choice = Choice { prefix, omitted: 0 };
+    for kind in [StoreKind::Channel, StoreKind::Queue] {
+        add_stores(&app, kind, &mut figures.stores, &mut choice).await?;
+    }
+    let Response::Joins { items } = app.admin.request(Request::ListJoins { store: None }).await? else {
         return Err(ApiError::odd_answer());
     };
-    let Response::Objects { items: objects } =
-        app.admin.request(Request::ListObjects { channel: None }).await?
-    else {
+    choice.add(&mut figures.joins, items, |join| (&join.settings.source, join.lag_events));
+    let Response::Objects { items } = app.admin.request(Request::ListObjects { channel: None }).await? else {
         return Err(ApiError::odd_answer());
     };
-    let figures =
-        Figures { broker: Some(*broker), stores, joins, objects, interest: all_interest(&app).await? };
+    choice.add(&mut figures.objects, items, |object| (&object.channel, object.backlog));
+    choice.add(&mut figures.interest, all_interest(&app).await?, |(channel, to)| (channel, to.waiting));
+    figures.omitted = choice.omitted;
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], figures.page(&app.info).end()))
 }
 
@@ -157,11 +170,12 @@ struct Figures {
     joins: Vec<JoinView>,
     objects: Vec<ObjectView>,
     interest: Vec<(String, InterestedView)>,
+    omitted: usize,
 }
 
 impl Figures {
     fn page(&self, info: &ServerInfo) -> Page {
-        let Self { broker, stores, joins, objects, interest } = self;
+        let Self { broker, stores, joins, objects, interest, omitted } = self;
         let mut page = Page::default();
         page.family("build", "info", "The program");
         page.sample("build_info", &[("version", &info.version), ("broker", &info.name)], 1);
@@ -175,7 +189,9 @@ impl Figures {
         page.table(JOINS, joins, |j| vec![("join", &j.name)]);
         page.join_states(joins);
         page.table(INTEREST, interest, |(channel, to)| vec![("channel", channel), ("neighbour", &to.broker)]);
-        page.statistics(&info.statistics.table());
+        page.family("omitted", "gauge", "Stores, joins and named objects that are too many to have series");
+        page.sample("omitted", &[], omitted);
+        page.statistics(&info.statistics.table(), stores);
         let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
         page.histogram("engine_turn_seconds", "Time of the engine for one batch of commands", turn);
         page.histogram(
@@ -194,18 +210,40 @@ impl Figures {
     }
 }
 
-async fn all_stores(app: &App, kind: StoreKind) -> ApiResult<Vec<StoreView>> {
-    let mut stores: Vec<StoreView> = Vec::new();
+/// Chooses the things that get series. Clients can make stores by the ten thousand, and a page of all would take gigabytes.
+struct Choice {
+    prefix: String,
+    omitted: usize,
+}
+
+impl Choice {
+    /// Adds things to those of their kind. `about` gives the store of each, and its backlog: the longest ones stay.
+    fn add<T>(&mut self, chosen: &mut Vec<T>, more: Vec<T>, about: fn(&T) -> (&str, u64)) {
+        chosen.extend(more.into_iter().filter(|thing| about(thing).0.starts_with(&self.prefix)));
+        if chosen.len() > MOST_OF_A_KIND {
+            chosen.sort_by_key(|thing| std::cmp::Reverse(about(thing).1));
+            self.omitted += chosen.drain(MOST_OF_A_KIND..).len();
+        }
+    }
+}
+
+async fn add_stores(
+    app: &App,
+    kind: StoreKind,
+    chosen: &mut Vec<StoreView>,
+    choice: &mut Choice,
+) -> ApiResult<()> {
+    let mut after = None;
     loop {
-        let after = stores.last().map(|store| store.name.clone());
         let request = Request::ListStores { kind, after, limit: STORES_PER_LOOK };
         let Response::Stores { items } = app.admin.request(request).await? else {
             return Err(ApiError::odd_answer());
         };
         let is_last = items.len() < STORES_PER_LOOK;
-        stores.extend(items);
+        after = items.last().map(|store| store.name.clone());
+        choice.add(chosen, items, |store| (&store.name, store.depth));
         if is_last {
-            return Ok(stores);
+            return Ok(());
         }
     }
 }
@@ -265,10 +303,12 @@ impl Page {
     }
 
     /// Figures of the table of statistics: they are up to 2 seconds old.
-    fn statistics(&mut self, table: &Table) {
+    fn statistics(&mut self, table: &Table, stores: &[StoreView]) {
         self.table(LINKS, &table.links().cloned().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
         self.family("store_oldest_seconds", "gauge", "Age of the oldest event");
-        for count in table.stores().map(|line| &line.count) {
+        for count in
+            stores.iter().filter_map(|store| table.store(store.kind, &store.name)).map(|line| &line.count)
+        {
             let age = if count.depth == 0 { 0 } else { table.at().saturating_sub(count.oldest) / 1_000 };
             self.sample(
                 "store_oldest_seconds",
