@@ -135,6 +135,12 @@ test('what a client sends never becomes markup, and names may hold anything', op
   proves('CON-4');
 });
 
+test('the configuration of another broker can be chosen', options, async () => {
+  await open('config');
+  await page.getByRole('combobox', { name: 'Broker' }).selectOption({ label: 'lyon' });
+  await page.getByRole('heading', { name: 'lyon runs as its file says.' }).waitFor();
+});
+
 test('a message is explained', options, async () => {
   await network.sites.hamburg.rest('POST', '/messages', { to: 'orders', message_id: 'lost-1', body: 'x', properties: { region: 'eu' } });
   await open('explain');

@@ -51,6 +51,15 @@ function Minutes({ b }) {
     ${[[b.delivered, 'var(--ink2)'], [b.stored, 'var(--flow)']].map(([samples, stroke]) => samples.length > 1 && html`<path d=${line(samples)} fill="none" stroke=${stroke} stroke-width="1.5"/>`)}</svg>`;
 }
 
+/** What fills the disk? A message that several stores hold counts for each. */
+function Largest({ at }) {
+  const stores = usePath('/stores?sort=-bytes&limit=5', at).data?.items.filter(s => s.bytes) ?? [];
+  return stores.length > 0 && html`<${Panel} title="The largest stores"><table><tbody>${stores.map(s => html`<tr key=${`${s.kind} ${s.name}`}>
+    <td><a href=${to.store(at, s.kind, s.name)}>${s.name}</a></td>
+    <td><svg width="160" height="6" aria-hidden="true"><rect width=${Math.max(2, 160 * s.bytes / stores[0].bytes)} height="6" rx="2" fill="var(--flow)"/></svg></td>
+    <td class="num">${bytes(s.bytes)}</td></tr>`)}</tbody></table></${Panel}>`;
+}
+
 export function Broker({ name, network }) {
   const { data: b, error } = usePath('/overview', name);
   const clients = usePath('/clients?sort=-holds&limit=5', name).data?.items.filter(c => c.holds) ?? [];
@@ -63,7 +72,7 @@ export function Broker({ name, network }) {
       <${Figure} label="Wait" value=${count(b.waits)} unit=${b.waits ? `oldest ${age(b.oldest_ms)}` : ''} samples=${b.waiting}/><${Figure} label="Dead letters" value=${count(b.dead_letters)} state=${b.dead_letters ? 'warn' : ''}/>
       <${Figure} label="Messages held" value=${count(b.messages)} unit=${bytes(b.message_bytes)}/></div>
     <div class="cols wide"><div class="stack"><${Stores} brokers=${[name]}/>
-        <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>taken in</span><span class="state dim"><i class="stroke ink"></i>given out</span><span class="grow"></span><span class="faint">messages a second</span>`}><${Minutes} b=${b}/></${Panel}></div>
+        <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>taken in</span><span class="state dim"><i class="stroke ink"></i>given out</span><span class="grow"></span><span class="faint">messages a second</span>`}><${Minutes} b=${b}/></${Panel}><${Largest} at=${name}/></div>
       <div class="stack"><${Alarms} alarms=${b.alarms} limit=${5}/>
         <${Panel} title="Links"><table><tbody>${b.links.map(l => { const bad = l.state !== 'running'; return html`<tr key=${l.name}><td><${State} state=${bad ? 'bad' : 'info'}><a href=${to.broker(l.to)}>${l.to}</a></${State}></td>
           <td class="num ${bad ? 'bad' : 'dim'}">${bad ? `${linkState({ state: l.state === 'stopped' ? 'stopped' : 'cut' })}, ${count(l.waits)} wait` : `${count(l.rate)}/s`}</td><td class="num"><${Spark} samples=${l.samples} width=${52} height=${16} tone=${tone(bad && 'bad')}/></td></tr>`; })}</tbody></table>

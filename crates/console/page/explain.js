@@ -50,7 +50,7 @@ function ofMessage(stations) {
   const having = stations.filter(s => s.found.length).sort((a, b) => way(a).length - way(b).length);
   const places = having.flatMap(s => s.found.map(f => ({ ...f, at: s.broker })));
   const last = places.find(f => f.held_by.length) ?? places.at(-1), unsure = stations.filter(s => !s.complete);
-  const more = places.length > 1 ? `, and in ${plural(places.length - 1, 'more store')}` : '';
+  const more = places.length > 1 ? `, and in ${plural(places.length - 1, 'more place')}` : '';
   const title = last ? `It is at ${last.at}, in ${last.name}${more}.${last.held_by.length ? ' A client holds it.' : ''}`
     : unsure.length ? 'It was not found, but the search is incomplete.' : 'No queue or channel has it. It was consumed, or never came.';
   const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `got it from ${line(way(s).join(' over '))}` : 'has it'}</${Step}>${happened(s)}`);

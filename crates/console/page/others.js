@@ -14,7 +14,7 @@ export function ClientTable({ brokers, wanted = '', limit = 50 }) {
   return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th>User</th><th>From</th><th>At</th><th>Does</th><th class="num">Messages /s</th><th>Last 2 min</th><th class="num">Holds</th><th class="num">Oldest</th><th class="why">Why it needs a look</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
     ${clients.slice(0, 200).map(c => html`<tr key=${`${c.at} ${c.id}`}><td class="short"><b>${line(c.name)}</b></td><td>${line(c.user)}</td><td class="dim">${c.address}</td><td>${c.at}</td><td class="does">${line(c.does) || html`<span class="faint">nothing</span>`}</td><td class="num">${count(c.rate)}</td>
       <td><${Spark} samples=${c.samples} width=${60} height=${16} tone=${tone(c.state)}/></td><td class="num">${count(c.holds)}</td><td class="num ${c.state === 'info' ? '' : c.state}">${c.holds ? age(c.held_ms) : ''}</td>
-      <td class="cut">${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num"><${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/></td></tr>`)}</tbody></table>
+      <td class="cut" title=${c.why}>${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num"><${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/></td></tr>`)}</tbody></table>
     ${data && !clients.length && html`<${Nothing}>${wanted ? `No client is called like '${wanted}'.` : 'No client is connected.'}</${Nothing}>`}</section>`;
 }
 
@@ -44,7 +44,7 @@ export function Configuration({ at, brokers }) {
   const restore = d => action.run(() => ask(`/${PLURALS[d.noun]}/${enc(d.name)}`, { at, method: 'PATCH', body: { [d.setting]: d.file } }), `${d.setting} of ${d.name} is as the file says.`);
   const reload = () => action.run(() => post('/config/reload', {}, at), done => [`Read again: ${plural(done.created.length, 'thing')} made, ${plural(done.changed.length, 'setting')} changed, ${done.deleted.length} deleted.`, done.needs_restart.length && `These need a restart: ${done.needs_restart.join(', ')}.`].filter(Boolean).join(' '));
   return html`<${Head} title=${title} sub="What operators change lasts over a restart, until the file itself says something new.">
-      ${brokers.length > 1 && html`<select class="find-here" aria-label="Broker" value=${at} onChange=${e => { location.hash = `#/config/${enc(e.target.value)}` }}>${brokers.map(b => html`<option selected=${b === at}>${b}</option>`)}</select>`}
+      ${brokers.length > 1 && html`<select class="find-here" aria-label="Broker" value=${at} onChange=${e => { location.hash = `#/config/${enc(e.target.value)}` }}>${brokers.map(b => html`<option value=${b} selected=${b === at}>${b}</option>`)}</select>`}
       <button type="button" class="btn" disabled=${action.busy} onClick=${reload}>Read the file again</button></${Head}><${Fault} error=${error}/>${action.said}
     <div class="stack">${items.length > 0 && html`<section class="panel"><table class="diff"><thead><tr><th>Setting</th><th>In the file</th><th>Running</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
       ${items.map(d => html`<tr key=${`${d.noun} ${d.name} ${d.setting}`}><td><b>${d.noun} ${line(d.name)}</b><br/><code class="dim">${d.setting ?? 'all of it'}</code></td><td><code>${written(d.file)}</code>${d.line && html`<br/><span class="faint">line ${d.line}</span>`}</td><td><code><mark>${d.setting ? written(d.runs) : 'deleted'}</mark></code></td>
