@@ -60,7 +60,7 @@ function Town({ broker: b, at, here }) {
     <g transform="translate(${at.x - 82} ${at.y - 28})"><rect width="164" height="56" rx="7"/>
     <${Mark} state=${state} x="11" y="12"/><text class="name" x="29" y="22">${short(b.name)}</text>
     <text class="small" x="11" y="43" style=${{ fill: tint }}>${says}</text>
-    ${b.answers && html`<${Spark} samples=${b.stored} width=${52} height=${16} x="102" y="9" tone=${tone(state)}/>`}</g></a>`;
+    ${b.answers && html`<${Spark} samples=${b.stored} width=${44} height=${16} x="110" y="9" tone=${tone(state)}/>`}</g></a>`;
 }
 
 function Dot({ broker: b, at, here }) {
