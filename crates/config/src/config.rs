@@ -1,6 +1,7 @@
 //! The configuration as the broker uses it: typed, complete, every default filled in.
 
 use crate::names::Names;
+use crate::telemetry::{LogSettings, TraceSettings};
 use postroad_api::Written;
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Refusal;
@@ -15,6 +16,9 @@ use std::path::{Path, PathBuf};
 
 /// The data folder used when nothing names one.
 pub const DEFAULT_DATA_DIR: &str = "data";
+
+/// Milliseconds for which deleted stores are kept.
+const KEEP_DELETED: u64 = 24 * 3_600_000;
 
 /// Everything that a broker is told before it starts.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +39,8 @@ pub struct Config {
     pub limits: LimitSettings,
     /// `[log]`.
     pub log: LogSettings,
+    /// `[traces]`.
+    pub traces: TraceSettings,
     /// `[security]`.
     pub security: SecuritySettings,
     /// `[tls]`.
@@ -75,11 +81,16 @@ impl Config {
             development: false,
             file: None,
             data_dir: PathBuf::from(DEFAULT_DATA_DIR),
-            broker: BrokerSettings { name: broker_name.to_owned(), ..BrokerSettings::default() },
+            broker: BrokerSettings {
+                name: broker_name.to_owned(),
+                keep_deleted: KEEP_DELETED,
+                ..BrokerSettings::default()
+            },
             dead_letters: DeadLetterSettings::default(),
             storage: StorageSettings::default(),
             limits: LimitSettings::default(),
             log: LogSettings::default(),
+            traces: TraceSettings::default(),
             security: SecuritySettings::default(),
             tls: TlsSettings::default(),
             listeners: Vec::new(),
@@ -91,12 +102,12 @@ impl Config {
     /// Makes the data folder, certificates and password files, where they are relative, start at `folder`.
     pub(crate) fn anchor(&mut self, folder: &Path) {
         self.data_dir = folder.join(&self.data_dir);
-        let TlsSettings { certificate, key, ca } = &mut self.tls;
-        for path in [certificate, key, ca].into_iter().flatten() {
+        let TlsSettings { certificate, key, ca, client_ca, client_crl } = &mut self.tls;
+        for path in [certificate, key, ca, client_ca, client_crl].into_iter().flatten() {
             *path = folder.join(&*path);
         }
         for user in &mut self.users {
-            if let Password::File(path) = &mut user.password {
+            if let Some(Password::File(path)) = &mut user.password {
                 *path = folder.join(&*path);
             }
         }
@@ -107,9 +118,11 @@ impl Config {
             {
                 *path = folder.join(&*path).display().to_string();
             }
-            let auth = defined.written.settings.get_mut("auth");
-            if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut("password_file")) {
-                *path = folder.join(&*path).display().to_string();
+            for key in ["password_file", "certificate", "key"] {
+                let auth = defined.written.settings.get_mut("auth");
+                if let Some(Value::String(path)) = auth.and_then(|auth| auth.get_mut(key)) {
+                    *path = folder.join(&*path).display().to_string();
+                }
             }
         }
     }
@@ -180,49 +193,6 @@ impl Default for LimitSettings {
     }
 }
 
-/// `[log]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct LogSettings {
-    /// The least severe level that is written.
-    pub level: LogLevel,
-}
-
-impl Default for LogSettings {
-    fn default() -> Self {
-        Self { level: LogLevel::Info }
-    }
-}
-
-/// How much is logged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LogLevel {
-    /// An error.
-    Error,
-    /// And what may need attention.
-    Warn,
-    /// And what happened that an operator wants to know.
-    Info,
-    /// And what each part decided.
-    Debug,
-    /// And every frame.
-    Trace,
-}
-
-impl LogLevel {
-    /// The word, as logging filters take it.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warn => "warn",
-            Self::Info => "info",
-            Self::Debug => "debug",
-            Self::Trace => "trace",
-        }
-    }
-}
-
 /// `[security]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SecuritySettings {
@@ -243,7 +213,7 @@ pub enum SecurityMode {
     Secure,
 }
 
-/// `[tls]`: PEM files. They are read again with the configuration.
+/// `[tls]`: PEM files. A running broker notices when they change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TlsSettings {
     /// The certificate that listeners with `tls = true` show, and those between it and the root. With it there is a key.
@@ -252,6 +222,10 @@ pub struct TlsSettings {
     pub key: Option<PathBuf>,
     /// The authorities that neighbours' certificates must come from; without it, those that the system trusts.
     pub ca: Option<PathBuf>,
+    /// The authorities that clients' certificates must come from; without it, no client is asked for one.
+    pub client_ca: Option<PathBuf>,
+    /// Their lists of revoked certificates.
+    pub client_crl: Option<PathBuf>,
 }
 
 /// A protocol that a listener speaks.
@@ -429,8 +403,10 @@ impl Definition {
 pub struct User {
     /// The login name.
     pub name: String,
-    /// Where the password is.
-    pub password: Password,
+    /// Where the password is. A user with a certificate may have none.
+    pub password: Option<Password>,
+    /// `certificate`: a client certificate with this common name logs the user in.
+    pub certificate: bool,
     /// `link`: a broker may connect as this user.
     pub link: bool,
     /// `brokers`: which brokers may do so, [`Self::ANY_BROKER`] for any. None: the one that has the user's name.

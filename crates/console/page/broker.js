@@ -15,12 +15,13 @@ export function Stores({ brokers, limit = 12, wanted = '' }) {
   const many = brokers.length > 1, [member, falls] = sort[0] === '-' ? [sort.slice(1), -1] : [sort, 1];
   const rows = (data?.found ?? []).flatMap(({ at, items }) => items.map(item => ({ at, ...item })));
   const order = (a, b) => (a[member] > b[member] ? 1 : a[member] < b[member] ? -1 : 0) * falls;
+  const shown = rows.sort(order).slice(0, Math.max(limit, 12));
   const total = (data?.found ?? []).reduce((n, page) => n + page.total, 0);
   return html`<${Panel} title="Queues and channels" tools=${html`<div class="chips" role="group" aria-label="Order">${ORDERS.map(([key, text]) => html`<button type="button" aria-pressed=${sort === key} onClick=${() => setSort(key)}>${text}</button>`)}</div>
-      <span class="grow"></span><span class="faint">${total > rows.length ? `${count(rows.length)} of ${count(total)}` : count(total)}</span>`}>
+      <span class="grow"></span><span class="faint">${total > shown.length ? `${count(shown.length)} of ${count(total)}` : count(total)}</span>`}>
     <${Fault} error=${error}/>
     <table><thead><tr><th>Name</th>${many && html`<th>At</th>`}<th class="num">Wait</th><th class="num">Oldest</th><th class="num">In /s</th><th class="num">Out /s</th><th>Last 2 min</th><th class="num">Taken by</th><th class="why">Why it waits</th></tr></thead><tbody>
-    ${rows.sort(order).slice(0, Math.max(limit, 12)).map(s => html`<tr key=${`${s.at} ${s.kind} ${s.name}`}><td><a href=${to.store(s.at, s.kind, s.name)}>${s.name}</a> ${(s.transmission || s.kind === 'channel') && html`<span class="faint">${s.transmission ? 'for a link' : 'channel'}</span>`}</td>
+    ${shown.map(s => html`<tr key=${`${s.at} ${s.kind} ${s.name}`}><td><a href=${to.store(s.at, s.kind, s.name)}>${s.name}</a> ${(s.transmission || s.kind === 'channel') && html`<span class="faint">${s.transmission ? 'for a link' : 'channel'}</span>`}</td>
       ${many && html`<td class="dim">${s.at}</td>`}<td class="num ${s.waits ? s.state : ''}">${count(s.waits)}</td><td class="num">${s.waits ? age(s.oldest_ms) : html`<span class="faint">–</span>`}</td>
       <td class="num">${count(s.in_rate)}</td><td class="num">${count(s.out_rate)}</td><td><${Spark} samples=${s.samples} width=${60} height=${16} tone=${tone(s.state)}/></td>
       <td class="num">${s.consumers}</td><td class="cut">${s.why && html`<${State} state=${s.state}>${s.why}</${State}>`}</td></tr>`)}
@@ -50,6 +51,15 @@ function Minutes({ b }) {
     ${[[b.delivered, 'var(--ink2)'], [b.stored, 'var(--flow)']].map(([samples, stroke]) => samples.length > 1 && html`<path d=${line(samples)} fill="none" stroke=${stroke} stroke-width="1.5"/>`)}</svg>`;
 }
 
+/** What fills the disk? A message that several stores hold counts for each. */
+function Largest({ at }) {
+  const stores = usePath('/stores?sort=-bytes&limit=5', at).data?.items.filter(s => s.bytes) ?? [];
+  return stores.length > 0 && html`<${Panel} title="The largest stores"><table><tbody>${stores.map(s => html`<tr key=${`${s.kind} ${s.name}`}>
+    <td><a href=${to.store(at, s.kind, s.name)}>${s.name}</a></td>
+    <td><svg width="160" height="6" aria-hidden="true"><rect width=${Math.max(2, 160 * s.bytes / stores[0].bytes)} height="6" rx="2" fill="var(--flow)"/></svg></td>
+    <td class="num">${bytes(s.bytes)}</td></tr>`)}</tbody></table></${Panel}>`;
+}
+
 export function Broker({ name, network }) {
   const { data: b, error } = usePath('/overview', name);
   const clients = usePath('/clients?sort=-holds&limit=5', name).data?.items.filter(c => c.holds) ?? [];
@@ -62,7 +72,7 @@ export function Broker({ name, network }) {
       <${Figure} label="Wait" value=${count(b.waits)} unit=${b.waits ? `oldest ${age(b.oldest_ms)}` : ''} samples=${b.waiting}/><${Figure} label="Dead letters" value=${count(b.dead_letters)} state=${b.dead_letters ? 'warn' : ''}/>
       <${Figure} label="Messages held" value=${count(b.messages)} unit=${bytes(b.message_bytes)}/></div>
     <div class="cols wide"><div class="stack"><${Stores} brokers=${[name]}/>
-        <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>taken in</span><span class="state dim"><i class="stroke ink"></i>given out</span><span class="grow"></span><span class="faint">messages a second</span>`}><${Minutes} b=${b}/></${Panel}></div>
+        <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>taken in</span><span class="state dim"><i class="stroke ink"></i>given out</span><span class="grow"></span><span class="faint">messages a second</span>`}><${Minutes} b=${b}/></${Panel}><${Largest} at=${name}/></div>
       <div class="stack"><${Alarms} alarms=${b.alarms} limit=${5}/>
         <${Panel} title="Links"><table><tbody>${b.links.map(l => { const bad = l.state !== 'running'; return html`<tr key=${l.name}><td><${State} state=${bad ? 'bad' : 'info'}><a href=${to.broker(l.to)}>${l.to}</a></${State}></td>
           <td class="num ${bad ? 'bad' : 'dim'}">${bad ? `${linkState({ state: l.state === 'stopped' ? 'stopped' : 'cut' })}, ${count(l.waits)} wait` : `${count(l.rate)}/s`}</td><td class="num"><${Spark} samples=${l.samples} width=${52} height=${16} tone=${tone(bad && 'bad')}/></td></tr>`; })}</tbody></table>

@@ -27,7 +27,10 @@ fn read_back<S: Settings>(config: &Config, name: &str) -> S {
 #[test]
 fn an_empty_file_means_the_defaults() {
     let config = sound("");
-    assert_eq!(config.broker, BrokerSettings { name: "A".into(), ..BrokerSettings::default() });
+    assert_eq!(
+        config.broker,
+        BrokerSettings { name: "A".into(), keep_deleted: 86_400_000, ..BrokerSettings::default() }
+    );
     assert_eq!(config.listeners, Listener::loopback());
     assert_eq!(config.security.mode, SecurityMode::Open);
     assert!(!config.development);
@@ -95,6 +98,7 @@ fn every_key_of_the_broker_arrives() {
         cache: 7 << 20,
         max_topic_bytes: 512,
         max_levels: 16,
+        keep_deleted: 86_400_000,
         ..BrokerSettings::default()
     };
     assert_eq!(config.broker, broker);
@@ -126,7 +130,8 @@ fn users_and_listeners_arrive() {
         config.users,
         [User {
             name: "u".into(),
-            password: Password::Environment("U".into()),
+            password: Some(Password::Environment("U".into())),
+            certificate: false,
             link: true,
             brokers: vec!["munich".into()],
             groups: vec!["bridges".into()],
@@ -154,7 +159,8 @@ fn users_are_there_to_be_asked_for() {
     assert_eq!(config.security.mode, SecurityMode::Secure);
     let user = |name: &str, variable: &str, link| User {
         name: name.into(),
-        password: Password::Environment(variable.into()),
+        password: Some(Password::Environment(variable.into())),
+        certificate: false,
         link,
         brokers: Vec::new(),
         groups: vec!["admin".into()],

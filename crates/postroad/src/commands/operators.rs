@@ -2,9 +2,11 @@
 
 use super::authorities::AuthorityCommand;
 use super::backup::{BackupCommand, RestoreCommand, UpgradeCommand};
+use super::certificates::CertificateCommand;
 use super::check::CheckCommand;
 use super::config::ConfigCommand;
 use super::connected::ConnectedCommand;
+use super::contexts::ContextCommand;
 use super::dead_letters::DeadLetterCommand;
 use super::definitions::{AliasCommand, BrokerAliasCommand, LinkCommand, RemoteCommand, TemplateCommand};
 use super::failure::Outcome;
@@ -19,6 +21,7 @@ use super::network::{ExplainCommand, NetCommand};
 use super::status::StatusCommand;
 use super::stores::{ChannelCommand, QueueCommand};
 use super::topics::{StreamCommand, SubscriptionCommand, TopicCommand};
+use super::undelete::UndeleteCommand;
 use super::users::UserCommand;
 use clap::Subcommand;
 
@@ -50,9 +53,12 @@ pub(crate) enum OperatorCommand {
     Check(CheckCommand),
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    Undelete(UndeleteCommand),
     Upgrade(UpgradeCommand),
     Journal(JournalCommand),
     Init(InitCommand),
+    Certificate(CertificateCommand),
+    Context(ContextCommand),
     Import(ImportCommand),
 }
 
@@ -85,9 +91,12 @@ impl OperatorCommand {
             Self::Check(command) => command.run(),
             Self::Backup(command) => command.run(),
             Self::Restore(command) => command.run(),
+            Self::Undelete(command) => command.run(),
             Self::Upgrade(command) => command.run(),
             Self::Journal(command) => command.run(),
             Self::Init(command) => command.run(),
+            Self::Certificate(command) => command.run(),
+            Self::Context(command) => command.run(),
             Self::Import(command) => command.run(),
         }
     }

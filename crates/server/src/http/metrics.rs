@@ -1,18 +1,27 @@
 //! `/metrics`: OpenMetrics text, one table per noun.
 
-use super::App;
+use super::body::Params;
 use super::errors::{ApiError, ApiResult};
+use super::{App, ServerInfo};
+use crate::login::Caller;
+use crate::observe::{Histogram, Timings};
+use crate::stats::{CODES, LinkLine, Table};
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderName, header};
 use postroad_api::{
     InterestRequest, InterestedView, JoinView, ObjectView, Request, Response, StatusView, StoreKind,
     StoreView,
 };
-use std::fmt::Write;
+use postroad_model::definition::Right;
+use std::fmt::{Display, Write};
+use std::sync::atomic::Ordering;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Stores asked for at a time, so that no scrape holds up the engine.
 const STORES_PER_LOOK: usize = 200;
+/// Stores that have series in one scrape, and likewise joins and named objects.
+const MOST_OF_A_KIND: usize = 2_000;
 
 /// A family: its name without prefix and `_total`, whether it counts, what it means, and its value.
 type Family<V> = (&'static str, bool, &'static str, fn(&V) -> i128);
@@ -53,6 +62,17 @@ const JOINS: &[Family<JoinView>] = &[
     }),
 ];
 
+const LINKS: &[Family<LinkLine>] = &[
+    ("link_up", false, "Whether the link runs", |l| l.runs().into()),
+    ("link_enabled", false, "Whether the link is to run", |l| l.enabled.into()),
+    ("link_waiting", false, "Messages that the neighbour was not sent yet", |l| l.view.waiting.into()),
+    ("link_unconfirmed", false, "Messages that the neighbour has not confirmed", |l| l.view.given.into()),
+    ("link_oldest_seconds", false, "Age of the oldest message for the neighbour", |l| {
+        (l.view.oldest_ms.unwrap_or(0) / 1_000).into()
+    }),
+    ("link_forwarded", true, "Messages that the neighbour has confirmed", |l| l.view.forwarded_total.into()),
+];
+
 /// Metrics of a channel and a neighbour.
 const INTEREST: &[Family<(String, InterestedView)>] = &[
     ("interest_subscribed", false, "Whether the neighbour has subscribers", |(_, to)| to.subscribers.into()),
@@ -88,50 +108,142 @@ const BROKER: &[Family<StatusView>] = &[
 /// The states that a join can be in.
 const JOIN_STATES: [&str; 4] = ["running", "paused", "waiting", "blocked"];
 
+/// `?prefix=`: only stores whose names begin so, with their joins and named objects.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(default)]
+pub(super) struct ScrapeParams {
+    prefix: String,
+}
+
 /// Everything that is counted, for a scraper.
-pub(super) async fn metrics(State(app): State<App>) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+pub(super) async fn metrics(
+    State(app): State<App>,
+    caller: Option<Extension<Caller>>,
+    Params(ScrapeParams { prefix }): Params<ScrapeParams>,
+) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+    if let Some(Extension(caller)) = &caller {
+        super::rights::check(&app, caller, Right::View, "/metrics").await?;
+    }
     let Response::Status(broker) = app.admin.request(Request::Status).await? else {
         return Err(ApiError::odd_answer());
     };
-    let mut stores = all_stores(&app, StoreKind::Channel).await?;
-    stores.extend(all_stores(&app, StoreKind::Queue).await?);
-    let Response::Joins { items: joins } = app.admin.request(Request::ListJoins { store: None }).await?
-    else {
+    let mut figures = Figures { broker: Some(*broker), ..Figures::default() };
+    let mut choice = Choice { prefix, omitted: 0 };
+    for kind in [StoreKind::Channel, StoreKind::Queue] {
+        add_stores(&app, kind, &mut figures.stores, &mut choice).await?;
+    }
+    let Response::Joins { items } = app.admin.request(Request::ListJoins { store: None }).await? else {
         return Err(ApiError::odd_answer());
     };
-    let Response::Objects { items: objects } =
-        app.admin.request(Request::ListObjects { channel: None }).await?
-    else {
+    choice.add(&mut figures.joins, items, |join| (&join.settings.source, join.lag_events));
+    let Response::Objects { items } = app.admin.request(Request::ListObjects { channel: None }).await? else {
         return Err(ApiError::odd_answer());
     };
-    let mut page = Page::default();
-    page.family("build", "info", "The program");
-    page.sample("build_info", &[("version", &app.info.version), ("broker", &app.info.name)], 1);
-    page.family("uptime_seconds", "gauge", "Seconds since the start");
-    page.sample("uptime_seconds", &[], app.info.started.elapsed().as_secs().into());
-    page.table(BROKER, &[*broker], |_| Vec::new());
-    page.table(STORES, &stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
-    page.table(OBJECTS, &objects, |o| vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]);
-    page.table(JOINS, &joins, |j| vec![("join", &j.name)]);
-    page.join_states(&joins);
-    page.table(INTEREST, &all_interest(&app).await?, |(channel, to)| {
-        vec![("channel", channel), ("neighbour", &to.broker)]
-    });
-    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], page.end()))
+    choice.add(&mut figures.objects, items, |object| (&object.channel, object.backlog));
+    choice.add(&mut figures.interest, all_interest(&app).await?, |(channel, to)| (channel, to.waiting));
+    figures.omitted = choice.omitted;
+    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], figures.page(&app.info).end()))
 }
 
-async fn all_stores(app: &App, kind: StoreKind) -> ApiResult<Vec<StoreView>> {
-    let mut stores: Vec<StoreView> = Vec::new();
+/// A metric, as the manual shows it.
+#[derive(Clone, Debug)]
+pub struct Metric {
+    /// Its name, as queries write it.
+    pub name: String,
+    /// Its type.
+    pub kind: &'static str,
+    /// Its meaning.
+    pub help: &'static str,
+}
+
+/// All metrics, for the manual.
+#[must_use]
+pub fn metric_list() -> Vec<Metric> {
+    Figures::default().page(&ServerInfo::new(String::new())).metrics
+}
+
+/// The engine's answers for one scrape.
+#[derive(Default)]
+struct Figures {
+    broker: Option<StatusView>,
+    stores: Vec<StoreView>,
+    joins: Vec<JoinView>,
+    objects: Vec<ObjectView>,
+    interest: Vec<(String, InterestedView)>,
+    omitted: usize,
+}
+
+impl Figures {
+    fn page(&self, info: &ServerInfo) -> Page {
+        let Self { broker, stores, joins, objects, interest, omitted } = self;
+        let mut page = Page::default();
+        page.family("build", "info", "The program");
+        page.sample("build_info", &[("version", &info.version), ("broker", &info.name)], 1);
+        page.family("uptime_seconds", "gauge", "Seconds since the start");
+        page.sample("uptime_seconds", &[], info.started.elapsed().as_secs());
+        page.table(BROKER, broker.as_slice(), |_| Vec::new());
+        page.table(STORES, stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
+        page.table(OBJECTS, objects, |o| {
+            vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]
+        });
+        page.table(JOINS, joins, |j| vec![("join", &j.name)]);
+        page.join_states(joins);
+        page.table(INTEREST, interest, |(channel, to)| vec![("channel", channel), ("neighbour", &to.broker)]);
+        page.family("omitted", "gauge", "Stores, joins and named objects that are too many to have series");
+        page.sample("omitted", &[], omitted);
+        page.statistics(&info.statistics.table(), stores);
+        let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
+        page.histogram("engine_turn_seconds", "Time of the engine for one batch of commands", turn);
+        page.histogram(
+            "engine_request_seconds",
+            "Time of the engine for one request of an operator or of the statistics",
+            request,
+        );
+        page.histogram(
+            "journal_sync_seconds",
+            "Time until a batch is on this disk; confirmations wait for it",
+            sync,
+        );
+        page.family("spans_dropped", "counter", "Spans that did not reach the collector");
+        page.sample("spans_dropped_total", &[], spans_dropped.load(Ordering::Relaxed));
+        page
+    }
+}
+
+/// Chooses the things that get series. Clients can make stores by the ten thousand, and a page of all would take gigabytes.
+struct Choice {
+    prefix: String,
+    omitted: usize,
+}
+
+impl Choice {
+    /// Adds things to those of their kind. `about` gives the store of each, and its backlog: the longest ones stay.
+    fn add<T>(&mut self, chosen: &mut Vec<T>, more: Vec<T>, about: fn(&T) -> (&str, u64)) {
+        chosen.extend(more.into_iter().filter(|thing| about(thing).0.starts_with(&self.prefix)));
+        if chosen.len() > MOST_OF_A_KIND {
+            chosen.sort_by_key(|thing| std::cmp::Reverse(about(thing).1));
+            self.omitted += chosen.drain(MOST_OF_A_KIND..).len();
+        }
+    }
+}
+
+async fn add_stores(
+    app: &App,
+    kind: StoreKind,
+    chosen: &mut Vec<StoreView>,
+    choice: &mut Choice,
+) -> ApiResult<()> {
+    let mut after = None;
     loop {
-        let after = stores.last().map(|store| store.name.clone());
         let request = Request::ListStores { kind, after, limit: STORES_PER_LOOK };
         let Response::Stores { items } = app.admin.request(request).await? else {
             return Err(ApiError::odd_answer());
         };
         let is_last = items.len() < STORES_PER_LOOK;
-        stores.extend(items);
+        after = items.last().map(|store| store.name.clone());
+        choice.add(chosen, items, |store| (&store.name, store.depth));
         if is_last {
-            return Ok(stores);
+            return Ok(());
         }
     }
 }
@@ -166,6 +278,7 @@ const fn kind_word(kind: StoreKind) -> &'static str {
 #[derive(Default)]
 struct Page {
     text: String,
+    metrics: Vec<Metric>,
 }
 
 impl Page {
@@ -189,11 +302,58 @@ impl Page {
         }
     }
 
-    fn family(&mut self, name: &str, kind: &str, help: &str) {
+    /// Figures of the table of statistics: they are up to 2 seconds old.
+    fn statistics(&mut self, table: &Table, stores: &[StoreView]) {
+        self.table(LINKS, &table.links().cloned().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
+        self.family("store_oldest_seconds", "gauge", "Age of the oldest event");
+        for count in
+            stores.iter().filter_map(|store| table.store(store.kind, &store.name)).map(|line| &line.count)
+        {
+            let age = if count.depth == 0 { 0 } else { table.at().saturating_sub(count.oldest) / 1_000 };
+            self.sample(
+                "store_oldest_seconds",
+                &[("kind", kind_word(count.kind)), ("name", &count.name)],
+                age,
+            );
+        }
+        self.family("alarms", "gauge", "Alarms of this broker, by their code");
+        for code in CODES {
+            self.sample(
+                "alarms",
+                &[("code", code)],
+                table.alarms().iter().filter(|alarm| alarm.code == code).count(),
+            );
+        }
+        let expiry = "certificate_expiry_timestamp_seconds";
+        self.family(expiry, "gauge", "Expiry of the broker's certificate");
+        if let Some(expires) = table.certificates.expires {
+            self.sample(expiry, &[], expires / 1_000);
+        }
+    }
+
+    fn histogram(&mut self, name: &str, help: &'static str, histogram: &Histogram) {
+        self.family(name, "histogram", help);
+        for (bound, count) in histogram.buckets() {
+            let label = bound.map_or_else(|| "+Inf".to_owned(), |seconds| seconds.to_string());
+            self.sample(&format!("{name}_bucket"), &[("le", &label)], count);
+            if bound.is_none() {
+                self.sample(&format!("{name}_count"), &[], count);
+            }
+        }
+        self.sample(&format!("{name}_sum"), &[], histogram.sum().as_secs_f64());
+    }
+
+    fn family(&mut self, name: &str, kind: &'static str, help: &'static str) {
+        let ending = match kind {
+            "counter" => "_total",
+            "info" => "_info",
+            _ => "",
+        };
+        self.metrics.push(Metric { name: format!("postroad_{name}{ending}"), kind, help });
         let _ = writeln!(self.text, "# TYPE postroad_{name} {kind}\n# HELP postroad_{name} {help}.");
     }
 
-    fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: i128) {
+    fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
         let _ = write!(self.text, "postroad_{name}");
         for (at, (label, text)) in labels.iter().enumerate() {
             let open = if at == 0 { '{' } else { ',' };

@@ -10,12 +10,14 @@ mod backups;
 mod body;
 mod busy;
 mod causes;
+mod certified;
 mod clients;
 mod configuration;
 mod connections;
 mod console;
 mod dead_letters;
 mod definitions;
+mod deleted;
 mod drain;
 mod errors;
 mod events;
@@ -50,10 +52,12 @@ mod users;
 
 pub use answers::Answers;
 pub use backups::Backups;
+pub(crate) use certified::Certified;
 pub(crate) use connections::{Limits, Places};
 pub use handle::{AdminCall, AdminError, AdminHandle, ReloadCall};
 pub(crate) use invitations::Reach;
 pub(crate) use members::{Founder, Joined, Joining, MemberGate, member_routes};
+pub use metrics::{Metric, metric_list};
 pub(crate) use remote::answer_remote;
 pub use routes::{Path, paths};
 pub(crate) use streams::compare_streams;
@@ -111,6 +115,11 @@ pub struct ServerInfo {
 }
 
 impl ServerInfo {
+    /// The name in the certificate of a request's client.
+    fn certified(&self, request: &axum::extract::Request) -> Option<String> {
+        Certified::of(request, self.gate.as_ref().map(MemberGate::secret))
+    }
+
     /// A broker that starts now and lets everybody in who can connect.
     #[must_use]
     pub fn new(name: String) -> Self {

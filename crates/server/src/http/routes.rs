@@ -7,8 +7,8 @@ use super::errors::ApiError;
 use super::remote::FromAfar;
 use super::{
     AdminHandle, ServerInfo, backups, busy, causes, clients, configuration, dead_letters, definitions,
-    interest, invitations, joins, members, named_objects, network, overview, remote, rights, scheduled, send,
-    session, status, stores, streams, topics, trace, users,
+    deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
+    scheduled, send, session, status, stores, streams, topics, trace, users,
 };
 use crate::login::Caller;
 use axum::Json;
@@ -25,7 +25,7 @@ use postroad_model::definition::{
 };
 use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// One route.
 pub(super) struct Route {
@@ -137,7 +137,7 @@ fn of_network() -> Vec<Route> {
     ]
 }
 
-/// Routes for the configuration file and for backups.
+/// Routes for the configuration file, for backups and for deleted stores.
 fn of_files() -> Vec<Route> {
     vec![
         look(
@@ -155,6 +155,19 @@ fn of_files() -> Vec<Route> {
             get(backups::read),
         ),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
+        look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list)),
+        change(
+            "POST",
+            "/deleted/{number}/undelete",
+            "Bring back deleted store {number}",
+            post(deleted::undelete),
+        ),
+        change(
+            "DELETE",
+            "/deleted/{number}",
+            "Remove deleted store {number} for good",
+            delete(deleted::forget),
+        ),
     ]
 }
 
@@ -206,6 +219,8 @@ pub struct Path {
     pub method: &'static str,
     /// Its path; names in braces stand for names.
     pub path: String,
+    /// The right that the caller needs.
+    pub right: Right,
     /// Its action.
     pub does: String,
 }
@@ -216,8 +231,25 @@ pub fn paths() -> Vec<Path> {
     let (calls, _) = tokio::sync::mpsc::channel(1);
     let info = Arc::new(ServerInfo::new(String::new()));
     let routes = table(&App { admin: AdminHandle::new(calls), info });
-    let path = |Route { method, path, does, .. }| Path { method, path: format!("/api/v1{path}"), does };
+    let path = |Route { method, path, right, does, .. }| Path {
+        method,
+        path: format!("/api/v1{path}"),
+        right,
+        does,
+    };
     routes.into_iter().map(path).collect()
+}
+
+/// The rights of all routes that match a path below `/api/v1/`.
+pub(super) fn rights_for(method: &str, path: &str) -> Vec<Right> {
+    static ALL: LazyLock<Vec<Path>> = LazyLock::new(paths);
+    let method = if method == "HEAD" { "GET" } else { method };
+    let matches = |route: &&Path| {
+        let (wanted, given) = (route.path.trim_start_matches("/api/v1/").split('/'), path.split('/'));
+        wanted.clone().count() == given.clone().count()
+            && wanted.zip(given).all(|(wanted, given)| wanted.starts_with('{') || wanted == given)
+    };
+    ALL.iter().filter(|route| route.method == method).filter(matches).map(|route| route.right).collect()
 }
 
 fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {
