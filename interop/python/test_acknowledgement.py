@@ -203,7 +203,7 @@ def test_redelivery_waits_longer_each_time(broker):
         waits.append(time.monotonic() - start)
     for waited, expected in zip(waits, (0.2, 0.4, 0.6, 0.6)):
         assert expected - 0.02 <= waited < expected + 1.0, waits
-    proves("AK-7")
+    proves("AK-7", "objects:T13")
 
 
 def test_other_messages_pass_a_delayed_one_on_a_queue_and_wait_on_an_ordered_object(broker):

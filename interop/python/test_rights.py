@@ -304,3 +304,43 @@ def test_a_neighbour_has_the_rights_of_its_user(site, make_broker):
     other.api.must("POST", "links", "A", "start")
     eventually(lambda: "may not connect as a broker" in str(other.api.must("GET", "links", "A")["reason"]), True)
     proves("AU-13")
+
+
+def test_a_command_is_carried_out_for_the_topics_that_its_user_may_have(site):
+    site.queues("ANSWERS")
+    site.let("queues", queue=">", who="user:ann", allow=["send", "receive"])
+    site.let("sport", topic="SPORT", who="user:ann", allow=["send"])
+    everything, ann = subscribe(site, "root", "#"), site.client("ann")
+    ann.sender(CONTROL).send(command("Publish", b"1", Topic="News</Topic><Topic>Sport/x"), reply_to="ANSWERS")
+    answer = bytes(ann.receiver("ANSWERS").receive().body)
+    assert all(part in answer for part in (b"<Completion>warning", b"<Reason>3081", b"News"))
+    assert everything.receive().annotations["x-opt-postroad-topic"] == "Sport/x"
+    proves("topics:F5", "QC-7")
+
+
+def test_one_entry_gives_each_user_a_branch(site):
+    site.let("own", topic="SPORT", who="group:fans", own=True, allow=["send", "receive"])
+    own = subscribe(site, "ann", "Sport/ann/#")
+    assert all(refused(site, "ann", topic) for topic in ("Sport/bob", "Sport/anna", "Sport/+", "Sport", "Sport/x/ann"))
+    with pytest.raises(Refused):
+        site.client("bob").sender("topic://Sport/ann/x")
+    site.client("ann").sender("topic://Sport/ann/x").send(1)
+    assert own.receive().body == 1
+    # The other way round: everything but the own branch.
+    site.let("all", topic="SPORT", who="group:fans", allow=["receive"])
+    site.let("own", topic="SPORT", who="group:fans", own=True, deny=["receive"])
+    others, relay = subscribe(site, "ann", "Sport/#"), site.client("root").sender(None)
+    for name in ("ann", "bob"):
+        relay.send(name, address=f"topic://Sport/{name}")
+    assert others.receive().body == "bob"
+    proves("AU-15")
+
+
+def test_a_message_with_an_address_of_its_own_gets_no_reports_where_its_user_may_not_send(site):
+    site.queues("OPEN", "CLOSED")
+    site.let("open", queue="OPEN", who="user:app", allow=["send"])
+    relay = site.client("app").sender(None)
+    relay.send(1, address="queue:///OPEN?report=coa", reply_to="OPEN")
+    with pytest.raises(Refused) as refusal:
+        relay.send(1, address="queue:///OPEN?report=coa", reply_to="CLOSED")
+    assert refusal.value.reason == "NOT_AUTHORIZED"

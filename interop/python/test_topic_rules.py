@@ -270,3 +270,79 @@ def test_ten_thousand_filters_at_once(broker):
     sender(broker.connect(), "f/9/999/x").send(1)
     client.wait(lambda: links[-1].queued, "the publication")
     assert not any(link.queued for link in links[:-1])
+
+
+def test_an_object_and_a_text_make_a_topic(broker):
+    """Table B."""
+    for name, string in (("Scores", "Football/Scores"), ("Football", "Football"), ("Slash", "/Football")):
+        topic(broker, name, topic_string=string)
+    client = broker.connect()
+    everything = receiver(client, "#")
+    for address, expected in [
+        ("Scores", "Football/Scores"), ("Football/Scores", "Football/Scores"), ("Football//Scores", "Football//Scores"),
+        ("Slash/Scores", "/Football/Scores"), (f"{DEFAULT}/a/b", "a/b"),
+    ]:
+        client.sender(f"topic-object://{address}").send(1)
+        assert everything.receive().annotations["x-opt-postroad-topic"] == expected
+
+
+def test_streams_keep_their_publications_apart(broker):
+    client = broker.connect()
+    for stream in ("Sport", "News"):
+        broker.api.must("PUT", "streams", stream, body={})
+    streams = ("Sport", "News", DEFAULT)
+    broker.queues("R0", "R1", "R2", "ANSWERS")
+    for name, fields in (("RegSub", lambda number: {"QName": f"R{number}"}), ("Publish", lambda _: {})):
+        for number, stream in enumerate(streams):
+            sent = command(name, stream.encode(), Topic="Results", **fields(number))
+            client.sender(f"queue:///{stream}").send(sent, reply_to="ANSWERS")
+            assert b"<Completion>ok" in answer(client)
+    for number, stream in enumerate(streams):
+        results = client.receiver(f"R{number}", credit=10)
+        assert parsed(results.receive()) == ("Results", stream.encode())
+        results.nothing(0.1)
+    proves("topics:A18")
+
+
+def test_faulty_fields_of_commands_are_named(broker):
+    broker.queues("R", "ANSWERS")
+    client = broker.connect()
+    for sent, reason, field in [
+        (command("RegSub", Topic="a", QNmae="R"), b"2337", b"QNmae"),
+        (version_one("MQPSCommand RegSub MQPSTopic a MQPSQueue R"), b"2337", b"MQPSQueue"),
+        (version_one("MQPSCommand RegSub MQPSTopic a MQPSQName R MQPSQName S"), b"2338", b"QName"),
+        (version_one("MQPSCommand RegSub MQPSTopic a MQPSStreamName Other"), b"3075", b"Other"),
+    ]:
+        client.sender(DEFAULT).send(sent, reply_to="ANSWERS")
+        got = answer(client)
+        assert reason in got and field in got
+    assert broker.api.must("GET", "subscriptions")["items"] == []
+    client.sender(DEFAULT).send(version_one('MQPSCommand RegSub MQPSTopic "a'))
+    assert "a quote is not closed, at byte 61" in str(client.receiver("DLQ").receive().annotations)
+
+
+def test_the_longest_topic(make_broker):
+    broker = make_broker(broker="max_topic_bytes = 65535")
+    client = broker.connect("cid")
+    receiver(client, "a/#", name="S", durable=True).detach()
+    relay, longest = client.sender(None), "a/" + "x" * 65_533
+    relay.send(1, address=f"topic://{longest}", durable=True)
+    for refused in (longest + "x", ""):
+        with pytest.raises(Refused):
+            relay.send(2, address=f"topic://{refused}")
+    broker.restart()
+    kept = receiver(broker.connect("cid"), "a/#", name="S", durable=True).receive()
+    assert kept.annotations["x-opt-postroad-topic"] == longest
+
+
+def test_wildcards_are_not_published_by_any_way(broker):
+    topic(broker, "A", topic_string="a")
+    client = broker.connect()
+    everything = receiver(client, "#")
+    with pytest.raises(Refused):
+        client.sender("topic-object://A/+")
+    assert broker.api.call("PUT", "topics", "B", body={"topic_string": "b/#"}).status == 400
+    assert broker.api.call("PUT", "channels", "a/+", body={}).status == 400
+    assert broker.cli("publish", "a/#", "1", "--url", broker.url).returncode != 0
+    sender(client, "a/b").send("first")
+    assert everything.receive().body == "first"

@@ -66,10 +66,11 @@ def test_a_stream_has_another_topic_string_at_each_broker(make_broker):
     there.sender("queue:///Sport").send(command("Publish", b"2", Topic="Soccer/Results"))
     got = direct.receive()
     assert (bytes(got.body), got.annotations["x-opt-postroad-topic"]) == (b"2", "xyz/Soccer/Results")
+    assert [stream["name"] for stream in c.api.must("GET", "streams")["items"]] == [DEFAULT]
     assert bytes(without.receive().body) == b"2" and parsed(queued.receive())[1] == b"2"
     for receiver in (direct, queued, without):
         receiver.nothing(0.1)
-    proves("topics:A5", "topics:A6", "topics:A7", "topics:A8", "STR-10", "HI-7")
+    proves("topics:A5", "topics:A6", "topics:A7", "topics:A8", "topics:A16", "STR-10", "HI-7")
 
 
 def test_one_copy_goes_the_shortest_way_and_scope_keeps_publications_at_home(make_broker):
@@ -99,12 +100,12 @@ def test_a_durable_subscriber_gets_each_publication_once_though_a_broker_on_the_
     receiver = c.connect("durable").receiver("t/#", credit=20_000, capability="topic", durable=True)
     known(b, "t/#", "C")
     sender = b.connect().sender("t/x", capability="topic")
-    sender.send_all(range(1_000), durable=True)
+    sender.send_all(range(4_000), durable=True)
     a.kill()
-    sender.send_all(range(1_000, 2_000), durable=True)
+    sender.send_all(range(4_000, 7_000), durable=True)
     a.start()
-    sender.send_all(range(2_000, 3_000), durable=True)
-    assert receiver.accept(3_000, timeout=60) == list(range(3_000))
+    sender.send_all(range(7_000, 10_000), durable=True)
+    assert receiver.accept(10_000, timeout=60) == list(range(10_000))
     receiver.nothing()
     proves("topics:G6", "HI-9")
 
@@ -122,3 +123,25 @@ def test_streams_that_mix_between_brokers_are_found(make_broker):
     b.api.must("DELETE", "streams", "News")
     assert a.cli("stream", "check", "--network").returncode == 0
     proves("topics:A19", "STR-15")
+
+
+def test_each_subscriber_in_a_mesh_gets_one_copy_though_a_link_is_cut(make_network):
+    mesh = make_network(("AB", "BC", "CD", "DE", "BE", "EF", "AF"), lines=("DE",))
+    subscribers = [mesh[name].connect(f"s{number}").receiver("t/#", credit=1_000, capability="topic", durable=True)
+                   for number, name in enumerate("EEDA")]
+    for name in "ABCDEF":
+        for other in set("ADE") - {name}:
+            known(mesh[name], "t/#", other)
+    sender = mesh["B"].connect().sender("t/x", capability="topic")
+    sender.send_all(range(100), durable=True)
+    for subscriber in subscribers:
+        assert subscriber.accept(100) == list(range(100))
+    eventually(lambda: mesh.crossed("BA", "BE"), [100, 100])
+    eventually(lambda: sum(mesh.crossed("CD", "ED")), 100)
+    for first in range(100, 400, 100):
+        sender.send_all(range(first, first + 100), durable=True)
+        mesh.lines["DE"].cut()
+    for subscriber in subscribers:
+        assert sorted(subscriber.accept(300, timeout=60)) == list(range(100, 400))
+        subscriber.nothing(0.1)
+    proves("network:5.22")

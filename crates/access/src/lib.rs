@@ -47,6 +47,8 @@ impl Person<'_> {
 pub enum On {
     /// A topic object or a channel, by its name.
     Topic(String),
+    /// The level below a topic object or a channel that has the name of the user (AU-15).
+    Own(String),
     /// A queue `A`, all queues below `A.>`, or all queues `>`.
     Queue(String),
     /// The broker.
@@ -60,6 +62,7 @@ impl On {
         match (settings.topic.as_str(), settings.queue.as_str()) {
             ("", "") => Self::Broker,
             ("", queue) => Self::Queue(queue.to_owned()),
+            (topic, _) if settings.own => Self::Own(topic.to_owned()),
             (topic, _) => Self::Topic(topic.to_owned()),
         }
     }
@@ -69,6 +72,7 @@ impl std::fmt::Display for On {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic '{name}'"),
+            Self::Own(name) => write!(f, "the user's own branch of topic '{name}'"),
             Self::Queue(name) => write!(f, "queue '{name}'"),
             Self::Broker => f.write_str("the broker"),
         }
@@ -103,12 +107,12 @@ impl Entries {
         });
     }
 
-    /// The topic objects and channels for which an entry says something about a right.
-    pub fn topics_with(&self, right: Right) -> impl Iterator<Item = &str> {
+    /// The places among topics where an entry says something about a right.
+    pub fn topics_with(&self, right: Right) -> impl Iterator<Item = &On> {
         let says =
             move |entry: &AuthoritySettings| entry.allow.contains(&right) || entry.deny.contains(&right);
         self.0.iter().filter_map(move |(on, entries)| match on {
-            On::Topic(name) => entries.values().any(says).then_some(name.as_str()),
+            On::Topic(_) | On::Own(_) => entries.values().any(says).then_some(on),
             On::Queue(_) | On::Broker => None,
         })
     }

@@ -48,6 +48,22 @@ impl Command {
         self.fields.iter().filter(move |(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
+    /// The first field that no command has. In version 1 a program may add names of its own, which do not begin with `MQPS`.
+    #[must_use]
+    pub fn unknown(&self) -> Option<&(String, String)> {
+        self.fields.iter().find(|(name, _)| match self.version {
+            Version::One => name.starts_with("MQPS"),
+            Version::Two => NAMES.iter().all(|(_, known)| known != name) && !["SubPoint", "Filter"].contains(&name.as_str()),
+        })
+    }
+
+    /// The first field that is repeated though it has one value only.
+    #[must_use]
+    pub fn repeated(&self) -> Option<&(String, String)> {
+        let nth = |name: &str, n| self.fields.iter().filter(|(field, _)| field == name).nth(n);
+        nth("Command", 0).or_else(|| ["StreamName", "QMgrName", "QName"].into_iter().find_map(|name| nth(name, 1)))
+    }
+
     /// The first value of a field.
     #[must_use]
     pub fn first(&self, name: &str) -> Option<&str> {

@@ -17,6 +17,7 @@ mod rabbitmq;
 mod servers;
 mod stores;
 mod table;
+mod topics;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,7 +34,7 @@ use table::Row;
 const USAGE: &str = "say `cargo xtask bench [compare] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 3] = ["joins", "links", "store"];
+const OTHER_LINES: [&str; 4] = ["joins", "links", "store", "topics"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -204,6 +205,9 @@ impl Bench {
         }
         if options.wants("store") {
             rows.extend(stores::measure(self)?);
+        }
+        if options.wants("topics") {
+            rows.extend(topics::measure(self)?);
         }
         Ok(rows)
     }

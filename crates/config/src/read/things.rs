@@ -165,9 +165,10 @@ pub(super) fn authority(mut table: Table<'_>) -> Option<Defined<Definition>> {
     let said = table.settings(&Base::<AuthoritySettings>::default());
     let (sink, at) = (table.sink, table.at);
     let places = table.finish();
-    let AuthoritySettings { topic, queue, who, .. } = &said.settings;
+    let AuthoritySettings { topic, queue, who, own, .. } = &said.settings;
     let on = [queue, topic].into_iter().find(|on| !on.is_empty()).map_or("broker", String::as_str);
-    let name = written.map_or_else(|| format!("{who} on {on}"), |name| name.value);
+    let branch = if *own { "/USER" } else { "" };
+    let name = written.map_or_else(|| format!("{who} on {on}{branch}"), |name| name.value);
     check_name(sink, at, Noun::Authority.check_name(&name));
     let Defined { value, places } = defined(name, said, places, sink.source.position(at.start).line);
     Some(Defined { value: value.definition, places })

@@ -66,6 +66,7 @@ fn every_key_of_the_broker_arrives() {
         idle_timeout = "4s"
         login_timeout = "5ms"
         memory = "6MiB"
+        client_memory = "5MiB"
         cache = "7MiB"
         [interest]
         linger = "8s"
@@ -92,6 +93,7 @@ fn every_key_of_the_broker_arrives() {
         interest_linger: 8_000,
         interest_grace: 9,
         memory: 6 << 20,
+        client_memory: 5 << 20,
         cache: 7 << 20,
         max_topic_bytes: 512,
         max_levels: 16,

@@ -35,6 +35,8 @@ pub(crate) struct Access {
 
 /// Entries that are looked through for what they say of the topics of one subscription.
 const MANY_ENTRIES: usize = 1_000;
+/// Filters of one session that are looked through for the same.
+const MANY_FILTERS: usize = 64;
 
 /// The part of a filter's publications that a subscriber may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,29 +163,37 @@ impl State {
     }
 
     /// The places that decide about a subject, from its name upwards.
-    fn way_of_subject(&self, subject: &Subject) -> Vec<On> {
+    fn way_of_subject(&self, user: &str, subject: &Subject) -> Vec<On> {
         let topic = match subject {
             Subject::Queue(name) => return way_of_queue(name).collect(),
             Subject::Broker => return vec![On::Broker],
             Subject::Topic(topic) => topic,
         };
         let mut way = Vec::new();
+        let mut pass = |name: &str, rest: &str| {
+            if !user.is_empty() && rest.split('/').next() == Some(user) {
+                way.push(On::Own(name.to_owned()));
+            }
+            way.push(On::Topic(name.to_owned()));
+        };
         for string in upwards(topic) {
+            let rest = topic.get(string.len() + 1..).unwrap_or_default();
             if let Some(object) = self.topics.objects.get(string) {
-                way.push(On::Topic(object.clone()));
+                pass(object, rest);
             }
             // An entry names a channel only if no topic object has that name.
             if self.channels.contains_key(string) && self.string_of_object(string).is_none() {
-                way.push(On::Topic(string.to_owned()));
+                pass(string, rest);
             }
         }
-        way.extend([On::Topic(BASE_TOPIC.to_owned()), On::Broker]);
+        pass(BASE_TOPIC, topic);
+        way.push(On::Broker);
         way
     }
 
     fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
         match self.person(user) {
-            Some(person) => self.access.entries.may(person, right, self.way_of_subject(subject)),
+            Some(person) => self.access.entries.may(person, right, self.way_of_subject(user, subject)),
             None => Verdict { allowed: true, entry: None },
         }
     }
@@ -236,7 +246,15 @@ impl State {
         }
         let object = reader.who.object().and_then(|object| self.objects.get(&object));
         let topics = object.and_then(|object| object.settings.topics.as_ref());
-        let clearance = topics.map_or(Clearance::All, |topics| self.clearance(&topics.user, &topics.filter));
+        let clearance = topics.map_or(Clearance::All, |topics| {
+            // A session of a device has many filters, and none of its own.
+            let filters = object.filter(|_| reader.is_session()).and_then(|object| self.session_filters(&object.owner));
+            let is_clear = |filter: &String| self.clearance(&topics.user, filter) == Clearance::All;
+            if filters.is_some_and(|filters| filters.len() <= MANY_FILTERS && filters.keys().all(is_clear)) {
+                return Clearance::All;
+            }
+            self.clearance(&topics.user, &topics.filter)
+        });
         if let Some(reader) = self.readers.get_mut(key) {
             reader.cleared = Some((now, clearance));
         }
@@ -247,14 +265,14 @@ impl State {
         if user.is_empty() || self.person(user).is_none() {
             return Clearance::All;
         }
-        // A session of a device has many filters, and none of its own.
         if filter.is_empty() {
             return Clearance::Some;
         }
         let root = before_wildcards(filter);
-        let is_below = |name: &str| {
+        let is_below = |on: &On| {
+            let (On::Topic(name) | On::Own(name)) = on else { return false };
             let string = self.string_of_object(name).unwrap_or(name);
-            string != root && (root.is_empty() || below(string, root).is_some())
+            (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(string, root).is_some())
         };
         if root != filter {
             let mut others = self.access.entries.topics_with(Right::Receive);
@@ -348,7 +366,7 @@ impl State {
             }
             _ => (allowed, reason),
         };
-        let looked_at = self.way_of_subject(subject).iter().map(ToString::to_string).collect();
+        let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {
             user: user.to_owned(),
             groups: groups.unwrap_or_default(),

@@ -7,12 +7,6 @@ use crate::state::State;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_selector::Selector;
 
-/// Bytes for all clients together.
-pub(crate) const ALL: u64 = 192 << 20;
-/// Bytes for what outlives connections, so that there is always room for links.
-const LASTING: u64 = ALL / 4 * 3;
-/// Bytes for one connection.
-const ONE: u64 = ALL / 4;
 /// Bytes that a consumer or producer takes, with its state in the protocol adapter.
 const LINK: u64 = 2 << 10;
 /// Bytes that a durable subscription takes.
@@ -26,15 +20,16 @@ impl Broker {
     /// # Errors
     /// `LIMIT_REACHED`
     pub(crate) fn check_budget(&self, conn: ConnId, selector: Option<&Selector>) -> Result<(), Refusal> {
+        let all = self.storage.state.settings.client_memory;
         let new = LINK + selector.map_or(0, Selector::memory);
         let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
-        if self.storage.state.remembered() + links * LINK + new > ALL {
-            return Err(too_much("all clients", ALL));
+        if self.storage.state.remembered() + links * LINK + new > all {
+            return Err(too_much("all clients", all));
         }
         let Some(conn) = self.clients.conns.get(&conn) else { return Ok(()) };
         let links = (conn.consumers.len() + conn.producers.len()) as u64;
-        if links * LINK + conn.selectors.bytes() + new > ONE {
-            return Err(too_much("one connection", ONE));
+        if links * LINK + conn.selectors.bytes() + new > all / 4 {
+            return Err(too_much("one connection", all / 4));
         }
         Ok(())
     }
@@ -47,10 +42,12 @@ impl State {
     /// # Errors
     /// `LIMIT_REACHED`
     pub(crate) fn check_first_use(&self) -> Result<(), Refusal> {
-        if self.remembered() + STORE <= LASTING {
+        // There is always room for links.
+        let lasting = self.settings.client_memory / 4 * 3;
+        if self.remembered() + STORE <= lasting {
             return Ok(());
         }
-        Err(too_much("what outlives connections", LASTING))
+        Err(too_much("what outlives connections", lasting))
     }
 
     /// Bytes of what clients made and no connection has: it outlives them.
@@ -64,7 +61,7 @@ impl State {
 fn too_much(whose: &str, limit: u64) -> Refusal {
     let text = format!(
         "links, selectors, subscriptions, retained publications and queues made by first use take {} MiB of memory, which is \
-         the limit for {whose}: close or delete some",
+         the limit for {whose}: close or delete some, or raise client_memory under [limits]",
         limit >> 20
     );
     Refusal::new(Code::LimitReached, "memory", text)

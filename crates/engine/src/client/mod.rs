@@ -9,6 +9,7 @@ pub(crate) mod place;
 pub(crate) mod post;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
+mod relay;
 pub(crate) mod settle;
 pub(crate) mod withheld;
 
@@ -59,6 +60,7 @@ pub(crate) struct Conn {
     pub(crate) held: bool,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
+    latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
 impl Conn {
@@ -73,6 +75,7 @@ impl Conn {
             on_the_way: 0,
             held: false,
             session: None,
+            latest_topic: None,
         }
     }
 }

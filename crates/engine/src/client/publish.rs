@@ -397,12 +397,11 @@ impl Broker {
         &mut self,
         conn: ConnId,
         placed: Option<Placed>,
-        mut options: Options,
+        options: Options,
         message: Incoming,
     ) -> Result<Step, Refusal> {
-        self.check_relayed(conn, placed.as_ref(), &message)?;
+        let (placed, mut options) = self.place_of_message(conn, placed, options, &message)?;
         self.check_reported(conn, &mut options, &message)?;
-        let (placed, options) = self.place_of_message(conn, placed, options, &message)?;
         let key = placed.store;
         let outcome = self.publish_into(conn, placed, &options, message);
         if outcome.is_err() {
@@ -422,21 +421,7 @@ impl Broker {
         if let Some(placed) = placed {
             return Ok((placed, options));
         }
-        let address = relay_address(message)?;
-        Ok((self.place_for(conn, &address, Intent::Put)?, address.options))
-    }
-
-    /// Refuses a message of an anonymous producer for an address for which its user lacks the right.
-    pub(crate) fn check_relayed(
-        &self,
-        conn: ConnId,
-        placed: Option<&Placed>,
-        message: &Incoming,
-    ) -> Result<(), Refusal> {
-        match placed {
-            Some(_) => Ok(()),
-            None => self.check_address(conn, &relay_address(message)?, Right::Send).map(|_| ()),
-        }
+        self.place_relayed(conn, message)
     }
 
     /// Refuses a message whose reports would go where its sender may not send, or marks it.
@@ -688,18 +673,4 @@ impl Clients {
         let publisher = publisher.map(|conn| conn.client.id.clone());
         Some(Box::new(Extra { message_id, publisher, ..Extra::default() }))
     }
-}
-
-/// The address that a message of an anonymous producer names.
-fn relay_address(message: &Incoming) -> Result<Address, Refusal> {
-    let Some(to) = message.to.as_deref() else {
-        let text = "an anonymous producer must name an address in the message's 'to' property";
-        return Err(Refusal::new(Code::BadAddress, String::new(), text));
-    };
-    let address = Address::parse(to, message.to_kind)?;
-    if address.object.is_some() {
-        let text = format!("'{address}' is a named object: publish to its channel");
-        return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
-    }
-    Ok(address)
 }

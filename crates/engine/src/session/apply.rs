@@ -73,6 +73,10 @@ impl Storage {
         if is_elsewhere(filter) {
             return;
         }
+        if let Some(reader) = self.state.readers.get_mut(reader) {
+            // Its user may have less of this filter than of the others.
+            reader.cleared = None;
+        }
         let filters = &mut self.state.topics.filters;
         let changed = if begins { filters.insert(filter, reader) } else { filters.remove(filter, &reader) };
         if changed {

@@ -99,6 +99,12 @@ impl Session {
 }
 
 impl State {
+    /// The filters of a client's session.
+    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&BTreeMap<String, FilterOptions>> {
+        let Owner::Client(client) = owner else { return None };
+        Some(&self.sessions.all.get(self.sessions.by_client.get(client)?)?.filters)
+    }
+
     /// The named object of a client's session, if that has subscriptions.
     fn session_object(&self, session: &Session) -> Option<ObjectKey> {
         let owner = Owner::Client(session.client.clone());

@@ -113,12 +113,12 @@ impl EventLog {
     /// The event with this id.
     #[must_use]
     pub(crate) fn get(&self, id: EventId) -> Option<&Entry> {
-        self.pages.look(id / PAGE)?.slots.get(index(id))?.as_ref()
+        self.pages.look(id / PAGE)?.get(index(id))
     }
 
     /// The event with this id, to change what is known of it.
     pub(crate) fn get_mut(&mut self, id: EventId) -> Option<&mut Entry> {
-        self.pages.change(id / PAGE)?.slots.get_mut(index(id))?.as_mut()
+        self.pages.change(id / PAGE)?.get_mut(index(id))
     }
 
     /// Takes an event out.
@@ -126,7 +126,7 @@ impl EventLog {
         let number = id / PAGE;
         let page = self.pages.change(number)?;
         let entry = page.take(index(id))?;
-        let (is_empty, can_grow) = (page.live == 0, page.slots.len() < SLOTS);
+        let (is_empty, can_grow) = (page.live == 0, page.end() < SLOTS);
         self.len -= 1;
         // The last page stays while it can still grow, so that a queue that is drained as fast as it is filled
         // does not allocate a page for each message.
@@ -141,7 +141,7 @@ impl EventLog {
     pub(crate) fn first_from(&self, id: EventId) -> Option<&Entry> {
         self.pages.from(id / PAGE).find_map(|(number, page)| {
             let from = if number == id / PAGE { index(id) } else { 0 };
-            page.slots.get(from.max(page.low)..)?.iter().find_map(Option::as_ref)
+            page.first_from(from)
         })
     }
 

@@ -7,23 +7,56 @@ use postroad_model::id::FlowKey;
 use postroad_model::refusal::Code;
 use postroad_record::{PAGE, PagedEvent, put_column, put_events, take_column, take_events};
 
-/// Events with neighbouring ids.
+/// Events with neighbouring ids. The slots begin at the first event, because thousands of subscriptions may hold one event each.
 #[derive(Debug, Default)]
 pub(crate) struct EventPage {
+    /// The place in the page of the first slot.
+    base: usize,
     /// No slot below this one is used.
-    pub low: usize,
-    /// By id within the page.
+    low: usize,
+    /// By id, from `base` on.
     pub slots: Vec<Option<Entry>>,
     /// How many there are.
     pub live: u32,
 }
 
 impl EventPage {
-    /// Puts an event into a slot; false if one was replaced.
+    /// The event at a place in the page.
+    pub(crate) fn get(&self, at: usize) -> Option<&Entry> {
+        self.slots.get(at.wrapping_sub(self.base))?.as_ref()
+    }
+
+    /// The same, to change it.
+    pub(crate) fn get_mut(&mut self, at: usize) -> Option<&mut Entry> {
+        self.slots.get_mut(at.wrapping_sub(self.base))?.as_mut()
+    }
+
+    /// The first event at this place or a later one.
+    pub(crate) fn first_from(&self, at: usize) -> Option<&Entry> {
+        self.slots.get(at.saturating_sub(self.base).max(self.low)..)?.iter().find_map(Option::as_ref)
+    }
+
+    /// The place behind the last slot.
+    pub(crate) const fn end(&self) -> usize {
+        self.base + self.slots.len()
+    }
+
+    /// Adds slots before the first one.
+    #[cold]
+    fn begin_at(&mut self, at: usize) {
+        self.slots.splice(..0, (at..self.base).map(|_| None));
+        self.base = at;
+    }
+
+    /// Puts an event at a place in the page; false if one was replaced.
     pub(crate) fn put(&mut self, at: usize, entry: Entry) -> bool {
         if self.live == 0 {
-            self.low = at;
+            self.slots.clear();
+            self.base = at;
+        } else if at < self.base {
+            self.begin_at(at);
         }
+        let at = at - self.base;
         if self.slots.len() <= at {
             self.slots.resize_with(at + 1, || None);
         }
@@ -33,8 +66,9 @@ impl EventPage {
         is_new
     }
 
-    /// Takes an event out of a slot.
+    /// Takes an event out of its place.
     pub(crate) fn take(&mut self, at: usize) -> Option<Entry> {
+        let at = at.wrapping_sub(self.base);
         let entry = self.slots.get_mut(at)?.take()?;
         self.live -= 1;
         if at == self.low {
@@ -116,7 +150,7 @@ impl Freeze for EventPage {
         // A page of a checkpoint ends with the durable columns: then every event is as it was restored.
         let mut column = || take_column(&mut rest, count);
         let running = column().zip(column()).zip(column().zip(column()));
-        let mut page = Self { slots: Vec::with_capacity(PAGE), ..Self::default() };
+        let mut page = Self { slots: Vec::with_capacity(count), ..Self::default() };
         for (at, event) in events.into_iter().enumerate() {
             let mut entry = Entry::restored(event);
             if let Some(((on_disk, after), (kinds, values))) = &running {
@@ -148,6 +182,20 @@ mod tests {
         ]
     }
 
+    #[test]
+    fn one_event_takes_one_slot() {
+        let mut page = EventPage::default();
+        for at in [3, 500, 7] {
+            page.put(at, entry(at as u64, 4));
+            assert_eq!(page.slots.len(), 1);
+            assert!(page.get(at - 1).is_none() && page.take(at).is_some());
+        }
+        page.put(9, entry(9, 4));
+        page.put(5, entry(5, 4));
+        let first_from = |at| page.first_from(at).map(|entry| entry.event.id);
+        assert_eq!([0, 5, 6, 10].map(first_from), [Some(5), Some(5), Some(9), None]);
+    }
+
     proptest! {
         #[test]
         fn a_page_is_the_same_after_it_lay_cold(
@@ -162,7 +210,7 @@ mod tests {
             let shown = |page: &EventPage| format!("{:?}", page.slots.iter().flatten().collect::<Vec<_>>());
             prop_assert_eq!(shown(&thawed), shown(&page));
             let first = events.keys().next().map(|&id| usize::try_from(id).unwrap());
-            prop_assert!(first.is_none_or(|first| thawed.low == first));
+            prop_assert!(first.is_none_or(|first| thawed.base == first));
         }
     }
 }

@@ -3,7 +3,6 @@
 use super::broker::Broker;
 use super::script::{check, check_with, continue_with};
 use crate::ProducerTarget;
-use crate::client::budget::ALL;
 use postroad_model::address::{Address, Kind};
 use postroad_model::refusal::Code;
 use postroad_model::settings::BrokerSettings;
@@ -371,7 +370,7 @@ fn retained_publications_have_a_limit_and_leave_room_for_links() {
          command SYSTEM.BROKER.DEFAULT.STREAM DeletePub Topic=none",
     );
     // As if clients had used nearly all of it.
-    broker.engine.broker.storage.state.topics.remembered += ALL / 4 * 3;
+    broker.engine.broker.storage.state.topics.remembered += Broker::settings().client_memory / 4 * 3;
     continue_with(
         &mut broker,
         "publish topic://b x{retain} => LIMIT_REACHED
@@ -385,7 +384,7 @@ fn retained_publications_have_a_limit_and_leave_room_for_links() {
          consume A topic://+
          got A = y",
     );
-    broker.engine.broker.storage.state.topics.remembered -= ALL / 4 * 3;
+    broker.engine.broker.storage.state.topics.remembered -= Broker::settings().client_memory / 4 * 3;
     continue_with(
         &mut broker,
         "command SYSTEM.BROKER.DEFAULT.STREAM DeletePub Topic=#

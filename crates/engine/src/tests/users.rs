@@ -18,7 +18,7 @@ fn allow(broker: &mut Broker, queues: &[(&str, &[Right])], topics: &[(&str, &[Ri
         topic: topic.into(),
         who: "user:anonymous".into(),
         allow: rights.to_vec(),
-        deny: Vec::new(),
+        ..AuthoritySettings::default()
     };
     let queues = queues.iter().map(|(queue, rights)| entry((queue, "", rights)));
     let entries = queues.chain(topics.iter().map(|(topic, rights)| entry(("", topic, rights))));

@@ -40,6 +40,14 @@ impl Options {
         if let Some((name, advice)) = INSTEAD.iter().find(|(name, _)| command.first(name).is_some()) {
             return Err(unsupported(name, command.first(name).unwrap_or_default(), advice));
         }
+        if let Some(field) = command.unknown().cloned() {
+            let text = format!("no command has the field {}: check its spelling", field.0);
+            return Err(Failure { reason: 2337, field, text });
+        }
+        if let Some(field) = command.repeated().cloned() {
+            let text = format!("the field {} is repeated: write it once", field.0);
+            return Err(Failure { reason: 2338, field, text });
+        }
         let mut options = Self::default();
         for (name, value) in &command.fields {
             if !matches!(name.as_str(), "RegOpt" | "PubOpt" | "DelOpt") {

@@ -116,7 +116,7 @@ impl<'a> Coordinator<'a> {
         conn: ConnId,
         txn: TxnNo,
         placed: Option<Placed>,
-        mut options: Options,
+        options: Options,
         message: Incoming,
     ) -> Result<(), Refusal> {
         let (now, together) = (self.engine.state().now.mono, self.engine.transactions.operations);
@@ -125,8 +125,6 @@ impl<'a> Coordinator<'a> {
             return Err(rolled_back(reason));
         }
         let admitted = transaction.check_limit(together).and_then(|()| {
-            self.engine.broker.check_relayed(conn, placed.as_ref(), &message)?;
-            self.engine.broker.check_reported(conn, &mut options, &message)?;
             self.admit(conn, placed, options, message)
         });
         match admitted {
@@ -158,7 +156,8 @@ impl<'a> Coordinator<'a> {
         mut message: Incoming,
     ) -> Result<Put, Refusal> {
         let engine = &mut *self.engine;
-        let (placed, options) = engine.broker.place_of_message(conn, placed, options, &message)?;
+        let (placed, mut options) = engine.broker.place_of_message(conn, placed, options, &message)?;
+        engine.broker.check_reported(conn, &mut options, &message)?;
         let key = placed.store;
         let checked =
             engine.broker.storage.state.admit(placed, &options, &mut message).and_then(|admitted| {

@@ -67,6 +67,8 @@ pub struct AuthoritySettings {
     /// Rights that they do not have, whatever allow says here and above.
     #[schemars(with = "Vec<String>")]
     pub deny: Vec<Right>,
+    /// For each user, only the branch with the user's name is meant: TOPIC/USER and all topics below it.
+    pub own: bool,
 }
 
 impl Settings for AuthoritySettings {
@@ -96,6 +98,8 @@ impl Settings for AuthoritySettings {
                 "write connect and link in an entry without topic and queue",
             )
         });
-        [who, both, open, nothing, misplaced].into_iter().flatten().collect()
+        let own = (self.own && self.topic.is_empty())
+            .then(|| Fault::new("own", "needs a topic", "name the topic below which each user has a branch"));
+        [who, both, open, nothing, misplaced, own].into_iter().flatten().collect()
     }
 }

@@ -151,6 +151,8 @@ pub struct BrokerSettings {
     pub max_scheduled: u64,
     /// Bytes of messages in memory above which producers get no more credit; consumers go on.
     pub memory: u64,
+    /// Bytes for the state that clients make the broker keep: links, subscriptions, sessions, retained publications.
+    pub client_memory: u64,
     /// Events that one piece of a purge or of a deletion removes at most.
     pub job_batch: u32,
     /// Bytes of messages on disk that are kept in memory too; the others are read when they are needed.
@@ -206,6 +208,7 @@ impl Default for BrokerSettings {
             transaction_timeout: 60 * 60 * 1000,
             max_scheduled: 1_000_000,
             memory: 2 * 1024 * 1024 * 1024,
+            client_memory: 192 * 1024 * 1024,
             job_batch: 256,
             cache: 32 * 1024 * 1024,
             max_topic_bytes: 10_240,

@@ -45,6 +45,7 @@ const AUTHORITY: Kind = Kind {
 fn on(entry: &Value) -> String {
     match (written(entry, "queue").as_str(), written(entry, "topic").as_str()) {
         ("-", "-") => "the broker".to_owned(),
+        ("-", topic) if entry["own"] == true => format!("topic {topic}/USER"),
         ("-", topic) => format!("topic {topic}"),
         (queue, _) => format!("queue {queue}"),
     }

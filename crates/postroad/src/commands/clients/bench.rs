@@ -70,6 +70,9 @@ pub(crate) struct BenchArgs {
     /// Durable subscriptions of the topic that are made first and have no consumer.
     #[arg(long, value_name = "N", default_value_t = 0, requires = "topic")]
     subscriptions: u32,
+    /// Each of these subscriptions has a filter of its own in place of the topic: ADDRESS/NUMBER/#.
+    #[arg(long, requires = "subscriptions")]
+    wildcards: bool,
     /// How many messages all producers together may be ahead of the consumers; without it a backlog may grow for as long
     /// as the run takes, which with --presettled nothing else bounds.
     #[arg(long, value_name = "N", conflicts_with = "topic", value_parser = clap::value_parser!(u64).range(1..))]

@@ -61,7 +61,9 @@ pub(super) async fn subscribe(
                     credit: Credit::Manual,
                     ..ReceiverOptions::default()
                 };
-                client.receiver(&args.address_for(number), options).await?.detach().await?;
+                let topic = args.address_for(number);
+                let filter = if args.wildcards { format!("{topic}/{number}/#") } else { topic };
+                client.receiver(&filter, options).await?.detach().await?;
             }
             client.close().await?;
             Ok::<_, Failure>(())
