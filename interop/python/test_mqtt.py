@@ -1,6 +1,5 @@
 """Devices that speak MQTT, and programs that speak AMQP, on the same names (docs/behaviour/mqtt.md)."""
 
-import shutil
 import subprocess
 import threading
 
@@ -69,19 +68,18 @@ def test_programs_and_devices_answer_each_other(broker):
     proves("MQTT-4")
 
 
-if shutil.which("mosquitto_pub"):
-    def test_mosquittos_clients_work(broker):
-        subscriber = subprocess.Popen(
-            ["stdbuf", "-oL", "mosquitto_sub", "-h", "127.0.0.1", "-p", str(broker.mqtt_port), "-t", "a/#", "-q", "2", "-C", "3", "-W", str(PATIENCE_S), "-d"],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        lines = iter(subscriber.stdout.readline, "")
-        assert any("SUBACK" in line or "Subscribed" in line for line in lines)
-        for qos in "012":
-            done = clients(broker, "mosquitto_pub", "-t", "a/b", "-m", f"message {qos}", "-q", qos)
-            assert done.returncode == 0, done.stderr
-        got = [line.strip() for line in lines if line.startswith("message")]
-        assert got == ["message 0", "message 1", "message 2"]
-        assert subscriber.wait(PATIENCE_S) == 0
+def test_mosquittos_clients_work(broker):
+    subscriber = subprocess.Popen(
+        ["stdbuf", "-oL", "mosquitto_sub", "-h", "127.0.0.1", "-p", str(broker.mqtt_port), "-t", "a/#", "-q", "2", "-C", "3", "-W", str(PATIENCE_S), "-d"],
+        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    lines = iter(subscriber.stdout.readline, "")
+    assert any("SUBACK" in line or "Subscribed" in line for line in lines)
+    for qos in "012":
+        done = clients(broker, "mosquitto_pub", "-t", "a/b", "-m", f"message {qos}", "-q", qos)
+        assert done.returncode == 0, done.stderr
+    got = [line.strip() for line in lines if line.startswith("message")]
+    assert got == ["message 0", "message 1", "message 2"]
+    assert subscriber.wait(PATIENCE_S) == 0
 
 
 def test_users_log_in_and_need_rights(make_broker):

@@ -1,48 +1,12 @@
 """Programs that speak STOMP, on the names of everybody else (docs/behaviour/stomp.md)."""
 
-import queue
+import socket
+import time
 
 import pytest
-import stomp
 
 from harness import eventually, proves
-
-PATIENCE_S = 15.0
-CLIENTS = {"1.0": stomp.Connection10, "1.1": stomp.Connection11, "1.2": stomp.Connection12}
-
-
-class Program(stomp.ConnectionListener):
-    """A connection of stomp.py that keeps what it got."""
-
-    def __init__(self, broker, version="1.2", user=None, password=None, **headers):
-        self.messages, self.receipts, self.errors = queue.Queue(), queue.Queue(), queue.Queue()
-        # A body without a content-length is text, as ActiveMQ has it.
-        self.client = CLIENTS[version]([("127.0.0.1", broker.stomp_port)], auto_content_length=False)
-        self.client.set_listener("", self)
-        self.client.connect(user, password, wait=True, headers=headers)
-
-    def on_message(self, frame):
-        self.messages.put(frame)
-
-    def on_receipt(self, frame):
-        self.receipts.put(frame.headers["receipt-id"])
-
-    def on_error(self, frame):
-        self.errors.put(frame)
-
-    def subscribe(self, destination, ack="auto", **headers):
-        """Subscribe, and wait until the broker says so."""
-        self.client.subscribe(destination, id=destination, ack=ack, headers={"receipt": destination, **headers})
-        assert self.receipts.get(timeout=PATIENCE_S) == destination
-
-    def send(self, destination, body, **headers):
-        """Send, and wait until the message is safe."""
-        self.client.send(destination, body, headers={"receipt": "sent", **headers})
-        assert self.receipts.get(timeout=PATIENCE_S) == "sent"
-
-    def take(self, count):
-        """The bodies of the next messages."""
-        return [self.messages.get(timeout=PATIENCE_S).body for _ in range(count)]
+from harness.stomp import CLIENTS, PATIENCE_S, Program
 
 
 @pytest.mark.parametrize("version", CLIENTS)
@@ -93,20 +57,154 @@ def test_a_transaction_is_all_or_nothing(broker):
 
 
 def test_errors_say_what_to_do(broker):
+    for command, headers, said in [
+        ("SEND", {"destination": "/exchange/x"}, "write /queue/NAME or /topic/NAME"),
+        ("SEND", {"destination": "/topic/a/#"}, "only filters may"),
+        ("SEND", {"destination": "/topic/a", "expires": "soon"}, "whole number"),
+        ("SEND", {"destination": "/topic/a", "transaction": "t"}, "no transaction 't'"),
+        ("SUBSCRIBE", {"destination": "/queue/NONE", "id": "1"}, "NONE"),
+        ("SUBSCRIBE", {"destination": "/topic/PRICE.>", "id": "1"}, "write + for one level"),
+        ("SUBSCRIBE", {"destination": "/topic/a", "id": "1", "activemq.subscriptionName": "s"}, "client-id"),
+        ("UNSUBSCRIBE", {"id": "1"}, "no subscription '1'"),
+    ]:
+        assert said in Program(broker).refusal(command, **headers)
     program = Program(broker)
-    program.client.send("/exchange/x", "1")
-    assert "write /queue/NAME or /topic/NAME" in program.errors.get(timeout=PATIENCE_S).body
+    program.subscribe("/topic/a", ack="client")
+    assert "no message" in program.refusal("ACK", id=f"ack:2:{2**64 - 1}")
     proves("STOMP-4")
 
 
 def test_a_durable_subscription_is_that_of_jms(broker):
-    headers = {"activemq.subscriptionName": "audit"}
+    broker.connect("office").receiver("rates", capability="topic", name="audit", durable=True).detach()
     program = Program(broker, **{"client-id": "office"})
-    program.subscribe("/topic/rates", **headers)
-    program.client.disconnect(receipt="bye")
-    assert program.receipts.get(timeout=PATIENCE_S) == "bye"
-    Program(broker).send("/topic/rates", "kept", persistent="true")
-    again = Program(broker, **{"client-id": "office"})
-    again.subscribe("/topic/rates", **headers)
-    assert again.take(1) == ["kept"]
+    program.send("/topic/rates", "kept", persistent="true")
+    program.subscribe("/topic/rates", **{"durable-subscription-name": "audit"})
+    assert program.take(1) == ["kept"]
     proves("STOMP-5")
+
+
+@pytest.mark.parametrize("topic", ["/topic/rates/eur", "/topic/rates/#"])
+@pytest.mark.parametrize("headers", [
+    {"activemq.subscriptionName": "audit"}, {"durable-subscription-name": "audit"},
+    {"durable": "true", "auto-delete": "false"}, {"durable": "true", "auto-delete": "false", "x-queue-name": "audit"},
+], ids=["ActiveMQ", "Artemis", "RabbitMQ", "RabbitMQ with a name"])
+def test_durable_subscriptions_last_until_they_are_deleted(broker, topic, headers):
+    program = Program(broker, **{"client-id": "office"})
+    program.subscribe(topic, **headers)
+    program.do("UNSUBSCRIBE", id=topic)
+    program.send("/topic/rates/eur", "kept", persistent="true")
+    broker.restart()
+    program = Program(broker, **{"client-id": "office"})
+    program.subscribe(topic, **headers)
+    assert program.take(1) == ["kept"]
+    for detaches_first in (False, True):
+        if detaches_first:
+            program.do("UNSUBSCRIBE", id=topic)
+        program.do("UNSUBSCRIBE", id=topic, destination=topic, **headers)
+        program.send("/topic/rates/eur", "for nobody", persistent="true")
+        program.subscribe(topic, **headers)
+        program.send("/topic/rates/eur", "new")
+        assert program.take(1) == ["new"]
+    proves("STOMP-6")
+
+
+@pytest.mark.parametrize("version", CLIENTS)
+def test_an_ack_finishes_all_before_it_and_makes_room(broker, version):
+    broker.queues("Q")
+    program = Program(broker, version)
+    for number in range(5):
+        program.send("/queue/Q", str(number), persistent="true")
+    program.subscribe("/queue/Q", ack="client", **{"activemq.prefetchSize": "3"})
+    last = [program.receive() for _ in range(3)][-1].headers
+    program.do("BEGIN", transaction="t")
+    assert program.messages.empty()
+    named = {"id": last["ack"]} if version == "1.2" else {"message-id": last["message-id"]}
+    program.do("ACK", transaction="t", **named)
+    assert program.take(2) == ["3", "4"] and broker.depth("Q", "queues") == 5
+    program.do("COMMIT", transaction="t")
+    assert broker.restart().depth("Q", "queues") == 2
+
+
+def test_a_nack_counts_as_an_attempt_and_leaving_does_not(broker):
+    broker.queues("Q", max_delivery_attempts=2)
+    Program(broker).send("/queue/Q", "1")
+    for _ in range(3):
+        program = Program(broker)
+        program.subscribe("/queue/Q", ack="client-individual")
+        program.receive()
+        program.do("DISCONNECT")
+    program = Program(broker)
+    program.subscribe("/queue/Q", ack="client-individual")
+    for _ in range(2):
+        headers = program.receive().headers
+        assert headers["redelivered"] == "true"
+        program.do("NACK", id=headers["ack"])
+    assert broker.depths("queue:Q", "queue:DLQ") == [0, 1]
+
+
+def test_headers_of_activemq_and_artemis_have_their_effect(broker):
+    broker.queues("Q")
+    program = Program(broker)
+    program.send("/queue/Q", "late", AMQ_SCHEDULED_DELAY="3600000")
+    program.send("/queue/Q", "over", expires=str(int(time.time() * 1000) - 1000))
+    program.send("/queue/Q", "other", region="US")
+    program.send("/queue/Q", "usual")
+    program.send("/queue/Q", "urgent", priority="9")
+    program.subscribe("/amq/queue/Q", selector="region IS NULL")
+    assert program.take(2) == ["urgent", "usual"]
+    program.send("news", "stays", retain="true", **{"destination-type": "MULTICAST"})
+    program.subscribe("news", **{"subscription-type": "MULTICAST"})
+    assert program.take(1) == ["stays"]
+    proves("STOMP-7")
+
+
+def test_a_browser_sees_everything_and_takes_nothing(broker):
+    broker.queues("Q")
+    broker.connect().sender("Q").send_all(["x" * 20_000] * 100)
+    program = Program(broker)
+    program.subscribe("/queue/Q", browser="true")
+    assert [program.receive().headers.get("browser") for _ in range(101)] == [None] * 100 + ["end"]
+    assert broker.depth("Q", "queues") == 100
+
+
+@pytest.mark.parametrize("subscribes", [True, False], ids=["ActiveMQ", "RabbitMQ"])
+def test_answers_come_to_a_temporary_queue(broker, subscribes):
+    service, asking = Program(broker), [Program(broker), Program(broker)]
+    service.subscribe("/topic/questions")
+    for number, program in enumerate(asking):
+        if subscribes:
+            program.do("SUBSCRIBE", id="1", destination="/temp-queue/answers")
+        program.send("/topic/questions", str(number), **{"reply-to": "/temp-queue/answers"})
+    for question in reversed([service.receive(), service.receive()]):
+        service.send(question.headers["reply-to"], question.body)
+    assert [program.take(1) for program in asking] == [["0"], ["1"]]
+    proves("STOMP-8")
+
+
+def said_to(broker, sent):
+    """Everything that the broker says to these bytes until it closes the connection."""
+    with socket.create_connection(("127.0.0.1", broker.stomp_port), timeout=60) as line:
+        line.sendall(sent)
+        return line.makefile("rb").read()
+
+
+def test_a_script_that_waits_for_nothing_gets_its_receipts_in_order(broker):
+    broker.queues("Q")
+    sends = b"SEND\ndestination:/queue/Q\npersistent:true\ntransaction:t\n\nx\0" * 5_000
+    said = said_to(broker, b"CONNECT\n\n\0SUBSCRIBE\ndestination:/topic/a\nreceipt:1\n\n\0"
+                   b"UNSUBSCRIBE\ndestination:/topic/a\nreceipt:2\n\n\0BEGIN\ntransaction:t\n\n\0" + sends +
+                   b"COMMIT\ntransaction:t\nreceipt:3\n\n\0DISCONNECT\nreceipt:4\n\n\0")
+    assert [part[:1] for part in said.split(b"receipt-id:")[1:]] == [b"1", b"2", b"3", b"4"]
+    assert broker.restart().depth("Q", "queues") == 5_000
+
+
+def test_bad_frames_and_silence_end_a_connection(broker):
+    for sent, said in [
+        (b"SEND\n\n\0", b"connect first"),
+        (b"CONNECT\naccept-version:2.0\n\n\0", b"1.0, 1.1 and 1.2"),
+        (b"CONNECT\n\n\0SEND\ncontent-length:999999999\n\n", b"more than"),
+        (b"CONNECT\n\n\0SEND\ncontent-length:1\n\nab\0", b"no NUL"),
+        (b"CONNECT\naccept-version:1.2\nheart-beat:%d,0\n\n\0DANCE\n\n\0" % (2**64 - 1), b"no command"),
+        (b"CONNECT\naccept-version:1.2\nheart-beat:1000,1000\n\n\0SEND\ndestin", b"no heart-beat"),
+    ]:
+        assert said in said_to(broker, sent)

@@ -2,7 +2,7 @@
 
 use crate::config::AdapterConfig;
 use crate::connect::{Farewell, Stage};
-use crate::deliver::Delivering;
+use crate::deliver::{Delivering, SESSION};
 use crate::outbox::Outbox;
 use crate::publish::Publishing;
 use crate::subscribe::Subscribing;
@@ -18,6 +18,8 @@ use std::sync::Arc;
 const CLOGGED_FROM: usize = 256 * 1_024;
 /// The largest CONNECT, in bytes: one with a will has two messages' worth of properties.
 const MAX_CONNECT: usize = 256 * 1_024;
+/// Milliseconds that the answer to a CONNECT waits while two devices take a client id from each other.
+const CONTESTED_MS: u64 = 1_000;
 
 /// One client connection. See the crate's page for the loop around it.
 #[derive(Debug)]
@@ -34,6 +36,10 @@ pub struct Adapter {
     pub(crate) heard: u64,
     /// For how long it may be silent, in milliseconds; `None`: for ever.
     pub(crate) patience: Option<u64>,
+    /// Packets that came before the client had its session.
+    pub(crate) early: Vec<Packet>,
+    /// Nothing is sent before this time, because two devices take a client id from each other.
+    pub(crate) quiet_until: Option<u64>,
     pub(crate) out: Outbox,
     pub(crate) publishing: Publishing,
     pub(crate) delivering: Delivering,
@@ -57,6 +63,8 @@ impl Adapter {
             request: None,
             client: String::new(),
             heard: now_ms,
+            early: Vec::new(),
+            quiet_until: None,
             out: Outbox::default(),
             publishing: Publishing::default(),
             delivering: Delivering::default(),
@@ -68,16 +76,19 @@ impl Adapter {
     /// Takes what the client sent; what it asks of the engine is appended to `commands`. The rest of a packet stays in
     /// `bytes`. While a login waits for its answer nothing is taken: call it again after [`Adapter::login_result`].
     pub fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        if self.stage.is_known() {
-            self.heard = now_ms;
-        }
         while self.stage.takes_packets() {
             let limit = if self.stage.is_known() { self.config.max_packet } else { MAX_CONNECT };
             match decode(bytes, self.version, limit) {
                 Ok(Some(packet)) => self.packet(packet, commands),
                 Ok(None) => break,
+                Err(error @ DecodeError::Version(_)) if !self.stage.is_known() => {
+                    self.turn_away(error.reason(), &error.to_string());
+                }
                 Err(error) => self.misbehaved(error, commands),
             }
+        }
+        if self.stage.is_known() {
+            self.heard = now_ms;
         }
         if !self.stage.takes_packets() && !matches!(self.stage, Stage::LoggingIn(_)) {
             bytes.clear();
@@ -85,14 +96,16 @@ impl Adapter {
         self.flush(commands);
     }
 
-    fn packet(&mut self, packet: Packet, commands: &mut Vec<Command>) {
+    pub(crate) fn packet(&mut self, packet: Packet, commands: &mut Vec<Command>) {
         match packet {
             Packet::Connect(connect) => self.on_connect(*connect, commands),
             _ if !self.stage.is_known() => {
                 self.misbehaved(DecodeError::Protocol("the first packet is not CONNECT"), commands);
             }
+            _ if !self.stage.is_connected() => self.early.push(packet),
             Packet::Publish(publish) => self.on_publish(publish, commands),
             Packet::Ack(Ack { kind: AckKind::PubRel, id, .. }) => {
+                self.publishing.release(id);
                 self.ask(SessionAsk::Release { id }, commands);
             }
             Packet::Ack(ack) => self.on_ack(&ack, commands),
@@ -117,8 +130,11 @@ impl Adapter {
             Effect::Published { first, last, outcome, .. } => self.published(first, last, &outcome, commands),
             Effect::Session { event, .. } => self.on_session(*event, commands),
             Effect::ProducerOpened { producer, credit, .. } => self.publishing.opened(producer, credit),
-            Effect::ProducerCredit { limit, .. } => self.publishing.grant(limit),
-            Effect::ConsumerOpened { link, consumer, .. } => self.source_opened(link, consumer),
+            Effect::ProducerCredit { limit, .. } => {
+                self.publishing.grant(limit);
+                self.publishing.flush(self.conn, commands);
+            }
+            Effect::ConsumerOpened { link, consumer, .. } => self.source_opened(link, consumer, commands),
             Effect::LinkRefused { link, refusal, .. } => self.link_refused(link, &refusal, commands),
             Effect::DetachLink { link, refusal, .. } => self.link_detached(link, &refusal, commands),
             Effect::ConnectRefused { refusal, .. } => self.refused(&refusal, commands),
@@ -126,12 +142,14 @@ impl Adapter {
             // Effects of requests that this protocol does not have, and answers that the client does not need.
             _ => {}
         }
-        self.flush(commands);
     }
 
     fn on_session(&mut self, event: SessionEvent, commands: &mut Vec<Command>) {
         match event {
             SessionEvent::Opened { present, filters, owed } => self.opened(present, filters, &owed, commands),
+            SessionEvent::Contested => self.quiet_until = Some(self.heard.saturating_add(CONTESTED_MS)),
+            // It only keeps the answer to the message from leaving too early.
+            SessionEvent::Forgotten => {}
             SessionEvent::Refused(refusal) => self.refused(&refusal, commands),
             SessionEvent::Consuming { consumer, sent_up_to } => self.consuming(consumer, sent_up_to),
             SessionEvent::Subscribed { id, granted, retained } => {
@@ -152,14 +170,15 @@ impl Adapter {
     }
 
     fn link_detached(&mut self, link: LinkNo, refusal: &Refusal, commands: &mut Vec<Command>) {
-        if link == Publishing::LINK {
+        if link == Publishing::LINK || link == SESSION {
             return self.hung_up(refusal, commands);
         }
         self.source_lost(link, refusal);
     }
 
-    /// Asks something of the client's session.
-    pub(crate) fn ask(&self, ask: SessionAsk, commands: &mut Vec<Command>) {
+    /// Asks something of the client's session, behind the messages that the client sent before.
+    pub(crate) fn ask(&mut self, ask: SessionAsk, commands: &mut Vec<Command>) {
+        self.publishing.flush(self.conn, commands);
         commands.push(Command::Session { conn: self.conn, ask: Box::new(ask) });
     }
 
@@ -173,9 +192,14 @@ impl Adapter {
 
     /// The client breaks the rules: its connection is over (section 4.13).
     pub(crate) fn misbehaved(&mut self, error: DecodeError, commands: &mut Vec<Command>) {
+        self.end_for(error.reason(), &error.to_string(), commands);
+    }
+
+    /// The same, for a fault that has a reason code of its own.
+    pub(crate) fn end_for(&mut self, reason: u8, error: &str, commands: &mut Vec<Command>) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, %error, "a connection was ended for a fault of its client");
-        self.say_goodbye(error.reason(), None);
+        self.say_goodbye(reason, None);
         self.leave(commands);
     }
 
@@ -198,6 +222,10 @@ impl Adapter {
     /// Appends everything that is ready for the client to `out`. Call it when everything from the last call is written, and
     /// again then: the engine is told, and goes on sending.
     pub fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+        self.flush(commands);
+        if self.quiet_until.is_some() {
+            return;
+        }
         if out.is_empty()
             && let Some(bytes) = self.outgoing.take_written()
             && self.stage.is_known()
@@ -211,13 +239,14 @@ impl Adapter {
     /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.
     #[must_use]
     pub fn is_clogged(&self) -> bool {
-        self.out.answers() >= CLOGGED_FROM || self.publishing.is_full()
+        self.out.answers() >= CLOGGED_FROM || self.publishing.is_full() || !self.early.is_empty()
     }
 
     /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        Some(self.heard.saturating_add(self.patience?)).filter(|_| !self.is_closed())
+        let silent = self.patience.map(|patience| self.heard.saturating_add(patience));
+        self.quiet_until.or(silent).filter(|_| !matches!(self.stage, Stage::Over))
     }
 
     /// Gives up a client that is silent at `now_ms`.
@@ -225,7 +254,7 @@ impl Adapter {
         if self.next_deadline().is_none_or(|deadline| now_ms < deadline) {
             return;
         }
-        if self.is_clogged() {
+        if self.quiet_until.take().is_some() || self.is_clogged() || matches!(self.stage, Stage::Opening { .. }) {
             // Time in which nothing is read does not count.
             self.heard = now_ms;
             return;

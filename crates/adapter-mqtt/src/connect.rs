@@ -1,14 +1,14 @@
 //! Login, the begin of a session, and the end of the connection.
 
 use crate::adapter::Adapter;
-use crate::message::draft;
+use crate::message::{QUEUES, draft};
 use crate::publish::{Publishing, RECEIVE_MAXIMUM};
 use crate::refusal::reason_of;
 use bytes::Bytes;
 use postroad_convert::Draft;
 use postroad_engine::{Client, Command, FilterOptions, OpenSession, SessionAsk, Will};
 use postroad_model::login::{Login, LoginRequest, Password};
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{
     AckKind, ConnAck, Connect, DecodeError, Disconnect, Packet, Properties, Version, reason,
 };
@@ -17,7 +17,7 @@ use postroad_mqtt::{
 const ANONYMOUS: &str = "anonymous";
 /// Bytes of a client id.
 const MAX_CLIENT_ID: usize = 1_024;
-/// Topic aliases that a client may use.
+/// Topic aliases in each direction.
 pub(crate) const ALIASES: u16 = 16;
 /// A session that ends never, as version 5 says it.
 const NEVER: u32 = u32::MAX;
@@ -116,7 +116,8 @@ impl Adapter {
     /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
     /// happens if no login waits.
     pub fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
-        let Stage::LoggingIn(connect) = std::mem::replace(&mut self.stage, Stage::Fresh) else { return };
+        let Stage::LoggingIn(connect) = &self.stage else { return };
+        let connect = connect.clone();
         match login {
             Login::Accepted => {
                 let user = connect.user.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
@@ -147,7 +148,7 @@ impl Adapter {
         if is_nameless {
             self.client = format!("auto-{:x}-{:x}", self.config.seed, self.conn.0);
         }
-        self.delivering.limits(properties.receive_maximum, properties.maximum_packet_size);
+        self.delivering.limits(&properties);
         let client =
             Client { id: self.client.clone(), user, address: self.peer_address.clone(), sole: false };
         commands.push(Command::Connect { conn: self.conn, client });
@@ -158,6 +159,10 @@ impl Adapter {
     }
 
     fn will_of(&mut self, will: postroad_mqtt::Will) -> Result<Box<Will>, Refusal> {
+        if will.topic.starts_with(QUEUES) {
+            let text = "a will is published to a topic: let a subscription put it into the queue";
+            return Err(Refusal::new(Code::BadTopic, will.topic, text));
+        }
         let delay = will.properties.as_ref().and_then(|properties| properties.will_delay).unwrap_or(0);
         let id = self.publishing.message_id(self.config.seed, self.conn);
         let draft = draft(&will.topic, will.payload, (will.qos, will.retain), will.properties, id);
@@ -196,12 +201,17 @@ impl Adapter {
         };
         let answer =
             ConnAck { session_present: present, reason: reason::SUCCESS, properties: properties.boxed() };
-        self.out.push_first(self.version, &Packet::ConnAck(answer));
+        self.send(&Packet::ConnAck(answer));
         for &id in owed {
             self.delivering.owe(id);
             self.send_ack(AckKind::PubRel, id, reason::SUCCESS);
         }
         self.resume_subscriptions(filters, commands);
+        for packet in std::mem::take(&mut self.early) {
+            if self.stage.is_connected() {
+                self.packet(packet, commands);
+            }
+        }
     }
 
     /// The engine refuses the client.
@@ -211,13 +221,13 @@ impl Adapter {
     }
 
     /// Answers a CONNECT with a refusal: the connection is over.
-    fn turn_away(&mut self, reason: u8, text: &str) {
+    pub(crate) fn turn_away(&mut self, reason: u8, text: &str) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, reason, error = text, "a connection was refused");
         self.stage = Stage::Over;
         let properties = Properties { reason_string: Some(text.to_owned()), ..Properties::default() };
         let answer = ConnAck { session_present: false, reason, properties: properties.boxed() };
-        self.out.push_first(self.version, &Packet::ConnAck(answer));
+        self.send(&Packet::ConnAck(answer));
     }
 
     /// The engine wants the connection to end.
@@ -232,8 +242,6 @@ impl Adapter {
         let expiry = disconnect.properties.as_ref().and_then(|properties| properties.session_expiry);
         let expiry = expiry.map(|expiry| expiry.min(self.config.max_session_expiry));
         let with_will = disconnect.reason != reason::SUCCESS;
-        // Many clients publish and leave at once: both come in one read.
-        self.publishing.flush(self.conn, commands);
         self.ask(SessionAsk::Leave { expiry, with_will }, commands);
         self.leave(commands);
     }
@@ -241,9 +249,12 @@ impl Adapter {
     /// Tells the engine that the client is gone, once.
     pub(crate) fn leave(&mut self, commands: &mut Vec<Command>) {
         if self.stage.is_known() {
+            // Many clients publish or acknowledge, and leave at once. Their last messages can't wait for credit.
+            self.publishing.grant(u64::MAX);
             self.publishing.flush(self.conn, commands);
+            self.delivering.flush(commands);
             commands.push(Command::Disconnect { conn: self.conn });
         }
-        self.stage = Stage::Over;
+        (self.stage, self.quiet_until) = (Stage::Over, None);
     }
 }

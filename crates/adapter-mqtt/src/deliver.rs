@@ -1,19 +1,21 @@
 //! Messages to the client. The packet id of one from the session's queue is made of its number there: so it is the same after
-//! a crash. A message whose packet id is still in use waits, and those behind it.
+//! a crash. A message whose packet id is still in use waits, and those behind it. So does one beyond the client's Receive Maximum.
 
 use crate::adapter::Adapter;
 use crate::message::{QUEUES, is_topic, packet_parts, published_qos};
 use crate::source::Source;
-use postroad_amqp_codec::message::{ValueRef, find_in_map};
+use crate::connect::ALIASES;
+use postroad_convert::Draft;
 use postroad_engine::{Command, ConsumerKey, Delivery, FilterOptions, LinkNo, SessionAsk};
 use postroad_model::id::EventId;
-use postroad_mqtt::{Ack, AckKind, Publish, QoS, Version, reason};
+use postroad_mqtt::{Ack, AckKind, Properties, Publish, QoS, Version, reason};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Packet ids of the session's queue go from 1 to this; those of other places are above.
 const SESSION_IDS: u64 = 32_767;
-/// The annotation of a publication that stays for later subscribers.
-const RETAIN: &str = "x-opt-postroad-retain";
+/// Messages that a client may have unanswered if it does not say how many, and at most.
+const WINDOW: u16 = 100;
+const MAX_WINDOW: u16 = 2_000;
 /// The link of the session's queue.
 pub(crate) const SESSION: LinkNo = LinkNo(1);
 
@@ -28,14 +30,18 @@ pub(crate) struct Delivering {
     in_flight: BTreeMap<u16, Flight>,
     /// Packet ids that the client has to forget, and whether it was told to.
     owed: BTreeMap<u16, bool>,
-    /// Messages of the session that wait for a packet id.
+    /// Messages that wait for a packet id.
     held: VecDeque<Box<Delivery>>,
     held_bytes: u64,
     /// Messages of the session's queue up to this one may have been sent before.
     sent_up_to: EventId,
     /// Which of them were retained, as first and last numbers.
     pub(crate) retained: VecDeque<(EventId, EventId)>,
-    receive_maximum: Option<u16>,
+    /// Packet ids that may be in use, for all places together.
+    window: usize,
+    /// The topics that have an alias, from 1 on, and how many may have one.
+    aliases: Vec<String>,
+    max_aliases: usize,
     max_packet: Option<u32>,
     /// The last packet id that was given to a message of another place.
     last_id: u16,
@@ -50,8 +56,10 @@ struct Flight {
 
 impl Delivering {
     /// Limits that the client has set for itself.
-    pub(crate) const fn limits(&mut self, receive_maximum: Option<u16>, max_packet: Option<u32>) {
-        (self.receive_maximum, self.max_packet) = (receive_maximum, max_packet);
+    pub(crate) fn limits(&mut self, said: &Properties) {
+        self.window = said.receive_maximum.unwrap_or(WINDOW).min(MAX_WINDOW).into();
+        self.max_aliases = said.topic_alias_maximum.unwrap_or(0).min(ALIASES).into();
+        self.max_packet = said.maximum_packet_size;
     }
 
     pub(crate) fn owe(&mut self, id: u16) {
@@ -67,8 +75,7 @@ impl Delivering {
     }
 
     pub(crate) fn open(&mut self, link: LinkNo, consumer: ConsumerKey) {
-        let owed = if link == SESSION { self.owed.len() } else { 0 };
-        self.sources.entry(link).or_default().open(consumer, self.receive_maximum, owed);
+        self.sources.entry(link).or_default().open(consumer, self.window);
     }
 
     fn is_in_use(&self, id: u16) -> bool {
@@ -79,23 +86,69 @@ impl Delivering {
     fn next_id(&mut self) -> u16 {
         loop {
             self.last_id = if self.last_id == u16::MAX { 0 } else { self.last_id + 1 }.max(0x8000);
-            // Far fewer are sent at once than there are ids.
+            // The window is far smaller than the number of ids.
             if !self.is_in_use(self.last_id) {
                 return self.last_id;
             }
         }
     }
 
-    /// How the client wants a message on this topic: the highest QoS of its filters, and all their identifiers.
-    fn options(&self, topic: &str) -> (FilterOptions, Vec<u32>) {
-        let matching = self.filters.iter().filter(|(filter, _)| postroad_topics::matches(filter, topic));
-        let (mut all, mut ids) = (FilterOptions::default(), Vec::new());
-        for (_, options) in matching {
+    /// The packet id for a message, if one is free.
+    fn id_for(&mut self, delivery: &Delivery) -> Option<u16> {
+        if self.in_flight.len() + self.owed.len() >= self.window {
+            return None;
+        }
+        if delivery.link != SESSION {
+            return Some(self.next_id());
+        }
+        u16::try_from(delivery.event % SESSION_IDS + 1).ok().filter(|id| !self.is_in_use(*id))
+    }
+
+    /// How the client wants a message on this topic: the highest QoS of its filters, and all their identifiers. `None` if it has
+    /// unsubscribed since.
+    fn options(&self, topic: &str) -> Option<(FilterOptions, Vec<u32>)> {
+        let mut found: Option<(FilterOptions, Vec<u32>)> = None;
+        for (_, options) in self.filters.iter().filter(|(filter, _)| *filter == topic || postroad_topics::matches(filter, topic)) {
+            let (all, ids) = found.get_or_insert_default();
             all.qos = all.qos.max(options.qos);
             all.retain_as_published |= options.retain_as_published;
             ids.extend(Some(options.id).filter(|id| *id > 0));
         }
-        (all, ids)
+        found
+    }
+
+    /// The packet for a message, without its id, payload and properties; and the identifiers of its subscriptions.
+    fn head_of(&mut self, delivery: &Delivery) -> Option<(Publish, Vec<u32>)> {
+        let (source, from_session) = (self.sources.get(&delivery.link)?, delivery.link == SESSION);
+        let channel = delivery.annotations.channel.as_ref().map(|(name, _)| &**name);
+        let topic = delivery.annotations.topic.as_deref().or(source.queue.as_deref()).or(channel);
+        let topic = topic.filter(|topic| is_topic(topic)).unwrap_or(QUEUES).to_owned();
+        let is_repeated = from_session && delivery.event <= self.sent_up_to;
+        let (options, ids) = if from_session {
+            // An exchange that may have begun is completed, though its subscription has ended (section 3.10.4).
+            let ended = FilterOptions { qos: if is_repeated { 2 } else { 0 }, ..FilterOptions::default() };
+            self.options(&topic).unwrap_or((ended, Vec::new()))
+        } else {
+            (source.options, Some(source.options.id).filter(|id| *id > 0).into_iter().collect())
+        };
+        let qos = match QoS::of(options.qos).unwrap_or_default() {
+            QoS::ExactlyOnce => published_qos(&delivery.message, delivery.durable),
+            granted if delivery.durable => granted,
+            _ => QoS::AtMostOnce,
+        };
+        let retain = (from_session && self.was_retained(delivery.event)) || (options.retain_as_published && Draft::is_retained(&delivery.message));
+        let dup = is_repeated && qos > QoS::AtMostOnce;
+        Some((Publish { dup, qos, retain, topic, ..Publish::default() }, ids))
+    }
+
+    /// The alias for a topic. The topic is left out if the client knows the alias.
+    fn alias_for(&self, topic: &mut String) -> Option<u16> {
+        let known = self.aliases.iter().position(|known| known == topic);
+        if known.is_some() {
+            topic.clear();
+        }
+        let at = known.unwrap_or(self.aliases.len());
+        u16::try_from(at + 1).ok().filter(|_| at < self.max_aliases)
     }
 
     fn was_retained(&mut self, event: EventId) -> bool {
@@ -115,66 +168,55 @@ impl Adapter {
 
     pub(crate) fn on_delivery(&mut self, delivery: Box<Delivery>, commands: &mut Vec<Command>) {
         self.outgoing.take(delivery.message.len());
-        if delivery.link != SESSION {
-            let id = self.delivering.next_id();
-            return self.deliver(&delivery, id, commands);
-        }
-        if self.delivering.held.is_empty() && self.deliver_from_session(&delivery, commands) {
+        if self.delivering.held.is_empty() && self.deliver(&delivery, commands) {
             return;
         }
         self.delivering.held_bytes += delivery.message.len() as u64;
         self.delivering.held.push_back(delivery);
     }
 
-    /// Sends a message of the session, unless its packet id is in use.
-    fn deliver_from_session(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) -> bool {
-        // Invariant: the remainder is below 2^15.
-        let id = u16::try_from(delivery.event % SESSION_IDS).unwrap_or_default() + 1;
-        if self.delivering.is_in_use(id) {
-            return false;
+    /// Sends a message; false if it has to wait for a packet id.
+    fn deliver(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) -> bool {
+        // Without its place it has gone back to the engine.
+        let Some((mut publish, ids)) = self.delivering.head_of(delivery) else { return true };
+        let (link, tag, qos) = (delivery.link, delivery.tag, publish.qos);
+        if qos > QoS::AtMostOnce {
+            let Some(id) = self.delivering.id_for(delivery) else { return false };
+            publish.id = id;
         }
-        self.deliver(delivery, id, commands);
-        true
-    }
-
-    fn deliver(&mut self, delivery: &Delivery, id: u16, commands: &mut Vec<Command>) {
-        let (link, tag, from_session) = (delivery.link, delivery.tag, delivery.link == SESSION);
-        let published = published_qos(&delivery.message, delivery.durable);
-        let (topic, payload, mut properties) =
-            packet_parts(&delivery.message, delivery.annotations.topic.as_deref());
-        let (options, ids) = if from_session {
-            self.delivering.options(&topic)
+        let mut has_new_alias = false;
+        if self.version == Version::V5 {
+            let (payload, mut properties) = packet_parts(&delivery.message);
+            properties.subscription_ids = ids;
+            properties.message_expiry = delivery.ttl_ms.map(|ms| ms.div_ceil(1_000));
+            properties.topic_alias = self.delivering.alias_for(&mut publish.topic);
+            has_new_alias = properties.topic_alias.is_some() && !publish.topic.is_empty();
+            (publish.payload, publish.properties) = (payload, properties.boxed());
         } else {
-            let options = self.delivering.sources.get(&link).map(|source| source.options).unwrap_or_default();
-            (options, Some(options.id).filter(|id| *id > 0).into_iter().collect())
-        };
-        let qos = QoS::of(options.qos).unwrap_or_default().min(published);
-        let was_retained = from_session && self.delivering.was_retained(delivery.event);
-        properties.subscription_ids = ids;
-        properties.message_expiry = delivery.ttl_ms.map(|ms| ms.div_ceil(1_000));
-        let publish = Publish {
-            dup: qos > QoS::AtMostOnce && from_session && delivery.event <= self.delivering.sent_up_to,
-            qos,
-            retain: was_retained || (options.retain_as_published && is_retained(delivery)),
-            // A message for a queue may have been sent to no topic at all.
-            topic: if is_topic(&topic) { topic } else { QUEUES.trim_end_matches('/').to_owned() },
-            id: if qos == QoS::AtMostOnce { 0 } else { id },
-            payload,
-            properties: if self.version == Version::V5 { properties.boxed() } else { None },
-        };
+            publish.payload = Draft::body_of(&delivery.message).into_bytes();
+        }
         let limit = self.delivering.max_packet.map_or(usize::MAX, |max| max as usize);
         let sent = self.out.publish(self.version, &publish, limit);
-        if let Err(error) = &sent {
-            // Section 3.1.2.11.4: as if the client had it.
+        let Some(source) = self.delivering.sources.get_mut(&link) else { return true };
+        if let Err(error) = sent {
             let (peer, client) = (&self.peer_address, &self.client);
-            tracing::warn!(%peer, %client, topic = %publish.topic, %error, "a message was dropped that its client can't take");
+            tracing::warn!(%peer, %client, topic = %publish.topic, %error, "a message is too large for its client");
+            source.finish();
+            // Section 3.1.2.11.4: as if the client had it. Of a shared place nobody else would get it then.
+            if link == SESSION { source.accept(tag, commands) } else { source.reject(tag, &error.to_string(), commands) }
+            return true;
         }
-        if qos > QoS::AtMostOnce && sent.is_ok() {
-            self.delivering.in_flight.insert(id, Flight { link, tag, qos });
-        } else if let Some(source) = self.delivering.sources.get_mut(&link) {
+        if qos > QoS::AtMostOnce {
+            self.delivering.in_flight.insert(publish.id, Flight { link, tag, qos });
+        } else {
             source.accept(tag, commands);
             source.finish();
+            if link == SESSION {
+                source.widen();
+            }
         }
+        self.delivering.aliases.extend(has_new_alias.then_some(publish.topic));
+        true
     }
 
     /// The client answers a message.
@@ -187,8 +229,9 @@ impl Adapter {
                 if reason::is_failure(ack.reason) {
                     return self.finish(ack.id, flight, commands);
                 }
-                let consumer = self.delivering.sources.get(&flight.link).and_then(Source::consumer);
-                let Some(consumer) = consumer else { return };
+                let Some(source) = self.delivering.sources.get_mut(&flight.link) else { return };
+                let Some(consumer) = source.consumer() else { return };
+                source.finish();
                 self.delivering.in_flight.remove(&ack.id);
                 self.delivering.owed.insert(ack.id, false);
                 self.ask(SessionAsk::Receive { consumer, tag: flight.tag, id: ack.id }, commands);
@@ -224,26 +267,16 @@ impl Adapter {
 
     /// The client has forgotten a packet id.
     pub(crate) fn completed(&mut self, id: u16, commands: &mut Vec<Command>) {
-        if self.delivering.owed.remove(&id).is_some()
-            && let Some(source) = self.delivering.sources.get_mut(&SESSION)
-        {
-            source.finish();
-        }
+        self.delivering.owed.remove(&id);
         self.deliver_held(commands);
     }
 
     fn deliver_held(&mut self, commands: &mut Vec<Command>) {
         while let Some(delivery) = self.delivering.held.pop_front() {
-            if !self.deliver_from_session(&delivery, commands) {
+            if !self.deliver(&delivery, commands) {
                 return self.delivering.held.push_front(delivery);
             }
             self.delivering.held_bytes -= delivery.message.len() as u64;
         }
     }
-}
-
-/// Whether a message was published to stay.
-fn is_retained(delivery: &Delivery) -> bool {
-    let annotations = delivery.message.annotations().unwrap_or_default();
-    find_in_map(annotations, RETAIN) == Some(ValueRef::Bool(true))
 }

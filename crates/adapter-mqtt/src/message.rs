@@ -5,11 +5,10 @@
 
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::MessageId;
-use postroad_convert::{Body, Destination, Draft, Note};
+use postroad_convert::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_model::message::Message;
 use postroad_mqtt::{Properties, QoS, fits, read_user_properties, write_user_properties};
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 /// Queues are addressed below this: `$queue/NAME` or `$queue/NAME@BROKER`.
 pub(crate) const QUEUES: &str = "$queue/";
@@ -19,6 +18,8 @@ const QOS: &str = "x-opt-mqtt-qos";
 const FORMAT: &str = "x-opt-mqtt-payload-format";
 /// All user properties, as a packet has them.
 const USER: &str = "x-opt-mqtt-user-properties";
+/// The message came with a response topic and without correlation data, and goes out so.
+const UNCORRELATED: &str = "x-opt-mqtt-uncorrelated";
 /// The user property that becomes the message-id, by which queues recognise repeated messages.
 const MESSAGE_ID: &str = "message-id";
 const TEXT: &str = "text/plain";
@@ -58,6 +59,9 @@ pub(crate) fn draft(
     if let Some(is_text) = payload_is_text {
         notes.push((FORMAT, Note::Number(if is_plain { 2 } else { is_text.into() })));
     }
+    if response_topic.is_some() && correlation_data.is_none() {
+        notes.push((UNCORRELATED, Note::Number(1)));
+    }
     let mut names = BTreeSet::new();
     if !user.iter().all(|(name, _)| names.insert(name.as_str())) {
         let mut all = BytesMut::new();
@@ -80,6 +84,7 @@ pub(crate) fn draft(
         durable: qos > QoS::AtMostOnce,
         ttl_ms: message_expiry.map(|seconds| u64::from(seconds) * 1_000),
         retain,
+        ..Draft::default()
     }
 }
 
@@ -92,8 +97,8 @@ pub(crate) fn published_qos(message: &Message, durable: bool) -> QoS {
     }
 }
 
-/// Converts a message for a client: topic, payload, and the properties of version 5.
-pub(crate) fn packet_parts(message: &Message, topic: Option<&str>) -> (String, Bytes, Properties) {
+/// Converts a message for a client: the payload, and the properties of version 5.
+pub(crate) fn packet_parts(message: &Message) -> (Bytes, Properties) {
     let draft = Draft::of(message);
     let format = match Draft::note(message, FORMAT) {
         Some(Note::Number(format)) => Some(format),
@@ -104,7 +109,7 @@ pub(crate) fn packet_parts(message: &Message, topic: Option<&str>) -> (String, B
         _ => draft.properties,
     };
     let is_text = matches!(draft.body, Body::Text(_));
-    let (question, answer) = (draft.message_id.filter(|_| draft.reply_to.is_some()), draft.correlation_id);
+    let (question, answer) = (draft.message_id.filter(|_| draft.reply_to.is_some() && Draft::note(message, UNCORRELATED).is_none()), draft.correlation_id);
     let properties = Properties {
         payload_is_text: format.map(|format| format > 0).or_else(|| is_text.then_some(true)),
         content_type: draft.content_type.filter(|kind| format != Some(2) && fits(kind)),
@@ -117,8 +122,7 @@ pub(crate) fn packet_parts(message: &Message, topic: Option<&str>) -> (String, B
         user: user.into_iter().filter(|(name, value)| fits(name) && fits(value)).collect(),
         ..Properties::default()
     };
-    let topic = topic.map_or_else(|| draft.to.name, str::to_owned);
-    (topic, draft.body.into_bytes(), properties)
+    (draft.body.into_bytes(), properties)
 }
 
 /// A number that tells messages with the same packet id apart. It is kept on disk, so it never changes.
@@ -150,31 +154,20 @@ fn pairs(user: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
 /// Text stays text: a JMS program compares it with what it sent.
 fn correlation_id(data: Bytes) -> MessageId {
     match std::str::from_utf8(&data) {
-        Ok(text) => MessageId::String(text.to_owned()),
+        Ok(text) => match id_of(text) {
+            // It would go out as its bytes, and not as this text.
+            MessageId::Binary(_) => MessageId::String(text.to_owned()),
+            id => id,
+        },
         Err(_) => MessageId::Binary(data),
     }
 }
 
 fn correlation_data(id: MessageId) -> Bytes {
     match id {
-        MessageId::String(text) => text.into(),
         MessageId::Binary(bytes) => bytes,
-        MessageId::Ulong(number) => format!("ID:AMQP_ULONG:{number}").into(),
-        MessageId::Uuid(bytes) => uuid_text(bytes).into(),
+        other => id_text(other).into(),
     }
-}
-
-/// A uuid as JMS programs write it.
-fn uuid_text(bytes: [u8; 16]) -> String {
-    let mut text = String::from("ID:AMQP_UUID:");
-    for (at, byte) in bytes.iter().enumerate() {
-        if matches!(at, 4 | 6 | 8 | 10) {
-            text.push('-');
-        }
-        // Invariant: writing to a String can't fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
 }
 
 #[cfg(test)]
@@ -187,8 +180,8 @@ mod tests {
         let incoming = draft.into_incoming().unwrap();
         assert_eq!(published_qos(&incoming.message, incoming.durable), qos);
         let seconds = incoming.ttl_ms.map(|ms| ms / 1_000);
-        let (read_topic, read_payload, read) = packet_parts(&incoming.message, None);
-        assert_eq!((read_topic.as_str(), read_payload), (topic, payload));
+        let (read_payload, read) = packet_parts(&incoming.message);
+        assert_eq!(read_payload, payload);
         assert_eq!(Properties { message_expiry: seconds, ..read }, *properties);
     }
 
@@ -229,9 +222,9 @@ mod tests {
             message_id: Some(MessageId::String("ID:1".into())),
             ..Draft::default()
         };
-        let (topic, payload, properties) =
-            packet_parts(&question.into_incoming().unwrap().message, Some("cmd/press"));
-        assert_eq!((topic.as_str(), &payload[..]), ("cmd/press", &b"stop"[..]));
+        let (payload, properties) =
+            packet_parts(&question.into_incoming().unwrap().message);
+        assert_eq!(&payload[..], b"stop");
         assert_eq!(properties.response_topic.as_deref(), Some("$queue/ANSWERS@hq"));
         assert_eq!(properties.correlation_data.as_deref(), Some(&b"ID:1"[..]));
         assert_eq!(properties.payload_is_text, Some(true));
@@ -243,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_checksum_is_what_it_was_in_earlier_versions() {
-        assert_eq!(checksum("line/4/events", b"hello"), checksum("line/4/events", b"hello"));
+        assert_eq!(checksum("line/4/events", b"hello"), 3_199_402_151);
         assert_ne!(checksum("a", b"bc"), checksum("ab", b"c"));
         assert_ne!(checksum("a", b""), checksum("a", b"\0"));
     }

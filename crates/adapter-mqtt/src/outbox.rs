@@ -34,18 +34,6 @@ impl Outbox {
         self.answers += self.tail.len() - before;
     }
 
-    /// Puts a packet before all others: nothing may come before the answer to a CONNECT.
-    pub(crate) fn push_first(&mut self, version: Version, packet: &Packet) {
-        let later = std::mem::take(self);
-        self.push(version, packet);
-        if !later.is_empty() {
-            self.chunks.push(self.tail.split().freeze());
-            self.chunks.extend(later.chunks);
-            self.tail = later.tail;
-            self.answers += later.answers;
-        }
-    }
-
     /// Adds a message. Its payload is not copied if it is large.
     ///
     /// # Errors

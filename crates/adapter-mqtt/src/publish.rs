@@ -3,12 +3,12 @@
 use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{checksum, draft, is_topic};
-use crate::refusal::{is_for_room, reason_of};
+use crate::refusal::{is_for_room, reason_for_message};
 use postroad_engine::{Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionAsk};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{AckKind, DecodeError, Publish, QoS, Version, reason};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Messages of QoS 1 and 2 that a client may have unanswered.
 pub(crate) const RECEIVE_MAXIMUM: u16 = 2_048;
@@ -27,6 +27,8 @@ pub(crate) struct Publishing {
     waiting_bytes: usize,
     /// The packet ids of messages that the engine has not answered.
     unanswered: VecDeque<(u16, QoS)>,
+    /// The packet ids of messages of QoS 2 that came on this connection and are not released.
+    unreleased: BTreeSet<u16>,
     /// Topics by their aliases.
     aliases: BTreeMap<u16, String>,
     /// Messages that were given an id.
@@ -41,6 +43,8 @@ struct Waiting {
     qos: QoS,
     checksum: u32,
     message: Box<Incoming>,
+    /// The topic whose retained message it ends.
+    forgets: Option<String>,
 }
 
 impl Publishing {
@@ -58,6 +62,10 @@ impl Publishing {
 
     pub(crate) const fn grant(&mut self, limit: u64) {
         self.granted = limit;
+    }
+
+    pub(crate) fn release(&mut self, id: u16) {
+        self.unreleased.remove(&id);
     }
 
     /// Whether so much waits for the engine that nothing more should be read.
@@ -80,8 +88,11 @@ impl Publishing {
         }
         let Some(producer) = self.producer else { return };
         while self.sent < self.granted
-            && let Some(Waiting { id, qos, checksum, message }) = self.waiting.pop_front()
+            && let Some(Waiting { id, qos, checksum, message, forgets }) = self.waiting.pop_front()
         {
+            if let Some(topic) = forgets {
+                commands.push(Command::Session { conn, ask: Box::new(SessionAsk::ForgetRetained { topic }) });
+            }
             let tag = self.sent;
             self.sent += 1;
             self.waiting_bytes -= message.message.len();
@@ -98,8 +109,14 @@ impl Publishing {
 
 impl Adapter {
     pub(crate) fn on_publish(&mut self, mut publish: Publish, commands: &mut Vec<Command>) {
-        if let Err(error) = self.publishing.resolve_alias(&mut publish) {
-            return self.misbehaved(error, commands);
+        if !self.publishing.resolve_alias(&mut publish) {
+            return self.end_for(reason::BAD_TOPIC_ALIAS, "the topic alias is unknown or out of range", commands);
+        }
+        if self.version == Version::V5 && publish.qos == QoS::ExactlyOnce {
+            self.publishing.unreleased.insert(publish.id);
+            if self.publishing.unreleased.len() > usize::from(RECEIVE_MAXIMUM) {
+                return self.end_for(reason::RECEIVE_MAXIMUM_EXCEEDED, "more messages are open than Receive Maximum allows", commands);
+            }
         }
         let Publish { topic, payload, qos, retain, id, properties, .. } = publish;
         if properties.as_ref().is_some_and(|properties| !properties.subscription_ids.is_empty()) {
@@ -111,18 +128,16 @@ impl Adapter {
             return self.misbehaved(DecodeError::Protocol("the response topic has wildcards"), commands);
         }
         // An empty message ends the retained one of its topic, and is not retained itself (section 3.3.1.3).
-        let forgets = retain && payload.is_empty();
-        if forgets {
-            self.ask(SessionAsk::ForgetRetained { topic: topic.clone() }, commands);
-        }
+        let forgets = (retain && payload.is_empty()).then(|| topic.clone());
         let checksum = if qos == QoS::ExactlyOnce { checksum(&topic, &payload) } else { 0 };
         let fallback = self.publishing.message_id(self.config.seed, self.conn);
-        let draft = draft(&topic, payload, (qos, retain && !forgets), properties, fallback);
+        let draft = draft(&topic, payload, (qos, retain), properties, fallback);
         match draft.into_incoming() {
-            Ok(message) => {
+            Ok(mut message) => {
+                message.retain &= forgets.is_none();
                 self.publishing.waiting_bytes += message.message.len();
                 let message = Box::new(message);
-                self.publishing.waiting.push_back(Waiting { id, qos, checksum, message });
+                self.publishing.waiting.push_back(Waiting { id, qos, checksum, message, forgets });
             }
             // Whatever the engine is still to answer comes later: the client sees this one first.
             Err(refusal) => self.answer(id, qos, Some(&refusal), commands),
@@ -140,7 +155,9 @@ impl Adapter {
         let refusal = if let Publication::Refused(refusal) = outcome { Some(&**refusal) } else { None };
         for _ in first..=last {
             let Some((id, qos)) = self.publishing.unanswered.pop_front() else { return };
-            self.answer(id, qos, refusal, commands);
+            if self.stage.is_connected() {
+                self.answer(id, qos, refusal, commands);
+            }
         }
     }
 
@@ -161,7 +178,7 @@ impl Adapter {
         };
         let reason = match (self.version, refusal) {
             (_, None) => reason::SUCCESS,
-            (Version::V5, Some(refusal)) => reason_of(refusal.code),
+            (Version::V5, Some(refusal)) => reason_for_message(refusal.code),
             // 3.1.1 can't say no. The client keeps a message for which there will be room, and sends it again when it has
             // connected again. Any other it would send for ever, so that is dropped.
             (Version::V3, Some(refusal)) if is_for_room(refusal.code) => {
@@ -169,26 +186,25 @@ impl Adapter {
             }
             (Version::V3, Some(_)) => reason::SUCCESS,
         };
+        if reason::is_failure(reason) {
+            self.publishing.release(id);
+        }
         self.send_ack(kind, id, reason);
     }
 }
 
 impl Publishing {
-    /// Puts the topic in the place of its alias (section 3.3.2.3.4).
-    fn resolve_alias(&mut self, publish: &mut Publish) -> Result<(), DecodeError> {
-        let alias = publish.properties.as_mut().and_then(|properties| properties.topic_alias.take());
-        match alias {
+    /// Puts the topic in the place of its alias (section 3.3.2.3.4); false if there is no such alias.
+    fn resolve_alias(&mut self, publish: &mut Publish) -> bool {
+        match publish.properties.as_mut().and_then(|properties| properties.topic_alias.take()) {
             None => {}
-            Some(alias) if alias == 0 || alias > ALIASES => {
-                return Err(DecodeError::Protocol("the topic alias is out of range"));
-            }
+            Some(alias) if alias == 0 || alias > ALIASES => return false,
             Some(alias) if publish.topic.is_empty() => {
-                let known =
-                    self.aliases.get(&alias).ok_or(DecodeError::Protocol("the topic alias is unknown"))?;
+                let Some(known) = self.aliases.get(&alias) else { return false };
                 publish.topic.clone_from(known);
             }
             Some(alias) => drop(self.aliases.insert(alias, publish.topic.clone())),
         }
-        Ok(())
+        true
     }
 }

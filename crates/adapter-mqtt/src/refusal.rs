@@ -19,6 +19,22 @@ pub(crate) const fn reason_of(code: Code) -> u8 {
     }
 }
 
+/// The same among the codes that the answer to a message may have.
+pub(crate) const fn reason_for_message(code: Code) -> u8 {
+    match reason_of(code) {
+        known @ (reason::NOT_AUTHORIZED | reason::BAD_TOPIC_NAME | reason::QUOTA_EXCEEDED | reason::UNSPECIFIED) => known,
+        _ => reason::IMPLEMENTATION_SPECIFIC,
+    }
+}
+
+/// The same for the answer to a filter.
+pub(crate) const fn reason_for_filter(code: Code) -> u8 {
+    match reason_for_message(code) {
+        reason::BAD_TOPIC_NAME => reason::BAD_TOPIC_FILTER,
+        other => other,
+    }
+}
+
 /// Whether a message may be taken later that was refused with this code.
 pub(crate) const fn is_for_room(code: Code) -> bool {
     matches!(

@@ -2,10 +2,8 @@
 
 use postroad_engine::{Command, ConsumerKey, FilterOptions, Settlement};
 
-/// Messages that a client may have unanswered that does not say how many.
-pub(crate) const WINDOW: u16 = 100;
-/// The most that are sent to one that wants more.
-const MAX_WINDOW: u16 = 2_000;
+/// Credit for messages that the client does not answer.
+const UNANSWERED_WINDOW: u64 = 1_000;
 
 /// One place, with the credit for its messages.
 #[derive(Debug, Default)]
@@ -13,6 +11,8 @@ pub(crate) struct Source {
     consumer: Option<ConsumerKey>,
     /// For `$share` and `$queue`: how the client wants the messages.
     pub(crate) options: FilterOptions,
+    /// For `$queue`: the filter, which is the topic of messages that have none.
+    pub(crate) queue: Option<String>,
     /// Messages that may be unanswered.
     window: u64,
     /// Messages that are done with.
@@ -25,10 +25,13 @@ pub(crate) struct Source {
 
 impl Source {
     /// The engine has attached the client, which may have so many messages unanswered.
-    pub(crate) fn open(&mut self, consumer: ConsumerKey, receive_maximum: Option<u16>, owed: usize) {
-        let window = receive_maximum.unwrap_or(WINDOW).min(MAX_WINDOW);
-        let window = u64::from(window).saturating_sub(owed as u64);
-        *self = Self { consumer: Some(consumer), options: self.options, window, ..Self::default() };
+    pub(crate) fn open(&mut self, consumer: ConsumerKey, window: usize) {
+        (self.consumer, self.window) = (Some(consumer), window as u64);
+    }
+
+    /// The client takes messages with QoS 0, for which its Receive Maximum does not hold.
+    pub(crate) fn widen(&mut self) {
+        self.window = self.window.max(UNANSWERED_WINDOW);
     }
 
     pub(crate) const fn consumer(&self) -> Option<ConsumerKey> {
@@ -51,12 +54,19 @@ impl Source {
         }
     }
 
+    /// The client can't take a message, which becomes a dead letter.
+    pub(crate) fn reject(&self, tag: u64, reason: &str, commands: &mut Vec<Command>) {
+        let Some(consumer) = self.consumer else { return };
+        let outcome = Settlement::Rejected { reason: Some(reason.to_owned()) };
+        commands.push(Command::Settle { consumer, first: tag, last: tag, outcome, confirm: false, txn: None });
+    }
+
     /// Tells the engine what it has to know by now.
     pub(crate) fn flush(&mut self, commands: &mut Vec<Command>) {
         self.tell_accepted(commands);
         let Some(consumer) = self.consumer else { return };
         let limit = self.window + self.done;
-        if limit > self.limit && (limit - self.limit) * 2 >= self.window.min(u64::from(WINDOW)) {
+        if limit > self.limit && (limit - self.limit) * 4 >= self.window {
             self.limit = limit;
             commands.push(Command::Credit { consumer, limit, drain: false });
         }

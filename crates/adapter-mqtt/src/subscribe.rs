@@ -4,7 +4,7 @@
 use crate::adapter::Adapter;
 use crate::deliver::SESSION;
 use crate::message::QUEUES;
-use crate::refusal::reason_of;
+use crate::refusal::reason_for_filter;
 use postroad_engine::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
     SessionAsk, Sharing, Subscription,
@@ -30,6 +30,9 @@ pub(crate) struct Subscribing {
 
 impl Adapter {
     pub(crate) fn on_subscribe(&mut self, subscribe: Subscribe, commands: &mut Vec<Command>) {
+        if self.subscribing.answers.contains_key(&subscribe.id) {
+            return self.misbehaved(DecodeError::Protocol("the packet id of a SUBSCRIBE is in use"), commands);
+        }
         let number = subscribe.properties.as_ref().and_then(|properties| properties.subscription_ids.first());
         let number = number.copied().unwrap_or(0);
         let mut answers = Vec::with_capacity(subscribe.filters.len());
@@ -76,7 +79,7 @@ impl Adapter {
             let code = match refusal {
                 Some(refusal) => {
                     self.report_filter(&filter, &refusal);
-                    Some(reason_of(refusal.code))
+                    Some(reason_for_filter(refusal.code))
                 }
                 None if is_elsewhere(&filter) => {
                     self.read_place(filter, options, Some((id, at)), commands);
@@ -136,13 +139,20 @@ impl Adapter {
         };
         self.subscribing.last_link = self.subscribing.last_link.max(SESSION.0) + 1;
         let link = LinkNo(self.subscribing.last_link);
-        self.delivering.sources.entry(link).or_default().options = granted_elsewhere(options);
+        let source = self.delivering.sources.entry(link).or_default();
+        source.options = granted_elsewhere(options);
+        source.queue = filter.starts_with(QUEUES).then(|| filter.clone());
         self.subscribing.links.insert(link, (filter, answer));
         commands.push(Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) });
     }
 
     /// The client reads such a place.
-    pub(crate) fn source_opened(&mut self, link: LinkNo, consumer: ConsumerKey) {
+    pub(crate) fn source_opened(&mut self, link: LinkNo, consumer: ConsumerKey, commands: &mut Vec<Command>) {
+        if !self.subscribing.links.contains_key(&link) {
+            // The client has unsubscribed meanwhile.
+            let (mode, leftover) = (CloseMode::Detach, Leftover::Released);
+            return commands.push(Command::CloseConsumer { consumer, mode, leftover });
+        }
         self.delivering.open(link, consumer);
         let qos = self.delivering.sources.get(&link).map_or(0, |source| source.options.qos);
         self.answer_link(link, qos);
@@ -150,7 +160,7 @@ impl Adapter {
 
     /// The client can't read such a place.
     pub(crate) fn source_refused(&mut self, link: LinkNo, refusal: &Refusal) {
-        self.answer_link(link, reason_of(refusal.code));
+        self.answer_link(link, reason_for_filter(refusal.code));
         self.source_lost(link, refusal);
     }
 
@@ -190,6 +200,8 @@ impl Adapter {
             let link =
                 self.subscribing.links.iter().find(|(_, (known, _))| known == filter).map(|(link, _)| *link);
             let Some(link) = link else { continue };
+            self.answer_link(link, self.delivering.sources.get(&link).map_or(0, |source| source.options.qos));
+            self.delivering.flush(commands);
             self.subscribing.links.remove(&link);
             let source = self.delivering.sources.remove(&link);
             if let Some(consumer) = source.and_then(|source| source.consumer()) {

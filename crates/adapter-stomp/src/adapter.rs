@@ -1,9 +1,12 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
 use crate::connect::{Beats, Stage};
+use crate::destination::Destinations;
+use crate::fault::Fault;
+use crate::receipts::{Answer, MAX_NAME, Receipts};
 use crate::send::Sending;
 use crate::subscribe::Subscriptions;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::LoginRequest;
 use postroad_model::refusal::Refusal;
@@ -30,6 +33,17 @@ pub struct AdapterConfig {
     pub seed: u64,
 }
 
+/// How far a frame was carried out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// Not yet: it is tried again after the next effect.
+    Later,
+    /// It is done with this answer of the engine.
+    Asked(Answer),
+    /// It is done.
+    Done,
+}
+
 /// One client connection.
 #[derive(Debug)]
 pub struct Adapter {
@@ -41,16 +55,22 @@ pub struct Adapter {
     pub(crate) request: Option<LoginRequest>,
     pub(crate) client: String,
     pub(crate) beats: Beats,
-    /// Frames that wait for a transaction to begin.
+    pub(crate) user: String,
+    /// The broker chose the client id.
+    pub(crate) is_nameless: bool,
+    /// Bytes of the input that hold no whole frame.
+    searched: usize,
+    /// Frames that are not carried out yet.
     waiting: VecDeque<Frame>,
-    pub(crate) out: BytesMut,
+    /// Frames for the client, each by itself: over WebSocket each is one message.
+    pub(crate) out: Vec<Bytes>,
+    /// Bytes of them that are no messages.
+    answers: usize,
     pub(crate) sending: Sending,
     pub(crate) subscriptions: Subscriptions,
-    /// The receipt for a DISCONNECT, once everything before it is answered.
-    pub(crate) farewell: Option<Option<String>>,
+    pub(crate) destinations: Destinations,
+    pub(crate) receipts: Receipts,
     pub(crate) outgoing: Outgoing,
-    /// Bytes of `out` that are messages.
-    pub(crate) messages: usize,
 }
 
 impl Adapter {
@@ -68,12 +88,16 @@ impl Adapter {
             request: None,
             client: String::new(),
             waiting: VecDeque::new(),
-            out: BytesMut::new(),
+            user: String::new(),
+            is_nameless: false,
+            searched: 0,
+            out: Vec::new(),
             sending: Sending::default(),
             subscriptions: Subscriptions::default(),
-            farewell: None,
+            destinations: Destinations::default(),
+            receipts: Receipts::default(),
             outgoing: Outgoing::default(),
-            messages: 0,
+            answers: 0,
         }
     }
 
@@ -83,44 +107,68 @@ impl Adapter {
         if self.stage.is_known() {
             self.beats.heard = now_ms;
         }
-        while self.stage.takes_frames() && self.farewell.is_none() {
+        while self.stage.takes_frames() {
             let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
+            // A frame ends with NUL. One that comes in many pieces is not read again for each.
+            if self.searched > 0 && bytes.len() < limit && bytes.get(self.searched..).is_some_and(|new| !new.contains(&0)) {
+                self.searched = bytes.len();
+                break;
+            }
+            self.searched = 0;
             match decode(bytes, self.version, limit) {
                 Ok(Some(frame)) if self.stage.is_known() => {
                     self.waiting.push_back(frame);
                     self.proceed(commands);
                 }
                 Ok(Some(frame)) => self.on_connect(&frame, commands),
-                Ok(None) => break,
+                Ok(None) => {
+                    self.searched = bytes.len();
+                    break;
+                }
                 Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
             }
         }
         if matches!(self.stage, Stage::Over) {
             bytes.clear();
         }
-        self.subscriptions.flush(commands);
     }
 
     /// Carries out frames in their order, as far as nothing has to be waited for.
-    pub(crate) fn proceed(&mut self, commands: &mut Vec<Command>) {
-        while self.stage.is_known() && !self.sending.is_beginning() {
-            let Some(frame) = self.waiting.pop_front() else { return };
-            let done = match frame.command.as_str() {
-                "SEND" => self.on_send(&frame, commands),
-                "SUBSCRIBE" => self.on_subscribe(&frame, commands),
-                "UNSUBSCRIBE" => self.on_unsubscribe(&frame, commands),
-                "ACK" | "NACK" => self.on_ack(&frame, commands),
-                "BEGIN" | "COMMIT" | "ABORT" => self.on_order(&frame, commands),
-                "DISCONNECT" => {
-                    self.farewell = Some(frame.header("receipt").map(str::to_owned));
-                    self.leave_when_answered(commands);
-                    Ok(())
+    fn proceed(&mut self, commands: &mut Vec<Command>) {
+        while matches!(self.stage, Stage::Open)
+            && !(self.sending.is_beginning() || self.destinations.is_waiting() || self.receipts.is_full())
+            && let Some(frame) = self.waiting.pop_front()
+        {
+            match self.carry_out(&frame, commands) {
+                Ok(Progress::Later) => return self.waiting.push_front(frame),
+                Ok(Progress::Asked(answer)) => self.receipts.push(Some(answer), &frame),
+                Ok(Progress::Done) => {
+                    self.receipts.push(None, &frame);
+                    self.send_receipts();
                 }
-                _ => Err(format!("'{}' is no command of a client", frame.command)),
-            };
-            if let Err(text) = done {
-                self.fail("the frame can't be carried out", &text, frame.header("receipt"), commands);
+                Err(fault) => {
+                    self.fail("the frame can't be carried out", &fault.to_string(), frame.header("receipt"), commands);
+                }
             }
+        }
+    }
+
+    fn carry_out(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        // In a SEND, `id` is a property.
+        let kept = ["receipt", "transaction"].into_iter().chain((frame.command != "SEND").then_some("id"));
+        for name in kept {
+            if let Some(value) = frame.header(name).filter(|value| value.len() > MAX_NAME) {
+                return Err(Fault::value(name, value, "write 1,024 bytes at most"));
+            }
+        }
+        match frame.command.as_str() {
+            "SEND" => self.on_send(frame, commands),
+            "SUBSCRIBE" => self.on_subscribe(frame, commands),
+            "UNSUBSCRIBE" => self.on_unsubscribe(frame, commands),
+            "ACK" | "NACK" => self.on_ack(frame, commands),
+            "BEGIN" | "COMMIT" | "ABORT" => self.on_order(frame, commands),
+            "DISCONNECT" => Ok(self.on_disconnect(commands)),
+            other => Err(Fault::Command(postroad_model::name::shorten(other))),
         }
     }
 
@@ -130,44 +178,61 @@ impl Adapter {
             return;
         }
         match effect {
-            Effect::Deliver(delivery) => self.on_delivery(&delivery, commands),
-            Effect::Published { link, first, last, outcome, .. } => {
-                self.published(link, (first, last), &outcome, commands);
-            }
-            Effect::Settled { link, first, .. } => self.settled(link, first),
+            Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
+            Effect::Published { link, first, last, outcome, .. } => self.published(link, first..=last, &outcome, commands),
+            Effect::Settled { link, last, .. } => self.answered(Answer::Delivery(link, last)),
             Effect::Declared { tag, txn, .. } => self.declared(tag, txn),
-            Effect::ProducerOpened { producer, .. } => {
-                self.sending.opened(producer);
+            Effect::ProducerOpened { link: Sending::LINK, producer, credit, .. } => {
+                self.sending.opened(producer, credit);
                 self.connected();
             }
-            Effect::ConsumerOpened { link, consumer, .. } => self.subscribed(link, consumer),
-            Effect::LinkClosed { link, .. } => self.unsubscribed(link),
-            Effect::LinkRefused { refusal, .. }
-            | Effect::DetachLink { refusal, .. }
-            | Effect::ConnectRefused { refusal, .. }
-            | Effect::HangUp { refusal, .. } => self.refuse(&refusal, None, commands),
-            // Effects of requests that this protocol does not have, and credit: a client that sends too much is read later.
+            Effect::ProducerOpened { resolved: Some(resolved), .. } => self.destinations.made(resolved),
+            Effect::ProducerCredit { link: Sending::LINK, limit, .. } => self.sending.granted = limit,
+            Effect::ConsumerOpened { link, consumer, .. } => self.subscribed(link, consumer, commands),
+            Effect::Drained { link, .. } => self.browsed(link),
+            Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
+                self.subscriptions.all.remove(&link);
+                self.answered(Answer::Link(link));
+            }
+            Effect::LinkRefused { link, refusal, .. } => self.refuse(&refusal, Some(Answer::Link(link)), commands),
+            Effect::DetachLink { refusal, .. } | Effect::ConnectRefused { refusal, .. } | Effect::HangUp { refusal, .. } => {
+                self.refuse(&refusal, None, commands);
+            }
+            // Effects of requests that this protocol does not have.
             _ => {}
         }
         self.proceed(commands);
-        self.leave_when_answered(commands);
-        self.subscriptions.flush(commands);
     }
 
+    /// Adds a frame to the output; its length.
+    pub(crate) fn write(&mut self, frame: &Frame) -> usize {
+        let mut bytes = BytesMut::new();
+        frame.encode(self.version, &mut bytes);
+        let length = bytes.len();
+        self.out.push(bytes.freeze());
+        length
+    }
+
+    /// Adds a frame that brings no message.
     pub(crate) fn send(&mut self, frame: &Frame) {
-        frame.encode(self.version, &mut self.out);
+        self.answers += self.write(frame);
     }
 
-    /// Tells the client that a frame is carried out, if it wants to know.
-    pub(crate) fn receipt(&mut self, id: Option<String>) {
-        if let Some(id) = id {
+    pub(crate) fn answered(&mut self, answer: Answer) {
+        self.receipts.answered(answer);
+        self.send_receipts();
+    }
+
+    fn send_receipts(&mut self) {
+        while let Some(id) = self.receipts.pop() {
             self.send(&Frame::new("RECEIPT").with("receipt-id", id));
         }
     }
 
-    pub(crate) fn refuse(&mut self, refusal: &Refusal, receipt: Option<&str>, commands: &mut Vec<Command>) {
-        let code = refusal.code.to_string();
-        self.fail(&code, &refusal.message, receipt, commands);
+    /// The engine refuses the frame that waits for this answer, or the client.
+    pub(crate) fn refuse(&mut self, refusal: &Refusal, answer: Option<Answer>, commands: &mut Vec<Command>) {
+        let receipt = answer.and_then(|answer| self.receipts.id_of(answer));
+        self.fail(&refusal.code.to_string(), &refusal.message, receipt.as_deref(), commands);
     }
 
     /// Tells the client what is wrong, which ends its connection: STOMP knows no other refusal.
@@ -196,17 +261,15 @@ impl Adapter {
         {
             commands.push(Command::Written { conn: self.conn, bytes });
         }
-        self.messages = 0;
-        self.beats.note_said(!self.out.is_empty());
-        out.push(std::mem::take(&mut self.out).freeze());
+        self.answers = 0;
+        std::mem::take(&mut self.out).into_iter().for_each(|frame| out.push(frame));
         self.outgoing.polled(0);
     }
 
     /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.
     #[must_use]
     pub fn is_clogged(&self) -> bool {
-        let answers = self.out.len().saturating_sub(self.messages);
-        answers >= CLOGGED_FROM || self.sending.is_full() || !self.waiting.is_empty()
+        self.answers >= CLOGGED_FROM || !self.waiting.is_empty()
     }
 
     /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.

@@ -1,15 +1,16 @@
 //! Versions, login, heart-beats, and the end of the connection.
 
-use crate::adapter::Adapter;
+use crate::adapter::{Adapter, Progress};
+use bytes::Bytes;
 use crate::send::Sending;
-use postroad_engine::{Client, Command, ProducerTarget};
+use postroad_engine::{Client, CloseMode, Command, ProducerTarget};
 use postroad_model::login::{Login, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};
 
 /// The user of a client that gave no name.
 const ANONYMOUS: &str = "anonymous";
 /// How often the broker shows that it is there at most, and wants to hear the client, in milliseconds.
-const BEAT_MS: u64 = 10_000;
+const BEAT_MS: u64 = 1_000;
 
 /// Why the broker ends a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +51,6 @@ impl Stage {
 pub(crate) struct Beats {
     pub(crate) heard: u64,
     said: u64,
-    now: u64,
     /// How long the client may be silent, and the broker.
     patience: Option<u64>,
     pace: Option<u64>,
@@ -58,7 +58,7 @@ pub(crate) struct Beats {
 
 impl Beats {
     pub(crate) const fn new(now: u64, patience: Option<u64>) -> Self {
-        Self { heard: now, said: now, now, patience, pace: None }
+        Self { heard: now, said: now, patience, pace: None }
     }
 
     /// Heart-beats that the client can send, and those that it wants: `x,y`.
@@ -67,14 +67,9 @@ impl Beats {
         let number = |text: &str| text.trim().parse::<u64>().unwrap_or(0);
         let (can, wants) = numbers.map_or((0, 0), |(can, wants)| (number(can), number(wants)));
         // Clients are late now and then: twice the time that was agreed.
-        self.patience = (can > 0).then(|| 2 * can.max(BEAT_MS));
-        self.pace = (wants > 0).then(|| wants.max(BEAT_MS));
-    }
-
-    pub(crate) const fn note_said(&mut self, said: bool) {
-        if said {
-            self.said = self.now;
-        }
+        self.patience = (can > 0).then(|| can.max(BEAT_MS).saturating_mul(2));
+        // As often as the client, at least: over WebSocket a ping goes with each, which a browser answers for a sleeping page.
+        self.pace = [can, wants].into_iter().filter(|ms| *ms > 0).min().map(|ms| ms.max(BEAT_MS));
     }
 
     pub(crate) fn next(&self) -> Option<u64> {
@@ -102,7 +97,7 @@ impl Adapter {
             );
         };
         self.version = version;
-        self.beats.agree(frame.header("heart-beat"));
+        self.beats.agree(frame.header("heart-beat").filter(|_| version > Version::V10));
         self.client = frame.header("client-id").unwrap_or_default().to_owned();
         match frame.header("login").filter(|user| !user.is_empty()) {
             Some(user) => {
@@ -123,9 +118,9 @@ impl Adapter {
     /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
     /// happens if no login waits.
     pub fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
-        let Stage::LoggingIn(user) = std::mem::replace(&mut self.stage, Stage::Fresh) else { return };
+        let Stage::LoggingIn(user) = &self.stage else { return };
         match login {
-            Login::Accepted => self.open(user, commands),
+            Login::Accepted => self.open(user.clone(), commands),
             Login::Refused => self.fail("login refused", "unknown user or wrong password", None, commands),
             Login::Unavailable => {
                 self.fail("login refused", "too many logins failed: try later", None, commands);
@@ -134,8 +129,9 @@ impl Adapter {
     }
 
     fn open(&mut self, user: String, commands: &mut Vec<Command>) {
-        let is_nameless = self.client.is_empty();
-        if is_nameless {
+        self.user.clone_from(&user);
+        self.is_nameless = self.client.is_empty();
+        if self.is_nameless {
             self.client = format!("stomp-{:x}-{:x}", self.config.seed, self.conn.0);
         }
         let client =
@@ -155,17 +151,13 @@ impl Adapter {
             Version::V10 => answer,
             version => answer.with("version", version.as_str()).with("heart-beat", beats),
         };
-        // Nothing may come before it.
-        let later = std::mem::take(&mut self.out);
         self.send(&answer);
-        self.out.extend_from_slice(&later);
     }
 
     /// Does what is due at `now_ms`: a heart-beat, or giving up a client that is silent.
     pub fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
-        self.beats.now = now_ms;
         if self.beats.patience.is_some_and(|patience| self.beats.heard.saturating_add(patience) <= now_ms) {
-            if !self.is_clogged() {
+            if !self.is_clogged() && !matches!(self.stage, Stage::LoggingIn(_) | Stage::Opening) {
                 return self.fail(
                     "no heart-beat",
                     "nothing came within twice the time that was agreed",
@@ -178,7 +170,9 @@ impl Adapter {
         }
         if self.beats.pace.is_some_and(|pace| self.beats.said.saturating_add(pace) <= now_ms) {
             self.beats.said = now_ms;
-            self.out.extend_from_slice(b"\n");
+            if matches!(self.stage, Stage::Open) && self.out.is_empty() {
+                self.out.push(Bytes::from_static(b"\n"));
+            }
         }
     }
 
@@ -190,13 +184,19 @@ impl Adapter {
         }
     }
 
-    /// The client wants to leave, and does so when everything before is answered.
-    pub(crate) fn leave_when_answered(&mut self, commands: &mut Vec<Command>) {
-        if self.farewell.is_some() && self.sending.is_answered() && self.subscriptions.is_answered() {
-            let receipt = self.farewell.take().flatten();
-            self.receipt(receipt);
-            self.leave(commands);
+    /// The client leaves in order, when everything before is answered. Messages that it holds count as no failed attempts.
+    pub(crate) fn on_disconnect(&mut self, commands: &mut Vec<Command>) -> Progress {
+        // One after another: each answer of the engine leads here again.
+        if let Some(&link) = self.subscriptions.all.keys().next() {
+            self.subscriptions.close(link, CloseMode::Detach, commands);
+            return Progress::Later;
         }
+        if !self.receipts.is_empty() {
+            return Progress::Later;
+        }
+        commands.push(Command::CloseCoordinator { conn: self.conn, link: Sending::COORDINATOR });
+        self.leave(commands);
+        Progress::Done
     }
 
     /// Tells the engine that the client is gone, once.

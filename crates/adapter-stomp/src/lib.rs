@@ -4,10 +4,12 @@
 //!
 //! - `adapter`: the connection, and who gets which frame and effect;
 //! - `connect`: versions, login, heart-beats, the end;
-//! - `send`: messages from the client, and transactions; `subscribe`: messages to it, and what becomes of them;
-//! - `message`: from a frame to a stored message and back, with the headers of ActiveMQ, Artemis and RabbitMQ that programs use.
+//! - `send`: messages from the client, and transactions; `subscribe`: subscriptions; `deliver`: their messages, and the outcomes;
+//! - `destination`: names of queues and topics; `dialect`: the headers of ActiveMQ, Artemis and RabbitMQ for subscriptions;
+//! - `message`: from a frame to a stored message and back;
+//! - `receipts`: frames that the engine has not answered; `fault`: reasons to refuse a frame.
 //!
-//! Frames are carried out in their order. Those behind a BEGIN wait until the transaction has its number.
+//! Frames are carried out in their order. One that needs an answer of the engine first waits, and those behind it.
 //!
 //! **What it must never know.** What a store holds, what is durable, who may do what; sockets, threads, the time.
 
@@ -15,7 +17,12 @@
 
 mod adapter;
 mod connect;
+mod deliver;
+mod destination;
+mod dialect;
+mod fault;
 mod message;
+mod receipts;
 mod send;
 mod subscribe;
 

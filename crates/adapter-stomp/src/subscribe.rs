@@ -1,215 +1,162 @@
-//! Subscriptions, the messages that they bring, and what becomes of these.
+//! The begin and the end of subscriptions.
 
-use crate::adapter::Adapter;
-use crate::message::{address_of, frame_of};
-use postroad_engine::{
-    CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, Delivery, Leftover, LinkNo, Settlement,
-};
-use postroad_stomp::{Frame, Version};
+use crate::adapter::{Adapter, Progress};
+use crate::destination::TEMP_QUEUE;
+use crate::dialect::{self, durable_name, is_durable_queue, queue_name};
+use crate::fault::{Fault, required};
+use crate::receipts::Answer;
+use crate::send::Sending;
+use postroad_engine::{CloseMode, Command, ConsumerKey, Leftover, LinkNo};
+use postroad_stomp::Frame;
 use std::collections::BTreeMap;
-
-/// Messages that a subscription may have without an outcome, if the client does not say how many.
-const PREFETCH: u64 = 1_000;
-/// Names of that number in clients of ActiveMQ, RabbitMQ and Artemis.
-const PREFETCHES: [&str; 3] = ["activemq.prefetchSize", "prefetch-count", "consumer-window-size"];
-/// Names of a durable subscription there, with a client-id.
-const DURABLES: [&str; 2] = ["activemq.subscriptionName", "durable-subscription-name"];
 
 /// Deliveries that an ACK finishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mode {
-    /// Each message is finished when it is sent.
+pub(crate) enum Mode {
+    /// None: each message is finished when it is sent.
     Auto,
     /// The message and all before it.
     Cumulative,
     /// The message alone.
     Single,
+    /// None: the messages stay in their queue.
+    Browse,
 }
 
+/// One subscription.
 #[derive(Debug)]
-struct Subscription {
-    /// The client's name for it.
-    id: String,
-    mode: Mode,
-    consumer: Option<ConsumerKey>,
-    receipt: Option<String>,
-    prefetch: u64,
-    /// Deliveries that are done with, and those that the engine may make.
-    done: u64,
+pub(crate) struct Subscription {
+    /// The client's name for it, and its destination as the client wrote it.
+    pub(crate) id: String,
+    pub(crate) destination: String,
+    /// Its messages have their own topics as destination.
+    pub(crate) is_topic: bool,
+    pub(crate) mode: Mode,
+    pub(crate) consumer: Option<ConsumerKey>,
+    /// The message-ids of deliveries without an outcome, by their numbers.
+    pub(crate) open: BTreeMap<u64, String>,
+    /// Deliveries so far, and those that the engine may make.
+    pub(crate) delivered: u64,
     limit: u64,
+    prefetch: u64,
+    durable: Option<String>,
 }
 
-/// The subscriptions of a client, by their links.
+impl Subscription {
+    /// Gives credit if enough was taken, or the client would wait for it.
+    pub(crate) fn give_credit(&mut self, commands: &mut Vec<Command>) {
+        let Some(consumer) = self.consumer else { return };
+        let drain = self.mode == Mode::Browse;
+        let limit = if drain { u32::MAX.into() } else { self.delivered - self.open.len() as u64 + self.prefetch };
+        if limit > self.limit && ((limit - self.limit) * 2 >= self.prefetch || self.delivered == self.limit) {
+            self.limit = limit;
+            commands.push(Command::Credit { consumer, limit, drain });
+        }
+    }
+}
+
+/// The subscriptions of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
-    all: BTreeMap<LinkNo, Subscription>,
+    pub(crate) all: BTreeMap<LinkNo, Subscription>,
+    by_id: BTreeMap<String, LinkNo>,
     last: u32,
-    /// Receipts for outcomes, by link and first delivery.
-    outcomes: BTreeMap<(LinkNo, u64), Option<String>>,
-    /// Receipts for subscriptions that end.
-    ending: BTreeMap<LinkNo, Option<String>>,
+    /// The operator was told of an ACK for a message that the client does not have.
+    pub(crate) is_reported: bool,
 }
 
 impl Subscriptions {
-    pub(crate) fn is_answered(&self) -> bool {
-        self.outcomes.is_empty() && self.ending.is_empty()
+    pub(crate) fn next_link(&mut self) -> LinkNo {
+        self.last = self.last.wrapping_add(1).max(Sending::COORDINATOR.0 + 1);
+        LinkNo(self.last)
     }
 
-    /// Gives credit where enough was taken.
-    pub(crate) fn flush(&mut self, commands: &mut Vec<Command>) {
-        for subscription in self.all.values_mut() {
-            let Some(consumer) = subscription.consumer else { continue };
-            let limit = subscription.done + subscription.prefetch;
-            if limit > subscription.limit
-                && (limit - subscription.limit) * 2 >= subscription.prefetch.min(100)
-            {
-                subscription.limit = limit;
-                commands.push(Command::Credit { consumer, limit, drain: false });
-            }
-        }
+    pub(crate) fn link_of(&self, id: &str) -> Option<LinkNo> {
+        self.by_id.get(id).copied()
+    }
+
+    fn find(&self, is_meant: impl Fn(&Subscription) -> bool) -> Option<LinkNo> {
+        self.all.iter().find(|(_, subscription)| is_meant(subscription)).map(|(link, _)| *link)
+    }
+
+    /// Ends a subscription, once it has begun. It is kept until the engine answers, for messages that are finished and on their way.
+    pub(crate) fn close(&mut self, link: LinkNo, mode: CloseMode, commands: &mut Vec<Command>) -> Progress {
+        let Some(subscription) = self.all.get_mut(&link) else { return Progress::Done };
+        let Some(consumer) = subscription.consumer.take() else { return Progress::Later };
+        commands.push(Command::CloseConsumer { consumer, mode, leftover: Leftover::MaybeSeen });
+        self.by_id.remove(&subscription.id);
+        Progress::Asked(Answer::Link(link))
     }
 }
 
 impl Adapter {
-    pub(crate) fn on_subscribe(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<(), String> {
-        let destination = frame.header("destination").ok_or("it names no destination")?;
-        let id = frame.header("id").map_or_else(|| destination.to_owned(), str::to_owned);
-        if self.subscriptions.all.values().any(|subscription| subscription.id == id) {
-            return Err(format!("the subscription '{id}' exists already"));
+    pub(crate) fn on_subscribe(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        let destination = required(frame, "destination")?;
+        // It takes the place of the subscription that a reply-to has made.
+        let implied = self.subscriptions.link_of(destination).filter(|_| destination.starts_with(TEMP_QUEUE));
+        let closed = implied.map(|link| self.subscriptions.close(link, CloseMode::Detach, commands));
+        if closed == Some(Progress::Later) || self.make_temporary(frame, commands) {
+            return Ok(Progress::Later);
         }
+        let id = frame.header("id").unwrap_or(destination).to_owned();
+        if self.subscriptions.by_id.contains_key(&id) {
+            return Err(Fault::Exists("subscription", id));
+        }
+        let from = self.destinations.find(frame, "destination")?;
+        let mut spec = dialect::consumer(frame, &from, &self.user, self.is_nameless)?;
         let mode = match frame.header("ack").unwrap_or("auto") {
+            _ if spec.browse => Mode::Browse,
             "auto" => Mode::Auto,
             "client" => Mode::Cumulative,
             "client-individual" => Mode::Single,
-            other => return Err(format!("ack can't be '{other}': write auto, client or client-individual")),
+            other => return Err(Fault::value("ack", other, "write auto, client or client-individual")),
         };
-        let address = address_of(destination)?;
-        let first = |names: &[&str]| names.iter().find_map(|name| frame.header(name)).map(str::to_owned);
-        let spec = ConsumerSpec {
-            selector: frame.header("selector").map(str::to_owned),
-            presettled: mode == Mode::Auto,
-            durable: first(&DURABLES),
-            no_local: frame.header("activemq.noLocal") == Some("true")
-                || frame.header("no-local") == Some("true"),
-            ..ConsumerSpec::new(ConsumerSource::Address(address))
+        spec.presettled = matches!(mode, Mode::Auto | Mode::Browse);
+        let subscription = Subscription {
+            id: id.clone(), destination: destination.to_owned(), is_topic: !from.is_queue, mode, consumer: None,
+            open: BTreeMap::new(), delivered: 0, limit: 0, prefetch: dialect::prefetch(frame)?, durable: spec.durable.clone(),
         };
-        // Links 0 and 1 are for messages and transactions.
-        self.subscriptions.last = self.subscriptions.last.max(1) + 1;
-        let link = LinkNo(self.subscriptions.last);
-        let prefetch =
-            first(&PREFETCHES).and_then(|text| text.parse().ok()).unwrap_or(PREFETCH).clamp(1, PREFETCH);
-        let receipt = frame.header("receipt").map(str::to_owned);
-        let subscription = Subscription { id, mode, consumer: None, receipt, prefetch, done: 0, limit: 0 };
+        let link = self.subscriptions.next_link();
+        self.subscriptions.by_id.insert(id, link);
         self.subscriptions.all.insert(link, subscription);
         commands.push(Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) });
+        Ok(Progress::Asked(Answer::Link(link)))
+    }
+
+    /// Programs for RabbitMQ name a temporary queue as reply-to, and expect its messages without a SUBSCRIBE.
+    pub(crate) fn subscribe_to_replies(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<(), Fault> {
+        if let Some(queue) = frame.header("reply-to").filter(|name| name.starts_with(TEMP_QUEUE))
+            && self.subscriptions.find(|known| known.destination == queue).is_none()
+        {
+            self.on_subscribe(&Frame::new("SUBSCRIBE").with("destination", queue), commands)?;
+        }
         Ok(())
     }
 
-    pub(crate) fn subscribed(&mut self, link: LinkNo, consumer: ConsumerKey) {
+    pub(crate) fn subscribed(&mut self, link: LinkNo, consumer: ConsumerKey, commands: &mut Vec<Command>) {
         let Some(subscription) = self.subscriptions.all.get_mut(&link) else { return };
         subscription.consumer = Some(consumer);
-        let receipt = subscription.receipt.take();
-        self.receipt(receipt);
+        subscription.give_credit(commands);
+        self.answered(Answer::Link(link));
     }
 
-    pub(crate) fn on_unsubscribe(
-        &mut self,
-        frame: &Frame,
-        commands: &mut Vec<Command>,
-    ) -> Result<(), String> {
-        let receipt = frame.header("receipt").map(str::to_owned);
-        // A durable subscription ends with its name, also when nobody is attached to it.
-        if let Some(name) = DURABLES.iter().find_map(|name| frame.header(name)) {
-            self.subscriptions.last = self.subscriptions.last.max(1) + 1;
-            let (conn, link, global) = (self.conn, LinkNo(self.subscriptions.last), false);
-            self.subscriptions.ending.insert(link, receipt);
-            commands.push(Command::DeleteSubscription { conn, link, name: name.to_owned(), global });
-            return Ok(());
-        }
-        let id =
-            frame.header("id").or_else(|| frame.header("destination")).ok_or("it names no subscription")?;
-        let found = self.subscriptions.all.iter().find(|(_, subscription)| subscription.id == id);
-        let link = *found.ok_or_else(|| format!("there is no subscription '{id}'"))?.0;
-        let consumer = self.subscriptions.all.remove(&link).and_then(|subscription| subscription.consumer);
-        match consumer {
-            Some(consumer) => {
-                self.subscriptions.ending.insert(link, receipt);
-                let (mode, leftover) = (CloseMode::Detach, Leftover::MaybeSeen);
-                commands.push(Command::CloseConsumer { consumer, mode, leftover });
-                Ok(())
-            }
-            None => Err(format!("the subscription '{id}' has not begun: ask for a receipt, and wait for it")),
-        }
-    }
-
-    pub(crate) fn unsubscribed(&mut self, link: LinkNo) {
-        let receipt = self.subscriptions.ending.remove(&link).flatten();
-        self.receipt(receipt);
-    }
-
-    pub(crate) fn on_delivery(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
-        self.outgoing.take(delivery.message.len());
-        let Some(subscription) = self.subscriptions.all.get_mut(&delivery.link) else { return };
-        let number = format!("{}:{}", delivery.link.0, delivery.tag);
-        let mut frame = Frame::new("MESSAGE").with("subscription", subscription.id.clone());
-        if subscription.mode == Mode::Auto {
-            subscription.done += 1;
-        } else if self.version == Version::V12 {
-            frame = frame.with("ack", number.clone());
-        }
-        // Versions before 1.2 acknowledge by this one.
-        let frame = frame_of(delivery, frame.with("message-id", number));
-        let before = self.out.len();
-        self.send(&frame);
-        self.messages += self.out.len() - before;
-        self.subscriptions.flush(commands);
-    }
-
-    /// ACK and NACK.
-    pub(crate) fn on_ack(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<(), String> {
-        let txn = self.sending.transaction_of(frame)?;
-        let number = frame
-            .header("id")
-            .filter(|_| self.version == Version::V12)
-            .or_else(|| frame.header("message-id"));
-        let number = number.ok_or("it names no message")?;
-        let parsed = number
-            .split_once(':')
-            .and_then(|(link, tag)| Some((link.parse().ok()?, tag.parse::<u64>().ok()?)));
-        let (link, tag) = parsed.ok_or_else(|| format!("there is no message '{number}'"))?;
-        let link = LinkNo(link);
-        let Some(subscription) = self.subscriptions.all.get_mut(&link) else {
-            // The subscription has ended, and the message has gone back.
-            self.receipt(frame.header("receipt").map(str::to_owned));
-            return Ok(());
+    /// With the headers that made it, a durable subscription is deleted, whether the client is attached to it or not.
+    pub(crate) fn on_unsubscribe(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        let id = frame.header("id").or_else(|| frame.header("destination"));
+        let (subscriptions, durable) = (&mut self.subscriptions, durable_name(frame));
+        let attached = match (durable, id) {
+            (Some(_), _) => subscriptions.find(|known| known.durable.as_deref() == durable),
+            (None, Some(id)) => subscriptions.link_of(id).or_else(|| subscriptions.find(|known| known.destination == id)),
+            (None, None) => return Err(Fault::Missing("id")),
         };
-        let Some(consumer) = subscription.consumer.filter(|_| subscription.mode != Mode::Auto) else {
-            return Err("messages of this subscription need no ACK".to_owned());
-        };
-        let first = if subscription.mode == Mode::Cumulative { subscription.done } else { tag };
-        if first > tag {
-            // A later ACK has finished it.
-            self.receipt(frame.header("receipt").map(str::to_owned));
-            return Ok(());
+        let deletes = durable.is_some() || is_durable_queue(frame);
+        if let Some(link) = attached {
+            return Ok(subscriptions.close(link, if deletes { CloseMode::Close } else { CloseMode::Detach }, commands));
         }
-        let outcome = match (frame.command.as_str(), frame.header("requeue")) {
-            ("ACK", _) => Settlement::Accepted,
-            (_, Some("false")) => Settlement::Rejected { reason: frame.header("message").map(str::to_owned) },
-            _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
-        };
-        subscription.done += tag - first + 1;
-        let receipt = frame.header("receipt").map(str::to_owned);
-        let confirm = receipt.is_some();
-        if confirm {
-            self.subscriptions.outcomes.insert((link, first), receipt);
-        }
-        commands.push(Command::Settle { consumer, first, last: tag, outcome, confirm, txn });
-        Ok(())
-    }
-
-    /// Outcomes are durable, or part of a transaction.
-    pub(crate) fn settled(&mut self, link: LinkNo, first: u64) {
-        let receipt = self.subscriptions.outcomes.remove(&(link, first)).flatten();
-        self.receipt(receipt);
+        let name = durable.map(str::to_owned).or_else(|| queue_name(frame, &self.user)).filter(|_| deletes);
+        let name = name.ok_or_else(|| Fault::Unknown("subscription", id.unwrap_or_default().to_owned()))?;
+        let (link, global) = (subscriptions.next_link(), durable.is_none() || self.is_nameless);
+        commands.push(Command::DeleteSubscription { conn: self.conn, link, name, global });
+        Ok(Progress::Asked(Answer::Link(link)))
     }
 }

@@ -12,8 +12,16 @@ mod read;
 mod tests;
 mod write;
 
+pub use read::{id_of, id_text};
+
 use bytes::Bytes;
 use postroad_amqp_codec::message::MessageId;
+use postroad_model::annotations::Delay;
+
+/// The annotation of a publication that stays for later subscribers.
+const RETAIN: &str = "x-opt-postroad-retain";
+/// The annotation with a content type that is no ASCII: AMQP's field can't hold it.
+const CONTENT_TYPE: &str = "x-opt-content-type";
 
 /// A message in fields that all protocols know.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -40,6 +48,16 @@ pub struct Draft {
     pub ttl_ms: Option<u64>,
     /// True if the message stays for later subscribers.
     pub retain: bool,
+    /// From 0 to 9.
+    pub priority: Option<u8>,
+    /// When it expires, in milliseconds since 1970.
+    pub expires_at: Option<i64>,
+    /// When it is delivered at the earliest.
+    pub delay: Option<Delay>,
+    /// The message group, whose messages go to one consumer.
+    pub group: Option<String>,
+    /// Its kind, as the application calls it: `JMSType`.
+    pub subject: Option<String>,
 }
 
 /// A queue or a topic.

@@ -1,10 +1,10 @@
 //! From a stored message to a draft.
 
 use crate::json::json;
-use crate::{Body, Destination, Draft, Note};
+use crate::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::decode::Decode;
-use postroad_amqp_codec::message::{ValueRef, find_in_map, map_entries};
+use postroad_amqp_codec::message::{MessageId, ValueRef, find_in_map, map_entries};
 use postroad_amqp_codec::{Reader, Value};
 use postroad_model::message::Message;
 use std::fmt::Write as _;
@@ -18,6 +18,9 @@ impl Draft {
     pub fn of(message: &Message) -> Self {
         let properties = message.owned_properties().unwrap_or_default();
         let reply_to = properties.reply_to.map(|name| {
+            if let Some(topic) = name.strip_prefix("topic://") {
+                return Destination::topic(topic);
+            }
             let annotations = message.annotations().unwrap_or_default();
             let kind = REPLY_KINDS.into_iter().find_map(|key| find_in_map(annotations, key));
             let is_topic =
@@ -27,13 +30,31 @@ impl Draft {
         Self {
             to: Destination::topic(properties.to.unwrap_or_default()),
             body: body_of(message),
-            content_type: properties.content_type.map(|kind| kind.as_str().to_owned()),
+            content_type: properties.content_type.map(|kind| kind.as_str().to_owned()).or_else(|| match Self::note(message, CONTENT_TYPE)? {
+                Note::Binary(kind) => String::from_utf8(kind.into()).ok(),
+                Note::Number(_) => None,
+            }),
+            expires_at: properties.absolute_expiry_time.map(|time| time.0),
+            group: properties.group_id,
+            subject: properties.subject,
             reply_to,
             correlation_id: properties.correlation_id,
             message_id: properties.message_id,
             properties: application_properties(message),
             ..Self::default()
         }
+    }
+
+    /// The body of a stored message alone.
+    #[must_use]
+    pub fn body_of(message: &Message) -> Body {
+        body_of(message)
+    }
+
+    /// Whether a stored message was published to stay for later subscribers.
+    #[must_use]
+    pub fn is_retained(message: &Message) -> bool {
+        find_in_map(message.annotations().unwrap_or_default(), RETAIN) == Some(ValueRef::Bool(true))
     }
 
     /// A note that an adapter left at a stored message.
@@ -45,6 +66,34 @@ impl Draft {
             _ => None,
         }
     }
+}
+
+/// An id as JMS programs write it.
+#[must_use]
+pub fn id_text(id: MessageId) -> String {
+    match id {
+        MessageId::String(text) => text,
+        MessageId::Binary(bytes) => format!("ID:AMQP_BINARY:{}", hex(&bytes).to_uppercase()),
+        MessageId::Ulong(number) => format!("ID:AMQP_ULONG:{number}"),
+        MessageId::Uuid(bytes) => {
+            format!("ID:AMQP_UUID:{}", [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-"))
+        }
+    }
+}
+
+/// The id that [`id_text`] has made this text of, so that an answer brings the id of its question.
+#[must_use]
+pub fn id_of(text: &str) -> MessageId {
+    let bytes = |digits: &str| -> Option<Vec<u8>> {
+        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+    };
+    let typed = || match text.strip_prefix("ID:AMQP_")?.split_once(':')? {
+        ("BINARY", digits) => Some(MessageId::Binary(bytes(digits)?.into())),
+        ("ULONG", digits) => digits.parse().ok().map(MessageId::Ulong),
+        ("UUID", digits) => bytes(&digits.replace('-', ""))?.try_into().ok().map(MessageId::Uuid),
+        _ => None,
+    };
+    typed().filter(|id| id_text(id.clone()) == text).unwrap_or_else(|| MessageId::String(text.to_owned()))
 }
 
 /// The application properties as text; `null` has none.
@@ -89,6 +138,9 @@ fn body_of(message: &Message) -> Body {
         let start = reader.clone();
         let Ok(value) = reader.descriptor().and_then(|_| ValueRef::read(&mut reader)) else { break };
         match value {
+            ValueRef::Binary(bytes) if data.is_empty() && reader.is_at_end() => {
+                return Body::Data(message.bytes().slice_ref(bytes));
+            }
             ValueRef::Binary(bytes) => data.push(message.bytes().slice_ref(bytes)),
             ValueRef::Text(text) => return Body::Text(text.to_owned()),
             ValueRef::Null => {}

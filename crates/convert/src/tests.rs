@@ -21,6 +21,10 @@ fn draft() -> Draft {
         durable: true,
         ttl_ms: Some(5_000),
         retain: true,
+        expires_at: Some(7),
+        group: Some("g".into()),
+        subject: Some("order".into()),
+        ..Draft::default()
     }
 }
 

@@ -1,11 +1,12 @@
 //! From a draft to a message that enters the broker.
 
-use crate::{Body, Destination, Draft, Note};
+use crate::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::{
     Body as Sections, Header, Properties, write_application_properties, write_message_annotations,
 };
 use postroad_amqp_codec::{Buffer, Encode, Symbol, Value};
+use postroad_amqp_codec::value::Timestamp;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeSet;
@@ -13,8 +14,6 @@ use std::collections::BTreeSet;
 /// What JMS programs are told of the kind of a destination.
 const TO_KIND: &str = "x-opt-jms-dest";
 const REPLY_KIND: &str = "x-opt-jms-reply-to";
-/// The publication stays for later subscribers.
-const RETAIN: &str = "x-opt-postroad-retain";
 
 enum Written<'a> {
     Kind(bool),
@@ -38,20 +37,27 @@ impl Draft {
     ///
     /// # Errors
     /// As [`Incoming::parse`].
-    pub fn into_incoming(self) -> Result<Incoming, Refusal> {
+    pub fn into_incoming(mut self) -> Result<Incoming, Refusal> {
+        let content_type = self.content_type.as_deref().and_then(|kind| Symbol::new(kind).ok());
+        if let Some(kind) = self.content_type.take().filter(|_| content_type.is_none()) {
+            self.notes.push((CONTENT_TYPE, Note::Binary(kind.into())));
+        }
         let length = if let Body::Data(data) = &self.body { data.len() } else { 0 };
         let mut out = BytesMut::with_capacity(length + 256);
         let ttl = self.ttl_ms.map(|ms| u32::try_from(ms).unwrap_or(u32::MAX));
-        Header { durable: self.durable, ttl, ..Header::default() }.encode(&mut out);
+        let priority = self.priority.unwrap_or(Header::DEFAULT_PRIORITY);
+        Header { durable: self.durable, ttl, priority, ..Header::default() }.encode(&mut out);
         self.write_annotations(&mut out);
         let to = self.to;
         let properties = Properties {
             message_id: self.message_id,
             to: Some(to.name.clone()),
-            reply_to: self.reply_to.map(|to| to.name),
+            reply_to: self.reply_to.map(|to| if to.name.contains("://") { address_of(to) } else { to.name }),
             correlation_id: self.correlation_id,
-            // One that is no ASCII is no MIME type, and AMQP has no place for it.
-            content_type: self.content_type.and_then(|kind| Symbol::new(&kind).ok()),
+            content_type,
+            absolute_expiry_time: self.expires_at.map(Timestamp),
+            group_id: self.group,
+            subject: self.subject,
             ..Properties::default()
         };
         properties.encode(&mut out);
@@ -67,7 +73,7 @@ impl Draft {
         }
         .encode(&mut out);
         let incoming = Incoming::parse_owned(&out.freeze())?;
-        Ok(Incoming { to: Some(address_of(to)), ..incoming })
+        Ok(Incoming { to: Some(address_of(to)), delay: self.delay, ..incoming })
     }
 
     fn write_annotations(&self, out: &mut BytesMut) {

@@ -146,6 +146,11 @@ impl Packet {
             out.extend_from_slice(&publish.payload);
             return Ok(());
         }
+        if let Self::Ack(Ack { id, reason: reason::SUCCESS, properties: None, .. }) = self {
+            let [high, low] = id.to_be_bytes();
+            out.extend_from_slice(&[self.first_byte(), 2, high, low]);
+            return Ok(());
+        }
         let (start, mut body) = (out.len(), BytesMut::new());
         self.write_body(version, &mut body)?;
         out.reserve(HEAD + body.len());

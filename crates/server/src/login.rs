@@ -174,6 +174,24 @@ impl Logins {
         self.follow(&sources);
     }
 
+    /// An operator has made, changed or deleted one user. That costs the same however many there are.
+    pub(crate) fn know_one(&self, name: &str, settings: Option<UserSettings>) {
+        let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = Users::made(settings.map(|settings| (name.to_owned(), settings))).known;
+        let replace = |users: &mut Users| {
+            let before = users.known.remove(name);
+            users.known.extend(new.clone());
+            before.is_some()
+        };
+        let existed = replace(&mut sources.made);
+        if !sources.file.known.contains_key(name) {
+            // A new user concerns no connection.
+            self.users.send_if_modified(replace);
+        }
+        let change = if new.is_empty() { "deleted" } else if existed { "altered" } else { "created" };
+        tracing::info!(user = name, change, "the users have changed");
+    }
+
     /// The users of the configuration file.
     pub(crate) fn in_file(&self) -> Vec<Listed> {
         let sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);

@@ -56,6 +56,7 @@ impl Password {
         let kept = match self {
             Self::Written(code) => return code.is(password),
             Self::Kept(kept) if kept.proven.get().is_some_and(|code| code.is(password)) => return true,
+            Self::Kept(kept) if is_made(&kept.text) => return compare(&kept.text, password).is_some(),
             Self::Kept(kept) => Arc::clone(kept),
         };
         let password = password.to_owned();
@@ -86,11 +87,28 @@ const BYTES: usize = 32;
 
 /// A password as the journal is to have it.
 pub(crate) fn keep(password: &str) -> String {
+    keep_with(ROUNDS, password)
+}
+
+/// A new password, and its form for the journal. Nobody guesses 244 random bits, so one round is enough: after a restart thousands
+/// of devices log in at once.
+pub(crate) fn make() -> (String, String) {
+    let password = random();
+    let kept = keep_with(NonZeroU32::MIN, &password);
+    (password, kept)
+}
+
+/// Whether a kept password comes from [`make`], and so is compared in no time.
+fn is_made(kept: &str) -> bool {
+    kept.strip_prefix(UserSettings::KEPT).is_some_and(|rest| rest.starts_with("1:"))
+}
+
+fn keep_with(rounds: NonZeroU32, password: &str) -> String {
     let (mut salt, mut code) = ([0; 16], [0; BYTES]);
     // Invariant: see [`KEY`].
     SystemRandom::new().fill(&mut salt).expect("the system gives randomness");
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, ROUNDS, &salt, password.as_bytes(), &mut code);
-    format!("{}{ROUNDS}:{}:{}", UserSettings::KEPT, STANDARD.encode(salt), STANDARD.encode(code))
+    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &mut code);
+    format!("{}{rounds}:{}:{}", UserSettings::KEPT, STANDARD.encode(salt), STANDARD.encode(code))
 }
 
 /// `None` if the password is another one, or the text is none of ours.
@@ -116,6 +134,13 @@ mod tests {
         let code = Code::of("secret");
         assert!(code.is("secret") && !code.is("secre") && !code.is("secretsecret") && !code.is(""));
         assert!(!format!("{:?}", code.0).contains("secret"));
+    }
+
+    #[test]
+    fn only_a_made_password_is_compared_at_once() {
+        let (password, kept) = make();
+        assert!(is_made(&kept) && !is_made(&keep(&password)));
+        assert!(compare(&kept, &password).is_some() && compare(&kept, &make().0).is_none());
     }
 
     #[tokio::test]

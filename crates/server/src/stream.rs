@@ -16,7 +16,8 @@ pub(crate) trait Stream {
     /// Whether something can be written.
     fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
 
-    /// Appends what is there to `input`, as far as that has room, and says how many bytes; 0 means the end. Never waits.
+    /// Appends what is there to `input`, as far as that has room, and says how many bytes; 0 means the end. A sign of life that
+    /// brings no bytes counts as one. Never waits.
     fn try_read(&mut self, input: &mut BytesMut) -> Poll<io::Result<usize>>;
 
     /// Writes what can be written now, and says how many bytes. Never waits.

@@ -1,5 +1,5 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
-//! messages. Where a message ends means nothing.
+//! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
 use crate::connection::{self, Shared};
 use crate::listener::Connections;
@@ -79,7 +79,7 @@ pub(crate) async fn accept(
             let config = Some(config());
             let socket =
                 WebSocketStream::from_partially_read(stream, read.into(), Role::Server, config).await;
-            connection::serve(WebSocket::new(socket), adapter, conn, Some(arrival), shared).await;
+            connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
             connections.leave(conn);
         });
     }
@@ -91,7 +91,7 @@ pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String
     let mut request = url.into_client_request().map_err(refused)?;
     request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(SUBPROTOCOL));
     let (socket, _) = client_async_with_config(request, stream, Some(config())).await.map_err(refused)?;
-    Ok(WebSocket::new(socket))
+    Ok(WebSocket::new(socket, Protocol::Amqp))
 }
 
 fn config() -> WebSocketConfig {
@@ -99,7 +99,6 @@ fn config() -> WebSocketConfig {
         .read_buffer_size(READ)
         // Everything that is ready comes at once, so there is nothing to wait for.
         .write_buffer_size(0)
-        .max_write_buffer_size(4 * MESSAGE)
         .max_message_size(Some(MAX_MESSAGE))
         .max_frame_size(Some(MAX_MESSAGE))
 }
@@ -114,11 +113,15 @@ pub(crate) struct WebSocket {
     ended: bool,
     /// A message of ours waits for the connection.
     unsent: bool,
+    is_stomp: bool,
+    /// The peer has answered a ping, and the reader does not know yet.
+    has_answered: bool,
 }
 
 impl WebSocket {
-    fn new(socket: WebSocketStream<Wire>) -> Self {
-        Self { socket, incoming: Bytes::new(), ended: false, unsent: false }
+    fn new(socket: WebSocketStream<Wire>, protocol: Protocol) -> Self {
+        let is_stomp = protocol == Protocol::Stomp;
+        Self { socket, incoming: Bytes::new(), ended: false, unsent: false, is_stomp, has_answered: false }
     }
 
     /// Passes on the message that waits.
@@ -131,6 +134,25 @@ impl WebSocket {
     }
 }
 
+/// The first chunk, which is one frame of STOMP. Browsers end a connection for text that is no UTF-8.
+fn frame_message(chunks: &[IoSlice<'_>]) -> Message {
+    match String::from_utf8(chunks.first().map(|frame| frame.to_vec()).unwrap_or_default()) {
+        Ok(text) => Message::text(text),
+        Err(error) => Message::binary(error.into_bytes()),
+    }
+}
+
+/// As many bytes as go into one message.
+fn binary_message(chunks: &[IoSlice<'_>]) -> Message {
+    let all: usize = chunks.iter().map(|chunk| chunk.len()).sum();
+    let mut message = BytesMut::with_capacity(all.min(MESSAGE));
+    for chunk in chunks {
+        let room = MESSAGE - message.len();
+        message.extend_from_slice(&chunk[..chunk.len().min(room)]);
+    }
+    Message::Binary(message.freeze())
+}
+
 fn io_error(error: Error) -> io::Error {
     match error {
         Error::Io(error) => error,
@@ -140,9 +162,11 @@ fn io_error(error: Error) -> io::Error {
 
 impl Stream for WebSocket {
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.incoming.is_empty() && !self.ended {
+        while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.incoming = bytes,
+                Some(Ok(Message::Text(text))) if self.is_stomp => self.incoming = text.into(),
+                Some(Ok(Message::Pong(_))) => self.has_answered = self.is_stomp,
                 Some(Ok(Message::Text(_))) => {
                     let text = "AMQP and MQTT come in binary messages, not in text";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, text)));
@@ -162,6 +186,9 @@ impl Stream for WebSocket {
 
     fn try_read(&mut self, input: &mut BytesMut) -> Poll<io::Result<usize>> {
         ready!(self.poll_readable(&mut Context::from_waker(Waker::noop())))?;
+        if std::mem::take(&mut self.has_answered) {
+            return Poll::Ready(Ok(1));
+        }
         let len = self.incoming.len().min(input.capacity() - input.len());
         input.extend_from_slice(&self.incoming[..len]);
         self.incoming.advance(len);
@@ -171,14 +198,13 @@ impl Stream for WebSocket {
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let mut context = Context::from_waker(Waker::noop());
         ready!(self.poll_flush(&mut context))?;
-        let all: usize = chunks.iter().map(|chunk| chunk.len()).sum();
-        let mut message = BytesMut::with_capacity(all.min(MESSAGE));
-        for chunk in chunks {
-            let room = MESSAGE - message.len();
-            message.extend_from_slice(&chunk[..chunk.len().min(room)]);
-        }
+        let message = if self.is_stomp { frame_message(chunks) } else { binary_message(chunks) };
         let len = message.len();
-        Pin::new(&mut self.socket).start_send(Message::Binary(message.freeze())).map_err(io_error)?;
+        Pin::new(&mut self.socket).start_send(message).map_err(io_error)?;
+        if self.is_stomp && len == 1 {
+            // A ping goes with each heart-beat. A page in the background sends no heart-beats, but its browser answers.
+            Pin::new(&mut self.socket).start_send(Message::Ping(Bytes::new())).map_err(io_error)?;
+        }
         self.unsent = true;
         match self.poll_flush(&mut context) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),

@@ -87,6 +87,9 @@ fn head_len(bytes: &[u8]) -> Option<usize> {
 
 fn read_head(bytes: &[u8], version: Version) -> Result<Frame, DecodeError> {
     let text = std::str::from_utf8(bytes).map_err(|_| DecodeError::Malformed("its headers are no UTF-8"))?;
+    if text.contains('\0') {
+        return Err(DecodeError::Malformed("it ends within its headers"));
+    }
     let mut lines = text.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
     let command = lines.next().unwrap_or_default().to_owned();
     if command.is_empty() || !command.bytes().all(|byte| byte.is_ascii_uppercase()) {
@@ -106,7 +109,7 @@ fn read_head(bytes: &[u8], version: Version) -> Result<Frame, DecodeError> {
 
 /// Whether a frame has no escapes, for the sake of version 1.0.
 fn is_plain(command: &str) -> bool {
-    matches!(command, "CONNECT" | "CONNECTED")
+    matches!(command, "CONNECT" | "STOMP" | "CONNECTED")
 }
 
 fn unescape(text: &str, version: Version) -> Result<String, DecodeError> {
@@ -132,8 +135,8 @@ fn unescape(text: &str, version: Version) -> Result<String, DecodeError> {
 fn escape(text: &str, version: Version, out: &mut BytesMut) {
     for byte in text.bytes() {
         match (byte, version) {
-            // Nothing says it there, and it would end the header.
-            (b'\n' | b'\r', Version::V10) | (b'\r', Version::V11) => out.put_u8(b' '),
+            // Nothing says it there, and it would end the header or the frame.
+            (0, _) | (b'\n' | b'\r', Version::V10) | (b'\r', Version::V11) => out.put_u8(b' '),
             (_, Version::V10) => out.put_u8(byte),
             (b'\n', _) => out.put_slice(b"\\n"),
             (b'\r', _) => out.put_slice(b"\\r"),
@@ -164,19 +167,24 @@ impl Frame {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// Writes the frame. It gets a content-length if it has a body.
+    /// Writes the frame. It gets its true content-length if it has such a header, or a NUL in its body.
     pub fn encode(&self, version: Version, out: &mut BytesMut) {
         let version = if is_plain(&self.command) { Version::V10 } else { version };
         out.reserve(self.body.len() + 256);
         out.put_slice(self.command.as_bytes());
         out.put_u8(b'\n');
         for (name, value) in self.headers.iter().filter(|(name, _)| name != LENGTH) {
-            escape(name, version, out);
+            if version == Version::V10 && name.contains(':') {
+                // The reader would take the part before the colon for the name, which may be that of another header.
+                escape(&name.replace(':', "_"), version, out);
+            } else {
+                escape(name, version, out);
+            }
             out.put_u8(b':');
             escape(value, version, out);
             out.put_u8(b'\n');
         }
-        if !self.body.is_empty() {
+        if self.header(LENGTH).is_some() || self.body.contains(&0) {
             out.put_slice(format!("{LENGTH}:{}\n", self.body.len()).as_bytes());
         }
         out.put_u8(b'\n');

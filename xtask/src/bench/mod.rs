@@ -10,6 +10,8 @@ mod joins;
 mod lines;
 mod links;
 mod load;
+mod mqtt;
+mod mqtt_load;
 mod pairs;
 mod peers;
 mod process;
@@ -34,7 +36,7 @@ use table::Row;
 const USAGE: &str = "say `cargo xtask bench [compare] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 4] = ["joins", "links", "store", "topics"];
+const OTHER_LINES: [&str; 5] = ["joins", "links", "mqtt", "store", "topics"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -114,7 +116,7 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     );
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
-    let peers = if options.compare { peers::install(workspace, only_links)? } else { Vec::new() };
+    let peers = if options.compare && options.only != ["mqtt"] { peers::install(workspace, only_links)? } else { Vec::new() };
     let bench = Bench {
         forwarder: Limit { programs: programs.clone(), joined: false },
         joined: Limit { programs: programs.clone(), joined: true },
@@ -130,12 +132,18 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     for (name, version) in &versions {
         println!("{name}: {version}");
     }
-    let rows = bench.rows(options, &disk)?;
+    let mut rows = bench.rows(options, &disk)?;
+    let mut names: Vec<_> = brokers.iter().map(|broker| broker.name()).collect();
+    if options.wants("mqtt") {
+        let peers = if options.compare { mqtt::install(workspace)? } else { Vec::new() };
+        names.extend(peers.iter().map(|peer| peer.name));
+        rows.extend(mqtt::measure(&bench, &peers)?);
+    }
     let about = json!({
         "versions": versions.into_iter().collect::<std::collections::BTreeMap<_, _>>(), "quick": options.quick,
         "file_system": kind, "sync_us": disk.sync_us, "sync_p99_us": disk.sync_p99_us, "writer": disk.reports,
     });
-    Ok((rows, about, brokers.iter().map(|broker| broker.name()).collect()))
+    Ok((rows, about, names))
 }
 
 fn build(workspace: &Workspace) -> Result<Programs, String> {

@@ -54,7 +54,8 @@ fn settings(workspace: &Workspace, name: &str) -> Result<Table, String> {
     read_toml(&workspace.root().join("xtask").join("peers").join(name))
 }
 
-fn folder(workspace: &Workspace) -> Result<PathBuf, String> {
+/// The folder for the programs of peers.
+pub(crate) fn folder(workspace: &Workspace) -> Result<PathBuf, String> {
     let folder = workspace.output().join("bench").join("peers");
     std::fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     Ok(folder)

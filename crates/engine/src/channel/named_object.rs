@@ -249,6 +249,7 @@ impl Broker {
     }
 
     fn subscription(&self, conn: ConnId, name: &str, global: bool) -> Result<ObjectKey, Refusal> {
+        crate::session::check_not_session(name)?;
         if global {
             return self.storage.state.find_object(StoreKey(0), &Owner::Global, name).ok_or_else(|| {
                 let text = format!("clients without an id have no durable subscription named '{name}'");

@@ -5,6 +5,7 @@ use crate::channel::reader::{Position, Reader, ReaderKey, Who};
 use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, Expiry, IfOther, LinkNo, Sharing};
 use crate::effect::{Effect, Resolved};
+use crate::session::check_not_session;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -215,6 +216,7 @@ impl Broker {
             return Err(Refusal::new(Code::ClientIdRequired, name, text));
         }
         check_object_name(name)?;
+        check_not_session(name)?;
         let owner = Owner::Client(client);
         let wanted = NamedObjectSettings {
             selector: selector.map(|s| s.source().to_owned()),
@@ -236,6 +238,7 @@ impl Broker {
                 return Ok(key);
             }
             if spec.if_other != IfOther::Redefine {
+                self.storage.state.check_sharing(key, self.user_of(conn))?;
                 self.storage.state.check_taken(key, store, &wanted, spec.if_other)?;
                 return self.take_over(key).map(|()| key);
             }
@@ -257,6 +260,7 @@ impl Broker {
     ) -> Result<ObjectKey, Refusal> {
         let client = self.clients.conns.get(&conn).ok_or_else(connection_gone)?.client.id.clone();
         check_object_name(name)?;
+        check_not_session(name)?;
         let owner = if *global { Owner::Global } else { Owner::Client(client) };
         let persistent = spec.durable.is_some();
         let wanted = NamedObjectSettings {

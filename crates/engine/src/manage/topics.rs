@@ -42,8 +42,10 @@ impl Engine {
             other => {
                 let is_about_rights =
                     matches!(other, Definition::Authority(_) | Definition::Topic(_) | Definition::User(_));
+                let is_user = matches!(other, Definition::User(_));
                 let created = self.storage().define(name, other, made_by)?;
-                if is_about_rights {
+                // A new user has no connections yet, and devices get theirs by the thousand.
+                if is_about_rights && !(is_user && created) {
                     self.broker.review_consumers();
                 }
                 Ok(created)

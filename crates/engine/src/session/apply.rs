@@ -23,8 +23,10 @@ impl Storage {
                 let sessions = &mut self.state.sessions;
                 if let Some(session) = sessions.all.remove(&key) {
                     sessions.by_client.remove(&session.client);
+                    sessions.due.remove(&(session.watched, key));
+                    sessions.bytes -= session.will_bytes();
                     sessions.no_local -= session.filters.values().filter(|options| options.no_local).count();
-                    sessions.filter_bytes -=
+                    sessions.bytes -=
                         session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
                 }
             }
@@ -32,7 +34,9 @@ impl Storage {
             SessionChange::Unsubscribed { filter } => self.drop_filter(key, &filter),
             other => {
                 if let Some(session) = self.state.sessions.all.get_mut(&key) {
+                    self.state.sessions.bytes -= session.will_bytes();
                     session.apply(other);
+                    self.state.sessions.bytes += session.will_bytes();
                 }
             }
         }
@@ -45,7 +49,7 @@ impl Storage {
         *no_local = *no_local + usize::from(options.no_local)
             - usize::from(before.is_some_and(|before| before.no_local));
         if before.is_none() {
-            self.state.sessions.filter_bytes += memory_of(filter);
+            self.state.sessions.bytes += memory_of(filter);
             self.file_session_filter(key, filter, true);
         }
     }
@@ -54,7 +58,7 @@ impl Storage {
         let session = self.state.sessions.all.get_mut(&key);
         let Some(before) = session.and_then(|session| session.filters.remove(filter)) else { return };
         self.state.sessions.no_local -= usize::from(before.no_local);
-        self.state.sessions.filter_bytes -= memory_of(filter);
+        self.state.sessions.bytes -= memory_of(filter);
         self.file_session_filter(key, filter, false);
     }
 
@@ -109,7 +113,7 @@ impl Storage {
 }
 
 /// Whether a subscription is none to topics: the client's adapter reads another place for it.
-fn is_elsewhere(filter: &str) -> bool {
+pub(super) fn is_elsewhere(filter: &str) -> bool {
     ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
 }
 

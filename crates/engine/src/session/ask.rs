@@ -57,7 +57,7 @@ pub enum SessionAsk {
         /// The packet id.
         id: u16,
     },
-    /// The retained publication of a topic is to go. Not answered.
+    /// The retained publication of a topic is to go. Answer: `Forgotten`.
     ForgetRetained {
         /// The topic.
         topic: String,
@@ -120,6 +120,10 @@ pub enum SessionEvent {
         /// Packet ids that the broker has to release.
         owed: Vec<u16>,
     },
+    /// Connections take the client id from each other again and again. `Opened` follows, and the client should wait for it.
+    Contested,
+    /// A retained publication is gone.
+    Forgotten,
     /// The client can't have a session.
     Refused(Refusal),
     /// The session has a queue, and the client may have its messages: give credit.

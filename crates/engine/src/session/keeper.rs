@@ -5,7 +5,8 @@ use crate::client::publish::Facts;
 use crate::command::{Client, ConnId, LinkNo};
 use crate::effect::Effect;
 use crate::session::ask::{OpenSession, SessionAsk, SessionEvent};
-use crate::session::{NEVER, Session};
+use crate::session::Session;
+use crate::session::apply::is_elsewhere;
 use crate::state::State;
 use crate::work::Task;
 use postroad_model::address::{Address, Kind};
@@ -20,6 +21,9 @@ use postroad_record::{Extra, Record, SessionChange, SessionKey, Will};
 pub(super) const LINK: LinkNo = LinkNo(1);
 /// Sessions that are looked at in one turn after a restart, or when their time comes.
 const AT_ONCE: usize = 256;
+/// From so many takeovers on, each within so many milliseconds of the last, two devices seem to have one client id.
+const CONTESTED_FROM: u32 = 3;
+const CONTESTED_MS: u64 = 30_000;
 
 /// Carries out what clients ask of their sessions.
 pub(crate) struct SessionKeeper<'a> {
@@ -77,10 +81,11 @@ impl<'a> SessionKeeper<'a> {
         let Some(client) = self.broker.clients.conns.get(&conn).map(|conn| conn.client.clone()) else {
             return;
         };
-        if let Err(refusal) = self.check_open(conn, &client, open.will.as_deref()) {
+        if let Err(refusal) = self.check_open(conn, &client, &open) {
             return self.tell(conn, SessionEvent::Refused(refusal));
         }
         let found = self.state().sessions.by_client.get(&client.id).copied();
+        let takeovers = found.and_then(|key| self.count_takeover(key, conn, &client)).unwrap_or_default();
         let resumed = found.filter(|&key| self.resume(key, &client, open.clean));
         let present = resumed.is_some();
         let session = resumed.unwrap_or_else(|| SessionKey(self.state().sessions.next));
@@ -93,6 +98,8 @@ impl<'a> SessionKeeper<'a> {
         }
         if let Some(state) = self.session(session) {
             (state.conn, state.lost_by_restart) = (Some(conn), false);
+            state.takeovers = takeovers;
+            state.drops.set(false);
         }
         if let Some(conn) = self.broker.clients.conns.get_mut(&conn) {
             conn.session = Some(session);
@@ -104,8 +111,27 @@ impl<'a> SessionKeeper<'a> {
         self.consume(conn, session);
     }
 
+    /// Counts a connection that takes a session from another one, and slows it down if that happens again and again.
+    fn count_takeover(&mut self, key: SessionKey, conn: ConnId, client: &Client) -> Option<(u32, WallMs)> {
+        let now = self.state().now.wall;
+        let session = self.session(key)?;
+        let (old, (before, at)) = (session.conn?, session.takeovers);
+        let count = if now.saturating_sub(at) < CONTESTED_MS { before.saturating_add(1) } else { 1 };
+        if count == CONTESTED_FROM {
+            let other = &self.broker.clients.conns.get(&old)?.client.address;
+            tracing::warn!(
+                client = %client.id, address = %client.address, %other,
+                "two devices seem to have one client id: their logins are slowed down. Give each an id of its own"
+            );
+        }
+        if count >= CONTESTED_FROM {
+            self.tell(conn, SessionEvent::Contested);
+        }
+        Some((count, now))
+    }
+
     /// Refuses the client id of another user, and a will that the user may not publish.
-    fn check_open(&mut self, conn: ConnId, client: &Client, will: Option<&Will>) -> Result<(), Refusal> {
+    fn check_open(&mut self, conn: ConnId, client: &Client, open: &OpenSession) -> Result<(), Refusal> {
         let sessions = &self.broker.storage.state.sessions;
         let session = sessions.by_client.get(&client.id).and_then(|key| sessions.all.get(key));
         if session.is_some_and(|session| session.user != client.user)
@@ -115,7 +141,10 @@ impl<'a> SessionKeeper<'a> {
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
         }
         self.broker.check_budget(conn, None)?;
-        let Some(will) = will else { return Ok(()) };
+        if session.is_none() && open.expiry > 0 {
+            self.broker.storage.state.check_first_use()?;
+        }
+        let Some(will) = &open.will else { return Ok(()) };
         let address = Address { kind: Some(Kind::Topic), name: will.topic.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Send)?;
         self.broker.storage.state.topic_to_publish(&will.topic).map(|_| ())
@@ -123,8 +152,11 @@ impl<'a> SessionKeeper<'a> {
 
     /// A client comes back to its session. Whether it goes on with it: else it is over.
     fn resume(&mut self, key: SessionKey, client: &Client, clean: bool) -> bool {
+        let has_queue = self.queue_of(key).is_some();
         let Some(session) = self.session(key) else { return false };
-        let goes_on = !clean && session.expiry > 0;
+        // An operator may have deleted its queue. The client must learn that it has to subscribe again.
+        let is_whole = has_queue || session.filters.keys().all(|filter| is_elsewhere(filter));
+        let goes_on = !clean && session.expiry > 0 && is_whole;
         if let Some(old) = session.conn {
             let text = format!("another connection has the client id '{}' now", client.id);
             let refusal = Refusal::new(Code::Stolen, client.id.clone(), text);
@@ -235,13 +267,26 @@ impl<'a> SessionKeeper<'a> {
         if self.broker.check_address(conn, &address, Right::Send).is_ok() {
             self.broker.forget_retained(topic);
         }
+        self.tell(conn, SessionEvent::Forgotten);
     }
 
     /// Sees to it that a session without a connection is looked at when its time comes.
     fn watch(&mut self, key: SessionKey) {
-        let due = self.session(key).and_then(|session| session.due());
-        if let Some(at) = due {
-            self.state().sessions.due.insert((at, key));
+        let Some(session) = self.session(key) else { return };
+        let Some(at) = session.due() else { return };
+        let before = std::mem::replace(&mut session.watched, at);
+        self.state().sessions.due.remove(&(before, key));
+        self.state().sessions.due.insert((at, key));
+        self.set_timer();
+    }
+
+    /// One timer serves all sessions: one for each connection that ever ended would stay for weeks.
+    fn set_timer(&mut self) {
+        let State { sessions, now, .. } = self.state();
+        if let Some(&(at, _)) = sessions.due.first()
+            && (at < sessions.timer || sessions.timer <= now.wall)
+        {
+            sessions.timer = at;
             self.broker.storage.work.wake_at_wall(at, Task::Sessions);
         }
     }
@@ -255,6 +300,7 @@ impl<'a> SessionKeeper<'a> {
                 continue;
             }
             let Some(&(at, key)) = self.state().sessions.due.first().filter(|(at, _)| *at <= now) else {
+                self.set_timer();
                 return false;
             };
             self.state().sessions.due.remove(&(at, key));
@@ -269,7 +315,7 @@ impl<'a> SessionKeeper<'a> {
         let Some(session) = self.session(key).filter(|session| session.conn.is_none()) else { return };
         session.lost_by_restart = true;
         let waits =
-            session.will.as_ref().map(|will| (u64::from(will.delay) * 1_000).max(will.grace_ms.into()));
+            session.will.as_ref().map(|will| (u64::from(will.delay.min(session.expiry)) * 1_000).max(will.grace_ms.into()));
         session.will_due = now.saturating_add(waits.unwrap_or_default());
         if session.left == 0 {
             self.change(key, SessionChange::Left { at: now });
@@ -283,8 +329,7 @@ impl<'a> SessionKeeper<'a> {
             self.publish_will(key);
         }
         let Some(session) = self.session(key) else { return };
-        let ends = session.left.saturating_add(u64::from(session.expiry) * 1_000);
-        if session.expiry != NEVER && session.left != 0 && ends <= now {
+        if session.ends().is_some_and(|ends| ends <= now) {
             tracing::info!(client = %session.client, "the session of a client that did not come back is over");
             return self.end(key);
         }

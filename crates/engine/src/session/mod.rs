@@ -24,6 +24,8 @@ use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
 use postroad_model::id::{ObjectKey, StoreKey, WallMs};
 use postroad_record::{FilterOptions, Owner, SessionKey, Will};
+use postroad_model::refusal::{Code, Refusal};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the object of a session, among those of its client.
@@ -42,10 +44,12 @@ pub(crate) struct Sessions {
     next: u32,
     /// Subscriptions that leave out what their own client published.
     pub(crate) no_local: usize,
-    /// Bytes of all their filters.
-    filter_bytes: u64,
+    /// Bytes of all their filters and wills.
+    bytes: u64,
     /// When something is due for a session without a connection, in wall-clock milliseconds.
     due: BTreeSet<(WallMs, SessionKey)>,
+    /// The time of the timer for the first of them.
+    timer: WallMs,
     /// Sessions that a restart found, whose connections were lost with the last run.
     found: Vec<SessionKey>,
 }
@@ -53,7 +57,7 @@ pub(crate) struct Sessions {
 impl Sessions {
     /// Bytes that all of them take.
     pub(crate) fn memory(&self) -> u64 {
-        self.all.len() as u64 * SESSION + self.filter_bytes
+        self.all.len() as u64 * SESSION + self.bytes
     }
 }
 
@@ -81,6 +85,20 @@ pub(crate) struct Session {
     will_due: WallMs,
     /// The client was lost with the broker, and can do nothing for it.
     lost_by_restart: bool,
+    /// Its time among those that are due.
+    watched: WallMs,
+    /// How often a connection took it from another one lately, and when for the last time.
+    takeovers: (u32, WallMs),
+    /// The operator was told that this connection loses messages of QoS 0.
+    drops: Cell<bool>,
+}
+
+/// Keeps clients of other protocols from the object of a session: there a client id belongs to no user.
+pub(crate) fn check_not_session(name: &str) -> Result<(), Refusal> {
+    if name != OBJECT {
+        return Ok(());
+    }
+    Err(Refusal::new(Code::BadName, name, format!("the name '{name}' is reserved for sessions of MQTT: choose another one")))
 }
 
 /// Bytes that a filter takes.
@@ -89,12 +107,21 @@ const fn memory_of(filter: &str) -> u64 {
 }
 
 impl Session {
+    /// Bytes that its will takes.
+    fn will_bytes(&self) -> u64 {
+        self.will.as_ref().map_or(0, |will| (will.topic.len() + will.message.len()) as u64)
+    }
+
+    /// When it ends, if the client does not come back. After a restart its will waits, though it would end with its connection.
+    fn ends(&self) -> Option<WallMs> {
+        let waits_until = if self.lost_by_restart && self.will.is_some() { self.will_due } else { 0 };
+        (self.left != 0 && self.expiry != NEVER).then(|| self.left.saturating_add(u64::from(self.expiry) * 1_000).max(waits_until))
+    }
+
     /// When something is due, if the client does not come back.
     fn due(&self) -> Option<WallMs> {
-        let ends = (self.left != 0 && self.expiry != NEVER)
-            .then(|| self.left.saturating_add(u64::from(self.expiry) * 1_000));
         let will = (self.will.is_some() && self.will_due != 0).then_some(self.will_due);
-        [ends, will].into_iter().flatten().min().filter(|_| self.conn.is_none())
+        [self.ends(), will].into_iter().flatten().min().filter(|_| self.conn.is_none())
     }
 }
 

@@ -21,6 +21,8 @@ use postroad_record::{FilterOptions, MadeBy, Owner, Record, SessionChange, Sessi
 const FILTERS: usize = 5_000;
 /// Messages that nobody asked to keep wait in a session's queue at most: further ones are left out.
 const UNKEPT: u64 = 10_000;
+/// The same while memory is short.
+const UNKEPT_IF_SHORT: u64 = 8;
 
 impl SessionKeeper<'_> {
     pub(super) fn subscribe(
@@ -96,6 +98,7 @@ impl SessionKeeper<'_> {
         let (client, user, persistent) = (session.client.clone(), session.user.clone(), session.expiry > 0);
         if persistent {
             self.state().check_disk(filter)?;
+            self.state().check_first_use()?;
         }
         let settings = NamedObjectSettings {
             persistent,
@@ -111,7 +114,7 @@ impl SessionKeeper<'_> {
         Ok(())
     }
 
-    fn queue_of(&mut self, key: SessionKey) -> Option<StoreKey> {
+    pub(super) fn queue_of(&mut self, key: SessionKey) -> Option<StoreKey> {
         let state = self.state();
         let object = state.session_object(state.sessions.all.get(&key)?)?;
         state.backlogs.get(&object).copied()
@@ -176,8 +179,7 @@ impl State {
         let Some(session) = sessions.by_client.get(client).and_then(|key| sessions.all.get(key)) else {
             return false;
         };
-        let waiting = || self.backlog(object).map_or(0, |queue| queue.log.len());
-        if !event.durable && (session.conn.is_none() || waiting() >= UNKEPT) {
+        if !event.durable && (session.conn.is_none() || self.is_too_slow(session, object)) {
             return false;
         }
         let is_own = extra.publisher.as_ref() == Some(client);
@@ -189,6 +191,18 @@ impl State {
                 .filters
                 .iter()
                 .any(|(filter, options)| wants(options) && postroad_topics::matches(filter, topic))
+    }
+
+    /// Whether so many messages wait for a client that those of QoS 0 are left out.
+    fn is_too_slow(&self, session: &Session, object: ObjectKey) -> bool {
+        let waiting = self.backlog(object).map_or(0, |queue| queue.log.len());
+        // Publishers of all protocols would wait for this client if its messages filled the memory.
+        let is_short = self.bodies.resident() > self.settings.memory / 4 * 3;
+        let is_slow = waiting >= if is_short { UNKEPT_IF_SHORT } else { UNKEPT };
+        if is_slow && !session.drops.replace(true) {
+            tracing::warn!(client = %session.client, waiting, "a client reads too slowly: messages of QoS 0 for it are dropped");
+        }
+        is_slow
     }
 }
 

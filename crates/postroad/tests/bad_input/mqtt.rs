@@ -68,7 +68,7 @@ fn packets_that_are_none_end_their_connection_and_no_other() {
 fn strangers_are_turned_away() {
     let (broker, address) = start();
     for (bytes, answer) in [
-        (&b"\x10\x0d\x00\x04MQTT\x03\x02\x00\x00\x00\x01a"[..], &b""[..]),
+        (&b"\x10\x0d\x00\x04MQTT\x03\x02\x00\x00\x00\x01a"[..], &b"\x20\x02\x00\x01"[..]),
         (b"\x10\x0c\x00\x04MQTT\x04\x00\x00\x00\x00\x00", b"\x20\x02\x00\x02"),
         (b"GET / HTTP/1.1\r\n\r\n", b""),
         (b"AMQP\x00\x01\x00\x00", b""),
@@ -111,11 +111,14 @@ fn a_packet_id_that_is_used_again_for_another_message_loses_none() {
 fn two_devices_with_one_id_take_turns_and_the_broker_lives() {
     let (broker, address) = start();
     let mut before = connect(address);
-    for _ in 0..20 {
+    let began = std::time::Instant::now();
+    for _ in 0..4 {
         let now = connect(address);
         assert!(is_closed(&mut before));
         before = now;
     }
+    assert!(began.elapsed().as_millis() >= 1_990, "the last two wait for a second each");
+    broker.wait_for("two devices seem to have one client id");
     broker.wait_for("another connection has the client id 'a' now");
     before.write_all(b"\xc0\x00").unwrap();
     assert_eq!(read(&mut before, 2), b"\xd0\x00");

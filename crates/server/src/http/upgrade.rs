@@ -1,4 +1,4 @@
-//! Clients and brokers that come by HTTP and want AMQP or MQTT over WebSocket. They log in by the means of their protocol.
+//! Clients and brokers that come by HTTP and want AMQP, MQTT or STOMP over WebSocket. They log in by the means of their protocol.
 
 use super::ServerInfo;
 use super::errors::ApiError;
@@ -14,16 +14,32 @@ use postroad_model::refusal::{Code, Refusal};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-/// The paths, as links and clients write them, with what is spoken there: the subprotocol has the same name.
-const PATHS: [(&str, Protocol); 3] =
-    [("/ws/amqp", Protocol::Amqp), ("/ws/mqtt", Protocol::Mqtt), ("/mqtt", Protocol::Mqtt)];
+/// The paths, as links and clients write them, with the protocol that is spoken there. `None`: the subprotocol chooses.
+const PATHS: [(&str, Option<Protocol>); 6] = [
+    ("/ws", None),
+    ("/ws/amqp", Some(Protocol::Amqp)),
+    ("/ws/mqtt", Some(Protocol::Mqtt)),
+    ("/mqtt", Some(Protocol::Mqtt)),
+    ("/ws/stomp", Some(Protocol::Stomp)),
+    ("/stomp", Some(Protocol::Stomp)),
+];
+/// The subprotocols, the preferred ones first.
+const SUBPROTOCOLS: [(&str, Protocol); 7] = [
+    ("amqp", Protocol::Amqp),
+    ("mqtt", Protocol::Mqtt),
+    ("mqttv3.1", Protocol::Mqtt),
+    ("v12.stomp", Protocol::Stomp),
+    ("v11.stomp", Protocol::Stomp),
+    ("v10.stomp", Protocol::Stomp),
+    ("stomp", Protocol::Stomp),
+];
 
 /// To who serves clients, and who may come.
 #[derive(Clone)]
 struct Gate {
     sockets: mpsc::UnboundedSender<Upgraded>,
     info: ServerInfo,
-    protocol: Protocol,
+    protocol: Option<Protocol>,
 }
 
 /// The routes at which HTTP connections become connections of other protocols.
@@ -38,9 +54,11 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     if let Some(error) = stranger(&gate.info, &request) {
         return error.into_response();
     }
-    let subprotocol = gate.protocol.as_str();
+    let served = || SUBPROTOCOLS.into_iter().filter(|(_, protocol)| gate.protocol.is_none_or(|only| only == *protocol));
+    let chosen = served().find(|(name, _)| asks(request.headers(), name));
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY);
-    let Some(key) = key.filter(|_| asks(request.headers(), subprotocol)) else {
+    let Some((key, (subprotocol, protocol))) = key.zip(chosen) else {
+        let subprotocol = served().map(|(name, _)| name).collect::<Vec<_>>().join("' or '");
         let path = request.uri().path();
         let text = format!("{path} speaks WebSocket, version 13, with the subprotocol '{subprotocol}'");
         let mut answer = (StatusCode::UPGRADE_REQUIRED, text).into_response();
@@ -52,7 +70,7 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     tokio::spawn(async move {
         match upgraded.await.map(super::connections::into_socket) {
             // A broker that stops serves nobody.
-            Ok(Some(upgraded)) => drop(gate.sockets.send(Upgraded { protocol: gate.protocol, ..upgraded })),
+            Ok(Some(upgraded)) => drop(gate.sockets.send(Upgraded { protocol, ..upgraded })),
             Ok(None) => tracing::error!("a WebSocket has no TCP socket"),
             Err(error) => tracing::debug!(%error, "a client left before it had its WebSocket"),
         }

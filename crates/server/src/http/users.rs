@@ -11,7 +11,7 @@ use super::settings::{drop_name, settings};
 use super::shapes;
 use crate::define::{USERS, user};
 use crate::login::{Listed, Logins, Users};
-use crate::passwords::{keep, random};
+use crate::passwords::{keep, make};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
@@ -88,7 +88,7 @@ pub(super) async fn delete(
     let Response::Deleted { name } = app.admin.change().await.request(request).await? else {
         return Err(ApiError::odd_answer());
     };
-    follow(&app.admin, &app.info.logins).await?;
+    follow_one(&app, &name).await?;
     Ok(Json(shapes::deleted(&name, None)))
 }
 
@@ -112,22 +112,39 @@ async fn define(
     drop_name(name, &mut body)?;
     let mut told = None;
     if let Some(password) = body.get_mut("password") {
-        let text = match password {
-            Value::Null => told.insert(random()).clone(),
-            Value::String(text) if !text.is_empty() => std::mem::take(text),
+        *password = match password.take() {
+            Value::Null => {
+                let (made, kept) = make();
+                told = Some(made);
+                kept.into()
+            }
+            Value::String(text) if !text.is_empty() => {
+                tokio::task::spawn_blocking(move || keep(&text)).await.map_err(|_| ApiError::odd_answer())?.into()
+            }
             _ => return Err(ApiError::bad_value(name, "password", "a password is a text that is not empty")),
         };
-        let kept = tokio::task::spawn_blocking(move || keep(&text)).await;
-        *password = kept.map_err(|_| ApiError::odd_answer())?.into();
     }
     let definition = settings(name, held, &body)?.wrap();
     let view = shown(change.request(Request::PutDefinition { name: name.to_owned(), definition }).await?)?;
-    follow(&app.admin, &app.info.logins).await?;
+    follow_one(app, name).await?;
     let mut answer = shapes::definition(&view);
     if let Some(password) = told {
         answer["password"] = password.into();
     }
     Ok(shapes::defined(view.created, answer))
+}
+
+/// Has logins know a user as it is now.
+async fn follow_one(app: &App, name: &str) -> ApiResult<()> {
+    // Nobody changes it meanwhile: else older settings could come last.
+    let change = app.admin.change().await;
+    let settings = match change.read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() }).await {
+        Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
+        Err(AdminError::Refused(_)) => None,
+        Err(error) => return Err(error.into()),
+    };
+    app.info.logins.know_one(name, settings);
+    Ok(())
 }
 
 /// Has logins know the users that operators made.

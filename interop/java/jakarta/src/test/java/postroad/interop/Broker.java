@@ -25,19 +25,26 @@ final class Broker {
     private final HttpClient http = HttpClient.newHttpClient();
     private final int port;
     private final int httpPort;
+    private final int mqttPort;
     private final Path folder;
     private Process process;
 
     /** Starts a broker that makes queues and channels by first use. */
     Broker() throws IOException, InterruptedException {
+        this("A");
+    }
+
+    Broker(String name) throws IOException, InterruptedException {
         folder = Files.createTempDirectory("postroad-java-");
-        try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0)) {
+        try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
+                ServerSocket third = new ServerSocket(0)) {
+            mqttPort = third.getLocalPort();
             port = first.getLocalPort();
             httpPort = second.getLocalPort();
         }
         Files.writeString(folder.resolve("broker.toml"), """
                 [broker]
-                name = "A"
+                name = "%s"
                 dlq_expose_properties = true
                 [auto_create]
                 enabled = true
@@ -47,7 +54,10 @@ final class Broker {
                 [[listener]]
                 protocol = "http"
                 address = "127.0.0.1:%d"
-                """.formatted(port, httpPort));
+                [[listener]]
+                protocol = "mqtt"
+                address = "127.0.0.1:%d"
+                """.formatted(name, port, httpPort, mqttPort));
         start();
     }
 
@@ -84,6 +94,22 @@ final class Broker {
     /** The client's connection address, without options. */
     String address() {
         return "amqp://127.0.0.1:" + port;
+    }
+
+    /** The address for Paho. */
+    String mqttAddress() {
+        return "tcp://127.0.0.1:" + mqttPort;
+    }
+
+    /** Waits until the broker knows that another one has subscribers of a topic. */
+    void awaitDemand(String topic) throws InterruptedException {
+        eventually(1, () -> {
+            try {
+                return must(call("GET", "/api/v1/network/demand", null)).contains('"' + topic + '"') ? 1 : 0;
+            } catch (InterruptedException interrupted) {
+                throw new AssertionError(interrupted);
+            }
+        });
     }
 
     /** Defines or changes something by REST; `kind` and `name` are a path below the API. */

@@ -1,28 +1,16 @@
 //! QoS 2 from a publisher to a subscriber, each message once and in order, whatever crashes and whatever is cut. Both clients
 //! keep to the specification, and keep their own state.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use bytes::Bytes;
 use postroad_engine::ConnId;
 use postroad_mqtt::{Ack, AckKind, Filter, Packet, Publish, QoS, Subscribe};
 use std::collections::{BTreeMap, BTreeSet};
-use support::{World, connect};
+use crate::Random;
+use crate::bugs::Bug;
+use crate::world::{World, connect};
 
 const MESSAGES: u32 = 30;
 const IDS: u16 = 4;
-
-/// A small generator: the same seed gives the same history.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end
-    }
-}
 
 #[derive(Default)]
 struct Clients {
@@ -117,8 +105,10 @@ fn release(id: u16) -> Packet {
     Packet::Ack(Ack::new(AckKind::PubRel, id))
 }
 
-fn history(seed: u64) {
-    let (mut random, mut world, mut clients) = (Random(seed), World::new(), Clients::default());
+/// Whether each message came once and in order.
+fn history(seed: u64, bug: Bug) -> bool {
+    let (mut random, mut world, mut clients) = (Random(seed), World::new(bug), Clients::default());
+    world.has_few_ids = seed % 4 != 0;
     clients.subscribe_again(&mut world);
     let filter = Filter { filter: "line/+/events".into(), qos: QoS::ExactlyOnce, ..Filter::default() };
     let subscribe = Subscribe { id: 1, filters: vec![filter], properties: None };
@@ -157,10 +147,23 @@ fn history(seed: u64) {
             break;
         }
     }
-    assert_eq!(clients.got, (0..MESSAGES).collect::<Vec<_>>(), "seed {seed}");
+    for _ in 0..MESSAGES {
+        world.turn();
+        clients.read(&mut world);
+    }
+    clients.got.into_iter().eq(0..MESSAGES)
 }
 
 #[test]
 fn each_message_comes_once_and_in_order_whatever_crashes() {
-    (0..25).for_each(history);
+    for seed in 0..200 {
+        assert!(history(seed, Bug::None), "seed {seed}");
+    }
+}
+
+#[test]
+fn each_broken_rule_is_found() {
+    let bugs = [Bug::EarlyPubRec, Bug::EarlyPubRel, Bug::EarlyPubComp, Bug::EarlyResume, Bug::EarlyReuse, Bug::Reuse, Bug::NoOwed, Bug::IdsFromMemory];
+    let hidden: Vec<Bug> = bugs.into_iter().filter(|&bug| (0..1_000).all(|seed| history(seed, bug))).collect();
+    assert_eq!(hidden, []);
 }

@@ -1,15 +1,14 @@
 //! A broker in memory, with the real engine and adapters, and clients that speak MQTT. Steps reach the disk when a test says so, and a
 //! crash takes away the others.
 
-#![allow(dead_code, missing_docs, unreachable_pub, clippy::unwrap_used)]
-
+use crate::bugs::Bug;
 use bytes::{Buf, Bytes, BytesMut};
 use postroad_adapter_mqtt::{Adapter, AdapterConfig, Login};
 use postroad_engine::{
     Command, ConnId, Effect, Engine, Loaded, Now, Output as Steps, Step, StepBytes, Wanted,
 };
 use postroad_model::settings::BrokerSettings;
-use postroad_mqtt::{Connect, Packet, Version, decode};
+use postroad_mqtt::{Connect, Filter, Packet, Properties, Publish, QoS, Subscribe, Version, decode};
 use postroad_record::FramePlace;
 use postroad_wire::Output;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -38,10 +37,13 @@ pub struct World {
     starts: u8,
     /// Everything is on disk at once.
     pub auto_sync: bool,
+    /// Messages to clients have two packet ids, so that each is soon used again.
+    pub has_few_ids: bool,
+    bug: Bug,
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub fn new(bug: Bug) -> Self {
         let settings = BrokerSettings::default();
         let mut world = Self {
             engine: Engine::new(settings.clone(), [1; 16]),
@@ -55,7 +57,7 @@ impl World {
             last_conn: 0,
             now: 1_000,
             starts: 0,
-            auto_sync: true,
+            auto_sync: true, has_few_ids: false, bug,
         };
         world.start();
         world
@@ -121,6 +123,24 @@ impl World {
         std::iter::from_fn(|| self.receive(conn)).collect()
     }
 
+    /// The answer to a CONNECT, also one that is delayed: whether there was a session.
+    pub fn is_present(&mut self, conn: ConnId) -> bool {
+        self.turn();
+        let end = self.ends.get_mut(&conn).unwrap();
+        if end.to_client.is_empty() {
+            end.adapter.deadline(end.adapter.next_deadline().unwrap(), &mut Vec::new());
+            self.turn();
+        }
+        let Some(Packet::ConnAck(answer)) = self.receive(conn) else { panic!("no CONNACK") };
+        answer.session_present
+    }
+
+    /// All messages that the broker has sent.
+    pub fn messages(&mut self, conn: ConnId) -> Vec<Publish> {
+        let message = |packet| if let Packet::Publish(publish) = packet { Some(publish) } else { None };
+        self.received(conn).into_iter().filter_map(message).collect()
+    }
+
     /// Whether the broker has ended a connection.
     pub fn is_closed(&self, conn: ConnId) -> bool {
         self.ends.get(&conn).is_none_or(|end| end.adapter.is_closed())
@@ -128,7 +148,10 @@ impl World {
 
     pub fn handle(&mut self, commands: Vec<Command>) {
         let now = Now { wall: self.now, mono: self.now };
-        commands.into_iter().for_each(|command| self.engine.handle(now, command));
+        for mut command in commands {
+            self.bug.on_command(&mut command);
+            self.engine.handle(now, command);
+        }
     }
 
     /// The broker reads, works and writes until nothing is left to do.
@@ -187,9 +210,9 @@ impl World {
     fn perform(&mut self) -> bool {
         let (mut waiting, mut late, mut commands) = (VecDeque::new(), BTreeSet::new(), Vec::new());
         let mut moved = false;
-        for (after, effect) in std::mem::take(&mut self.held) {
+        for (after, mut effect) in std::mem::take(&mut self.held) {
             let conn = effect.conn();
-            if after > self.durable || conn.is_some_and(|conn| late.contains(&conn)) {
+            if (after > self.durable && !self.bug.is_early(&effect)) || conn.is_some_and(|conn| late.contains(&conn)) {
                 late.extend(conn);
                 waiting.push_back((after, effect));
                 continue;
@@ -199,7 +222,13 @@ impl World {
                 let loaded = wanted.into_iter().map(|wanted| self.read(wanted)).collect();
                 commands.push(Command::Loaded { loaded });
             } else if let Some(end) = conn.and_then(|conn| self.ends.get_mut(&conn)) {
-                end.adapter.effect(effect, &mut commands);
+                let made_up = self.bug.on_effect(&mut effect);
+                if let (true, Effect::Deliver(delivery)) = (self.has_few_ids, &mut effect) {
+                    delivery.event %= 2;
+                }
+                for effect in std::iter::once(effect).chain(made_up) {
+                    end.adapter.effect(effect, &mut commands);
+                }
             }
         }
         self.held = waiting;
@@ -239,4 +268,18 @@ pub fn connect(client: &str) -> Connect {
         password: None,
         properties: None,
     }
+}
+
+/// The same in version 5.
+pub fn connect_with(client: &str, properties: Properties) -> Connect {
+    Connect { version: Version::V5, properties: properties.boxed(), ..connect(client) }
+}
+
+pub fn subscribe(filter: &str, qos: QoS) -> Packet {
+    let filters = vec![Filter { filter: filter.into(), qos, ..Filter::default() }];
+    Packet::Subscribe(Subscribe { id: 1, filters, properties: None })
+}
+
+pub fn publish(topic: &str, payload: &str, qos: QoS) -> Publish {
+    Publish { qos, topic: topic.into(), id: 1, payload: payload.to_owned().into(), ..Publish::default() }
 }

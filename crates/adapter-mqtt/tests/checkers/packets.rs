@@ -1,0 +1,76 @@
+//! Packets that come in one read, and limits that a client sets.
+
+use crate::bugs::Bug;
+use crate::world::{World, connect, connect_with, publish, subscribe};
+use postroad_engine::ConnId;
+use postroad_mqtt::{Ack, AckKind, Disconnect, Packet, Properties, Publish, QoS};
+
+fn subscriber(properties: Properties, filters: &[&str]) -> (World, ConnId) {
+    let mut world = World::new(Bug::None);
+    let conn = world.connect(connect_with("hall", Properties { session_expiry: Some(60), ..properties }));
+    for filter in filters {
+        world.send(conn, &subscribe(filter, QoS::AtLeastOnce));
+        world.turn();
+    }
+    (world, conn)
+}
+
+#[test]
+fn a_client_that_waits_for_nothing_loses_no_message() {
+    let (mut world, hall) = subscriber(Properties::default(), &["a"]);
+    let press = world.connect(connect("press"));
+    (0..3_000).for_each(|_| world.send(press, &Packet::Publish(publish("a", "", QoS::AtMostOnce))));
+    world.send(press, &Packet::Disconnect(Disconnect::default()));
+    assert_eq!(world.messages(hall).len(), 3_000);
+}
+
+#[test]
+fn the_last_acknowledgement_counts() {
+    let (mut world, hall) = subscriber(Properties::default(), &["a"]);
+    world.send(hall, &Packet::Publish(publish("a", "", QoS::AtLeastOnce)));
+    let id = world.messages(hall)[0].id;
+    world.send(hall, &Packet::Ack(Ack::new(AckKind::PubAck, id)));
+    world.send(hall, &Packet::Disconnect(Disconnect::default()));
+    world.turn();
+    let again = world.connect(connect("hall"));
+    assert!(world.is_present(again) && world.messages(again).is_empty());
+}
+
+#[test]
+fn a_retained_message_ends_in_its_turn() {
+    let (mut world, hall) = subscriber(Properties::default(), &[]);
+    for payload in ["on", ""] {
+        world.send(hall, &Packet::Publish(Publish { retain: true, ..publish("a", payload, QoS::AtMostOnce) }));
+    }
+    world.send(hall, &subscribe("a", QoS::AtMostOnce));
+    assert_eq!(world.messages(hall), []);
+}
+
+#[test]
+fn the_receive_maximum_holds_for_all_subscriptions_together() {
+    let limit = Properties { receive_maximum: Some(1), ..Properties::default() };
+    let (mut world, hall) = subscriber(limit, &["a", "$share/one/#", "$share/two/#"]);
+    world.send(hall, &Packet::Publish(publish("a", "", QoS::AtLeastOnce)));
+    for _ in 0..3 {
+        let got = world.messages(hall);
+        assert_eq!(got.len(), 1);
+        world.send(hall, &Packet::Ack(Ack::new(AckKind::PubAck, got[0].id)));
+    }
+}
+
+#[test]
+fn aliases_stand_for_topics_in_both_directions() {
+    let (mut world, hall) = subscriber(Properties { topic_alias_maximum: Some(1), ..Properties::default() }, &["#"]);
+    let message = |(topic, topic_alias)| Publish {
+        id: 0,
+        properties: Properties { topic_alias, ..Properties::default() }.boxed(),
+        ..publish(topic, "", QoS::AtMostOnce)
+    };
+    for sent in [("a", Some(7)), ("b", None), ("", Some(7))] {
+        world.send(hall, &Packet::Publish(message(sent)));
+    }
+    assert_eq!(world.messages(hall), [("a", Some(1)), ("b", None), ("", Some(1))].map(message));
+    world.send(hall, &Packet::Publish(message(("", Some(8)))));
+    world.turn();
+    assert!(world.is_closed(hall));
+}

@@ -1,0 +1,99 @@
+//! Messages to the client, and their outcomes.
+
+use crate::adapter::{Adapter, Progress};
+use crate::fault::{Fault, is_cleared};
+use crate::message::fill;
+use crate::receipts::{Answer, MAX_NAME};
+use crate::subscribe::{Mode, Subscription, Subscriptions};
+use postroad_convert::{Draft, id_text};
+use postroad_engine::{Command, Delivery, LinkNo, Settlement};
+use postroad_stomp::{Frame, Version};
+
+impl Adapter {
+    pub(crate) fn on_delivery(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
+        self.outgoing.take(delivery.message.len());
+        let Some(subscription) = self.subscriptions.all.get_mut(&delivery.link) else { return };
+        if subscription.consumer.is_none() && !delivery.settled {
+            // The subscription ends, and the message goes back.
+            return;
+        }
+        let mut draft = Draft::of(&delivery.message);
+        let number = format!("ack:{}:{}", delivery.link.0, delivery.tag);
+        // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
+        let is_usable = |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
+        let id = draft.message_id.take().map(id_text).filter(is_usable).unwrap_or_else(|| number.clone());
+        let topic = delivery.annotations.topic.as_ref().filter(|_| subscription.is_topic);
+        let destination = topic.map_or_else(|| subscription.destination.clone(), |topic| format!("/topic/{topic}"));
+        let mut frame = Frame::new("MESSAGE").with("subscription", &subscription.id).with("destination", destination).with("message-id", &id);
+        subscription.delivered += 1;
+        if matches!(subscription.mode, Mode::Cumulative | Mode::Single) {
+            subscription.open.insert(delivery.tag, id);
+        }
+        if self.version == Version::V12 && subscription.mode != Mode::Auto {
+            frame = frame.with("ack", number);
+        }
+        subscription.give_credit(commands);
+        fill(&mut frame, delivery, draft);
+        self.write(&frame);
+    }
+
+    /// A browser has seen all messages.
+    pub(crate) fn browsed(&mut self, link: LinkNo) {
+        let Some(Subscription { id, destination, .. }) = self.subscriptions.all.get(&link) else { return };
+        let end = Frame::new("MESSAGE").with("subscription", id).with("destination", destination);
+        self.send(&end.with("message-id", "0").with("browser", "end"));
+    }
+
+    /// ACK and NACK.
+    pub(crate) fn on_ack(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        let txn = self.sending.transaction_of(frame)?;
+        let id = frame.header("id").or_else(|| frame.header("message-id")).ok_or(Fault::Missing("id"))?;
+        let Some((link, last)) = delivery_of(id).or_else(|| self.subscriptions.delivery_with(id, frame.header("subscription"))) else {
+            // It may be finished, or have gone back with its subscription.
+            if !std::mem::replace(&mut self.subscriptions.is_reported, true) {
+                let (peer, client) = (&self.peer_address, &self.client);
+                tracing::warn!(%peer, %client, id, "a client acknowledges a message that it does not hold: that has no effect");
+            }
+            return Ok(Progress::Done);
+        };
+        let Some(subscription) = self.subscriptions.all.get_mut(&link) else { return Ok(Progress::Done) };
+        let Some(consumer) = subscription.consumer else { return Ok(Progress::Done) };
+        if last >= subscription.delivered {
+            return Err(Fault::Unknown("message", id.to_owned()));
+        }
+        if subscription.open.remove(&last).is_none() {
+            return Ok(Progress::Done);
+        }
+        let mut first = last;
+        if subscription.mode == Mode::Cumulative {
+            first = subscription.open.keys().next().map_or(last, |oldest| last.min(*oldest));
+            subscription.open = subscription.open.split_off(&last);
+        }
+        let outcome = match frame.command.as_str() {
+            "ACK" => Settlement::Accepted,
+            _ if is_cleared(frame, "requeue") => Settlement::Rejected { reason: frame.header("message").map(str::to_owned) },
+            _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
+        };
+        // The receipt of a later frame confirms this one, too.
+        commands.push(Command::Settle { consumer, first, last, outcome, confirm: true, txn });
+        subscription.give_credit(commands);
+        Ok(Progress::Asked(Answer::Delivery(link, last)))
+    }
+}
+
+/// The link and the number in an `ack` header.
+fn delivery_of(text: &str) -> Option<(LinkNo, u64)> {
+    let (link, tag) = text.strip_prefix("ack:")?.split_once(':')?;
+    Some((LinkNo(link.parse().ok()?), tag.parse().ok()?))
+}
+
+impl Subscriptions {
+    /// The oldest delivery without an outcome that has this message-id.
+    fn delivery_with(&self, id: &str, subscription: Option<&str>) -> Option<(LinkNo, u64)> {
+        let mut candidates = match subscription {
+            Some(name) => self.link_of(name).map(|link| self.all.range(link..=link))?,
+            None => self.all.range(..),
+        };
+        candidates.find_map(|(link, subscription)| Some((*link, *subscription.open.iter().find(|(_, known)| *known == id)?.0)))
+    }
+}

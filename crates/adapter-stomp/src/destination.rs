@@ -1,0 +1,74 @@
+//! Destinations as clients write them, and the temporary queues and topics of a connection.
+
+use crate::adapter::Adapter;
+use crate::fault::{Fault, required};
+use crate::receipts::MAX_NAME;
+use postroad_convert::Destination;
+use postroad_engine::{Command, ProducerTarget, Resolved, TemporaryNode};
+use postroad_stomp::Frame;
+use std::collections::BTreeMap;
+
+pub(crate) const TEMP_QUEUE: &str = "/temp-queue/";
+const TEMP_TOPIC: &str = "/temp-topic/";
+
+/// The temporary destinations of a connection, by the client's names.
+#[derive(Debug, Default)]
+pub(crate) struct Destinations {
+    temporary: BTreeMap<String, Destination>,
+    /// The one that the engine is making.
+    asked: Option<String>,
+}
+
+impl Destinations {
+    /// Where a header of a frame leads. A plain name is a queue, unless the frame says otherwise in the words of Artemis.
+    pub(crate) fn find(&self, frame: &Frame, header: &'static str) -> Result<Destination, Fault> {
+        let text = required(frame, header)?;
+        if let Some(temporary) = self.temporary.get(text) {
+            return Ok(temporary.clone());
+        }
+        for (prefix, is_queue) in [("/queue/", true), ("/amq/queue/", true), ("/topic/", false)] {
+            if let Some(name) = text.strip_prefix(prefix).filter(|name| !name.is_empty()) {
+                return Ok(Destination { name: name.to_owned(), is_queue });
+            }
+        }
+        if text.is_empty() || text.starts_with('/') {
+            return Err(Fault::value(header, text, "write /queue/NAME or /topic/NAME"));
+        }
+        let kind = frame.header("destination-type").or_else(|| frame.header("subscription-type"));
+        let is_topic = header == "destination" && kind == Some("MULTICAST");
+        Ok(Destination { name: text.to_owned(), is_queue: !is_topic })
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.asked.is_some()
+    }
+
+    pub(crate) fn made(&mut self, resolved: Resolved) {
+        let made = Destination { name: resolved.address, is_queue: resolved.is_queue };
+        self.temporary.extend(self.asked.take().map(|name| (name, made)));
+    }
+}
+
+/// A destination as clients write it.
+pub(crate) fn text_of(to: &Destination) -> String {
+    format!("/{}/{}", if to.is_queue { "queue" } else { "topic" }, to.name)
+}
+
+impl Adapter {
+    /// Asks for a temporary destination that a frame names for the first time; whether there is one. A producer that is never
+    /// closed makes it, so it lives as long as the connection.
+    pub(crate) fn make_temporary(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> bool {
+        let is_new = |name: &&str| {
+            (name.starts_with(TEMP_QUEUE) || name.starts_with(TEMP_TOPIC))
+                && name.len() <= MAX_NAME
+                && !self.destinations.temporary.contains_key(*name)
+        };
+        let mut named = ["destination", "reply-to"].into_iter().filter_map(|header| frame.header(header));
+        let Some(name) = named.find(is_new) else { return false };
+        self.destinations.asked = Some(name.to_owned());
+        let node = TemporaryNode { private: true, is_topic: name.starts_with(TEMP_TOPIC), ..TemporaryNode::default() };
+        let (link, target) = (self.subscriptions.next_link(), ProducerTarget::Temporary(node));
+        commands.push(Command::OpenProducer { conn: self.conn, link, target });
+        true
+    }
+}

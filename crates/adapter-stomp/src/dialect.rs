@@ -1,0 +1,75 @@
+//! The headers with which programs for ActiveMQ, Artemis and RabbitMQ describe a subscription.
+
+use crate::fault::{Fault, is_cleared, is_set, number};
+use postroad_convert::Destination;
+use postroad_engine::{ConsumerSource, ConsumerSpec, Sharing};
+use postroad_model::address::{Address, Kind};
+use postroad_stomp::Frame;
+
+/// Messages that a subscription may have without an outcome: at most, and if the client does not say how many.
+const PREFETCH: u64 = 1_000;
+
+/// The name of a durable subscription, as ActiveMQ and Artemis have it.
+pub(crate) fn durable_name(frame: &Frame) -> Option<&str> {
+    let names = ["durable-subscription-name", "durable-subscriber-name", "activemq.subscriptionName"];
+    names.into_iter().find_map(|name| frame.header(name))
+}
+
+/// Whether a frame means a durable subscription, as RabbitMQ has it.
+pub(crate) fn is_durable_queue(frame: &Frame) -> bool {
+    (is_set(frame, "durable") || is_set(frame, "persistent")) && is_cleared(frame, "auto-delete")
+}
+
+/// The name of the queue that RabbitMQ would make for a subscription to a topic, if other connections can find it.
+pub(crate) fn queue_name(frame: &Frame, user: &str) -> Option<String> {
+    let made = || Some(format!("{user}/{}{}", frame.header("id")?, frame.header("destination")?));
+    frame.header("x-queue-name").map(str::to_owned).or_else(|| made().filter(|_| is_durable_queue(frame)))
+}
+
+/// Messages that a subscription may have without an outcome.
+pub(crate) fn prefetch(frame: &Frame) -> Result<u64, Fault> {
+    // For RabbitMQ 0 means no limit. Artemis counts bytes, and 0 means one message at a time.
+    let rabbit = number(frame, &["prefetch-count"])?.filter(|count| *count > 0);
+    let artemis = (frame.header("consumer-window-size") == Some("0")).then_some(1);
+    Ok(number(frame, &["activemq.prefetchSize"])?.or(rabbit).or(artemis).unwrap_or(PREFETCH).clamp(1, PREFETCH))
+}
+
+/// The consumer that a SUBSCRIBE asks for. `is_nameless`: the client has no id of its own.
+pub(crate) fn consumer(frame: &Frame, from: &Destination, user: &str, is_nameless: bool) -> Result<ConsumerSpec, Fault> {
+    if is_set(frame, "activemq.exclusive") {
+        return Err(Fault::value("activemq.exclusive", "true", "leave it out, and give the queue the setting exclusive = true"));
+    }
+    let mut spec = ConsumerSpec {
+        selector: frame.header("selector").map(str::to_owned),
+        no_local: is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
+        browse: is_set(frame, "browser"),
+        priority: number(frame, &["activemq.priority", "x-priority"])?.unwrap_or(0),
+        ..ConsumerSpec::new(ConsumerSource::Address(address_of(from)?))
+    };
+    if let Some(name) = durable_name(frame) {
+        spec.durable = Some(name.to_owned());
+        spec.sharing = is_set(frame, "shared").then(|| Sharing { name: name.to_owned(), global: is_nameless });
+        if is_nameless && spec.sharing.is_none() {
+            return Err(Fault::Nameless);
+        }
+    } else if !from.is_queue {
+        let name = queue_name(frame, user);
+        if is_durable_queue(frame) {
+            spec.durable = Some(name.clone().ok_or(Fault::Missing("id"))?);
+        }
+        spec.sharing = name.map(|name| Sharing { name, global: true });
+    }
+    Ok(spec)
+}
+
+fn address_of(Destination { name, is_queue }: &Destination) -> Result<Address, Fault> {
+    if *is_queue {
+        return Ok(Address::parse(name, Some(Kind::Queue))?);
+    }
+    // Here they would be ordinary characters, and the subscriber would wait in vain.
+    if name != "#" && name.split('.').any(|level| matches!(level, "*" | ">" | "#")) {
+        let advice = "separate levels with /, and write + for one level and # for any number of levels";
+        return Err(Fault::value("destination", name, advice));
+    }
+    Ok(Address::parse(&format!("topic://{name}"), None)?)
+}

@@ -1,0 +1,51 @@
+//! Reasons to refuse a frame, and headers that are read with them.
+
+use postroad_model::refusal::Refusal;
+use postroad_stomp::Frame;
+use std::str::FromStr;
+
+/// Why a frame can't be carried out.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Fault {
+    #[error("'{0}' is no command of a client")]
+    Command(String),
+    #[error("the header '{0}' is missing")]
+    Missing(&'static str),
+    #[error("the header '{name}' can't be '{value}': {advice}")]
+    Value { name: &'static str, value: String, advice: &'static str },
+    #[error("there is no {0} '{1}'")]
+    Unknown(&'static str, String),
+    #[error("the {0} '{1}' exists already")]
+    Exists(&'static str, String),
+    #[error("a durable subscription needs the header 'client-id' in CONNECT: without it nobody finds the subscription again")]
+    Nameless,
+    #[error("{}", .0.message)]
+    Refused(#[from] Refusal),
+}
+
+impl Fault {
+    pub(crate) fn value(name: &'static str, value: &str, advice: &'static str) -> Self {
+        Self::Value { name, value: postroad_model::name::shorten(value), advice }
+    }
+}
+
+/// A header that the frame must have.
+pub(crate) fn required<'a>(frame: &'a Frame, name: &'static str) -> Result<&'a str, Fault> {
+    frame.header(name).ok_or(Fault::Missing(name))
+}
+
+/// The number in the first of these headers that the frame has.
+pub(crate) fn number<T: FromStr>(frame: &Frame, names: &[&'static str]) -> Result<Option<T>, Fault> {
+    let Some((name, text)) = names.iter().find_map(|&name| Some((name, frame.header(name)?))) else { return Ok(None) };
+    text.trim().parse().map(Some).map_err(|_| Fault::value(name, text, "write a whole number within its range"))
+}
+
+/// Whether a header says `true`. Programs in Python write `True`.
+pub(crate) fn is_set(frame: &Frame, name: &str) -> bool {
+    frame.header(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+/// Whether a header says `false`.
+pub(crate) fn is_cleared(frame: &Frame, name: &str) -> bool {
+    frame.header(name).is_some_and(|value| value.eq_ignore_ascii_case("false"))
+}

@@ -1,0 +1,153 @@
+"""Many devices with secrets and rights of their own, and devices that do harm (docs/behaviour/mqtt.md)."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import resource
+import socket
+import time
+
+import pytest
+
+from harness import Refused, eventually, proves
+from harness.mqtt import Device
+
+DEVICES = int(os.environ.get("POSTROAD_DEVICES", "15000"))
+FLEET = """
+[limits]
+max_connections = 16000
+login_timeout = "2m"
+[security]
+mode = "secure"
+[[user]]
+name = "root"
+password = "r"
+[[topic]]
+name = "dev"
+[[authority]]
+topic = "dev"
+who = "group:devices"
+own = true
+allow = ["send", "receive"]
+"""
+
+
+def text(words):
+    return len(words).to_bytes(2, "big") + words.encode()
+
+
+def packet(kind, body):
+    """A packet of MQTT 3.1.1 with less than 128 bytes. A thread of Paho for each device would be too much."""
+    assert len(body) < 128
+    return bytes([kind, len(body)]) + body
+
+
+def read(line, length):
+    got = b""
+    while len(got) < length and (more := line.recv(length - len(got))):
+        got += more
+    return got
+
+
+def make_secrets(broker, names):
+    """A user for each name: their secrets."""
+    headers = {"Authorization": "Basic " + base64.b64encode(b"root:r").decode(), "Content-Type": "application/json"}
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", broker.http_port, timeout=60)) as line:
+        for name in names:
+            line.request("PUT", f"/api/v1/users/{name}", b'{"groups": ["devices"]}', headers)
+            yield name, json.load(line.getresponse())["password"]
+
+
+@contextlib.contextmanager
+def connected(broker, secrets, present):
+    """All devices log in, 200 at a time, each with a will: their sockets."""
+    with contextlib.ExitStack() as stack:
+        lines, names = {}, list(secrets)
+        for first in range(0, len(names), 200):
+            for name in names[first:first + 200]:
+                line = lines[name] = stack.enter_context(socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=120))
+                # A reset leaves no port in TIME_WAIT, where later tests would miss it.
+                line.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01" + bytes(7))
+                said = (name, f"dev/{name}/lost", "x", name, secrets[name])
+                line.sendall(packet(0x10, text("MQTT") + b"\x04\xcc\x0e\x10" + b"".join(map(text, said))))
+            for name in names[first:first + 200]:
+                assert read(lines[name], 4) == bytes([0x20, 2, present, 0]), name
+        yield lines
+
+
+def test_all_devices_are_back_after_a_kill(make_broker):
+    _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if files < DEVICES + 1_500:
+        pytest.skip(f"a process may have only {files} open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    broker = make_broker(FLEET + '[[queue]]\nname = "LOST"\n[[subscription]]\nname = "s"\ntopic = "dev/+/lost"\nto = "LOST"')
+    broker.api.login = ("root", "r")
+    began = time.monotonic()
+    secrets = dict(make_secrets(broker, (f"d{number}" for number in range(DEVICES))))
+    print(f"{DEVICES} users are made in {time.monotonic() - began:.1f} s")
+    with connected(broker, secrets, present=False) as lines:
+        for name, line in lines.items():
+            topic = text(f"dev/{name}/in")
+            line.sendall(packet(0x82, b"\0\1" + topic + b"\1") + packet(0x32, topic + b"\0\2kept"))
+        for name, line in lines.items():
+            assert b"\x40\x02\0\2" in read(line, 5 + 4 + 17 + len(name)), name
+        broker.kill()
+    began = time.monotonic()
+    broker.start()
+    print(f"the broker is back after {time.monotonic() - began:.1f} s")
+    with connected(broker, secrets, present=True) as lines:
+        for name, line in lines.items():
+            assert read(line, 17 + len(name)) == packet(0x3A, text(f"dev/{name}/in") + b"\0\2kept")
+        print(f"all devices have their messages after {time.monotonic() - began:.1f} s")
+        assert broker.depth("LOST", "queues") == 0
+        lines["d0"].close()
+        eventually(lambda: broker.depth("LOST", "queues"), 1)
+        broker.kill()
+    proves("MQTT-15")
+
+
+def test_a_device_has_its_own_topics_and_its_own_session(make_broker):
+    broker = make_broker(FLEET)
+    broker.api.login = ("root", "r")
+    secrets = dict(make_secrets(broker, ["press", "saw"]))
+    press, saw = (Device(broker.mqtt_port, name, clean=False, expiry=60, user=name, password=secrets[name]) for name in secrets)
+    press.connect(), saw.connect()
+    assert press.subscribe("dev/press/#", "dev/saw/#", "dev/+/in") == [2, 135, 135]
+    saw.publish("dev/press/in", "forged", qos=1)
+    press.publish("dev/press/in", "own")
+    assert press.take(1) == ["own"]
+    press.leave()
+    with pytest.raises(Refused):
+        broker.connect("press", user="saw", password=secrets["saw"]).receiver("topic://dev/saw/#", name="$mqtt", durable=True)
+    assert press.connect()
+    # A right that is taken away ends at once, for the topic of the last message too.
+    root = Device(broker.mqtt_port, "root", user="root", password="r")
+    root.connect()
+    root.subscribe("dev/saw/out")
+    saw.publish("dev/saw/out", "allowed")
+    broker.api.must("PATCH", "users", "saw", body={"groups": []})
+    saw.publish("dev/saw/out", "refused", qos=1)
+    root.publish("dev/saw/out", "last")
+    assert root.take(2) == ["allowed", "last"]
+    broker.api.must("DELETE", "users", "saw")
+    assert saw.ended.get(timeout=15) is not None
+    for device in (press, saw, root):
+        device.leave()
+    proves("MQTT-14")
+
+
+def test_a_client_that_never_reads_holds_up_nobody(make_broker):
+    broker = make_broker('[limits]\nmemory = "16MiB"')
+    with socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=15) as deaf:
+        deaf.sendall(packet(0x10, text("MQTT") + b"\x04\x02\0\0" + text("deaf")) + packet(0x82, b"\0\1" + text("#") + b"\0"))
+        assert len(read(deaf, 9)) == 9
+        device = Device(broker.mqtt_port, "press")
+        device.connect()
+        device.subscribe("a")
+        for _ in range(500):
+            device.publish("a", bytes(100_000), qos=0)
+            device.receive()
+        eventually(lambda: broker.log.read_text().count("messages of QoS 0 for it are dropped"), 1)
+        device.leave()
