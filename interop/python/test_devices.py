@@ -151,3 +151,33 @@ def test_a_client_that_never_reads_holds_up_nobody(make_broker):
             device.receive()
         eventually(lambda: broker.log.read_text().count("messages of QoS 0 for it are dropped"), 1)
         device.leave()
+
+
+def test_unfinished_packets_of_all_clients_have_a_limit(make_broker):
+    broker = make_broker('[limits]\nmemory = "16MiB"')
+    mqtt = packet(0x10, text("MQTT") + b"\x04\x02\0\0" + text("")) + b"\x30\x80\x80\xf0\x01"
+    with contextlib.ExitStack() as stack:
+        for port, begin, what in [(broker.mqtt_port, mqtt, "packets"), (broker.stomp_port, b"CONNECT\n\n\0SEND\n\n", "frames")]:
+            for _ in range(3):
+                with contextlib.suppress(ConnectionError):
+                    stack.enter_context(socket.create_connection(("127.0.0.1", port))).sendall(begin + b"x" * 3_500_000)
+            eventually(lambda: f"unfinished {what} of all clients" in broker.log.read_text())
+        device = Device(broker.mqtt_port)
+        device.connect()
+        device.publish("a", "small ones pass")
+        device.leave()
+
+
+def test_leaving_in_order_is_no_failed_attempt_and_a_will_has_the_limits_of_topics(broker):
+    broker.queues("Q", max_delivery_attempts=1)
+    broker.connect().sender("Q").send("1", durable=True)
+    for _ in range(3):
+        device = Device(broker.mqtt_port)
+        device.paho.manual_ack_set(True)
+        device.connect()
+        device.subscribe("$queue/Q")
+        assert device.take(1) == ["1"]
+        device.leave()
+    device = Device(broker.mqtt_port, will={"topic": "a/" * 300})
+    assert device.try_connect()[1].value == 0x90
+    device.leave()

@@ -3,6 +3,8 @@
 import pytest
 
 from harness import eventually, proves
+from test_topics import command
+from test_topics_links import known
 
 USERS = """
 [[user]]
@@ -34,6 +36,34 @@ def why_not(broker, queue, link):
     """Why a link carries nothing of a queue; None if it does."""
     routes = broker.api.must("GET", "network", "routes", queue)["items"]
     return next(route["reason"] for route in routes if route["link"] == link) or None
+
+
+def test_a_topic_is_withheld_from_a_neighbour_that_is_not_back_after_a_restart(pair):
+    a, b = pair
+    for name, string, word in (("news", "news", "allow"), ("secret", "news/secret", "deny")):
+        b.api.must("PUT", "topics", name, body={"topic_string": string})
+        b.let(name, topic=name, **{word: ["receive"]})
+    reader = a.connect("reader").receiver("topic://news/#", credit=10, durable=True)
+    known(b, "news/#", "A")
+    a.api.must("POST", "links", "B", "stop")
+    b.restart("stop")
+    for name in ("secret", "open"):
+        b.client().sender(f"topic://news/{name}").send(name, durable=True)
+    a.api.must("POST", "links", "B", "start")
+    assert reader.receive(30).body == "open"
+
+
+def test_a_neighbour_answers_commands_and_links_as_its_user(pair):
+    a, b = pair
+    b.api.must("PUT", "streams", "Sport", body={})
+    b.let("stream", queue="Sport", allow=["send"])
+    b.let("topic", topic="Sport", allow=["send"])
+    answers, results = b.client().receiver(None, dynamic=True), b.client().receiver("topic://Sport/#")
+    a.connect().sender(answers.address).send("answer")
+    a.connect().sender("Sport@B").send(command("Publish", b"2-1", Topic="Results"))
+    assert (answers.receive().body, bytes(results.receive().body)) == ("answer", b"2-1")
+    b.let("out", deny=["link"])
+    eventually(lambda: a.link_state("B") != "running")
 
 
 def test_messages_for_queues_that_a_neighbour_may_not_send_to_are_dead_letters(pair):

@@ -344,3 +344,46 @@ def test_a_message_with_an_address_of_its_own_gets_no_reports_where_its_user_may
     with pytest.raises(Refused) as refusal:
         relay.send(1, address="queue:///OPEN?report=coa", reply_to="CLOSED")
     assert refusal.value.reason == "NOT_AUTHORIZED"
+
+
+@pytest.mark.parametrize("topic", ["hr", "hr/#"])
+def test_a_client_id_gives_no_power_over_the_subscription_of_another_user(site, topic):
+    site.channels("hr")
+    site.let("hr", topic="hr", who="user:ann", allow=["receive"])
+    site.let("sport", topic="SPORT", who="user:bob", allow=["receive"])
+
+    def durable(user, address):
+        return site.connect("cid", user=user, password=user[0]).receiver(f"topic://{address}", name="S", durable=True)
+
+    durable("ann", topic).detach()
+    site.client("root").sender("hr").send(1)
+    with pytest.raises(Refused) as refusal:
+        durable("bob", "Sport/#")
+    assert refusal.value.reason == "NOT_AUTHORIZED"
+    assert durable("ann", topic).receive().body == 1
+
+
+def test_commands_find_no_way_around_an_entry_that_denies(site):
+    site.queues("PAY", "ANSWERS")
+    for name, place in enumerate([{"queue": ">"}, {"topic": "SPORT"}]):
+        site.let(f"yes{name}", who="user:ann", allow=["send", "receive"], **place)
+    for name, place in enumerate([{"queue": "PAY"}, {"topic": "SECRET"}]):
+        site.let(f"no{name}", who="user:ann", deny=["send"], **place)
+    for topic in ("Sport/a", "Sport/Secret"):
+        site.client("root").sender(f"topic://{topic}").send(topic, properties={"retain_publication": True})
+    ann = site.client("ann")
+    answers = ann.receiver("ANSWERS")
+    ann.sender(CONTROL).send(command("RegSub", Topic="Sport/a", QName="PAY", QMgrName="A"), reply_to="ANSWERS")
+    assert b"3081" in bytes(answers.receive().body)
+    ann.sender(CONTROL).send(command("DeletePub", Topic="Sport/#"), reply_to="ANSWERS")
+    answers.receive()
+    assert subscribe(site, "root", "Sport/#").receive().body == "Sport/Secret"
+
+
+def test_settings_lead_no_messages_where_their_manager_may_not_send(site):
+    site.queues("CLOSED", "ann.dead")
+    site.let("own", queue="ann.>", who="user:ann", allow=["manage", "send", "view"])
+    site.api.login = ("ann", "a")
+    for setting in ("expiry_queue", "dead_event_store", "dead_letter_queue"):
+        assert site.api.call("PUT", "queues", "ann.q", body={setting: "CLOSED"}).code == "NOT_AUTHORIZED"
+        site.queues("ann.q", **{setting: "ann.dead"})

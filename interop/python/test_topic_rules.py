@@ -346,3 +346,37 @@ def test_wildcards_are_not_published_by_any_way(broker):
     assert broker.cli("publish", "a/#", "1", "--url", broker.url).returncode != 0
     sender(client, "a/b").send("first")
     assert everything.receive().body == "first"
+
+
+def test_no_subscription_publishes_for_ever(broker):
+    broker.queues("ANSWERS")
+    client = broker.connect()
+    assert broker.api.call("PUT", "subscriptions", "s", body={"topic": "a/#", "to": "topic://b"}).code == "BAD_VALUE"
+    client.sender(DEFAULT).send(command("RegSub", Topic="a/#", QName="topic://b"), reply_to="ANSWERS")
+    assert b"3076" in answer(client)
+    broker.channels("t")
+    broker.queues("q", ttl="10ms", dead_event_store="t")
+    broker.api.must("PUT", "subscriptions", "s", body={"topic": "t", "to": "q"})
+    sender(client, "t").send(1)
+    assert client.receiver("DLQ").receive(30).annotations["x-opt-postroad-dl-reason"] == "ROUTE_LOOP"
+
+
+def test_a_subscription_goes_on_when_its_topic_gets_a_channel(broker):
+    client = broker.connect("cid")
+    receiver(client, "t", name="S", durable=True).detach()
+    sender(client, "t").send(1, durable=True)
+    broker.channels("t")
+    sender(client, "t").send(2, durable=True)
+    assert receiver(broker.connect("cid"), "t", name="S", durable=True).accept(2) == [1, 2]
+
+
+def test_a_dead_letter_of_a_subscription_goes_back_to_its_queue_alone(broker):
+    broker.channels("t")
+    broker.object("t", "o")
+    broker.api.must("PUT", "subscriptions", "s", body={"topic": "t", "to": "LATE"})
+    sender(broker.connect(), "t").send(1)
+    eventually(lambda: broker.depth("DLQ", "queues"), 1)
+    broker.cli("dlq", "forward", "t::o", "--all")
+    broker.queues("LATE")
+    broker.cli("dlq", "retry", "--all")
+    assert broker.depths("t", "queue:LATE", "queue:DLQ") == [1, 1, 0]

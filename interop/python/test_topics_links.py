@@ -137,7 +137,7 @@ def test_each_subscriber_in_a_mesh_gets_one_copy_though_a_link_is_cut(make_netwo
     for subscriber in subscribers:
         assert subscriber.accept(100) == list(range(100))
     eventually(lambda: mesh.crossed("BA", "BE"), [100, 100])
-    eventually(lambda: sum(mesh.crossed("CD", "ED")), 100)
+    assert max(mesh.crossed("BC", "CD", "ED")) <= 100
     for first in range(100, 400, 100):
         sender.send_all(range(first, first + 100), durable=True)
         mesh.lines["DE"].cut()
@@ -145,3 +145,88 @@ def test_each_subscriber_in_a_mesh_gets_one_copy_though_a_link_is_cut(make_netwo
         assert sorted(subscriber.accept(300, timeout=60)) == list(range(100, 400))
         subscriber.nothing(0.1)
     proves("network:5.22")
+
+
+def subscriber(broker, topic="news/#", **options):
+    return broker.connect("reader").receiver(topic, credit=1_000, capability="topic", name="S", **options)
+
+
+def publish(broker, *bodies, topic="news/a", durable=True):
+    broker.connect().sender(topic, capability="topic").send_all(bodies, durable=durable)
+
+
+def test_a_publication_comes_once_by_all_ways(make_broker):
+    a, b, c = linked(make_broker, "A", "B", "C")
+    a.link(c)
+    subscribers = [subscriber(broker, durable=True) for broker in (a, b, c)]
+    for one, other in ((a, "B"), (a, "C"), (b, "C"), (c, "B")):
+        known(one, "news/#", other)
+    publish(a, 1, durable=False)
+    publish(a, 2)
+    assert [each.accept(2) for each in subscribers] == [[1, 2]] * 3
+    a.api.must("POST", "links", "C", "stop")
+    publish(a, 3)
+    assert [each.accept(1, timeout=30) for each in subscribers] == [[3]] * 3
+    a.api.must("POST", "links", "C", "start")
+    eventually(lambda: a.link_state("C"), "running")
+    publish(a, 4)
+    for each in subscribers:
+        assert each.accept(1) == [4]
+        each.nothing()
+    proves("HI-8")
+
+
+def test_publications_wait_for_a_distant_broker_through_restarts_of_all_others(make_broker):
+    a, b, c = linked(make_broker, "A", "B", "C")
+    subscriber(c, durable=True).detach()
+    known(a, "news/#", "C")
+    c.kill()
+    for number, (broker, how) in enumerate([(a, "stop"), (b, "stop"), (a, "kill"), (b, "kill")]):
+        broker.restart(how)
+        publish(a, 2 * number)
+        eventually(lambda: a.link_state("B"), "running")
+        publish(a, 2 * number + 1)
+    back = subscriber(c.start(), durable=True)
+    assert back.accept(8, timeout=30) == list(range(8))
+    # The subscription ends while A does not listen.
+    a.kill()
+    back.close()
+    a.start()
+    eventually(lambda: a.api.must("GET", "topic-strings", "news/a", "subscriptions")["items"], [], within=60)
+    proves("HI-9")
+
+
+def test_a_stream_passes_a_broker_that_does_not_have_it(make_broker):
+    a, _, c = linked(make_broker, "A", "B", "C")
+    a.api.must("PUT", "streams", "Sport", body={"topic_string": "xyz"})
+    c.api.must("PUT", "streams", "Sport", body={"topic_string": "games/sport"})
+    there = subscriber(c, "games/sport/#")
+    known(a, "$stream/Sport/#", "C")
+    publish(a, 1, topic="xyz/Soccer")
+    assert there.receive().annotations["x-opt-postroad-topic"] == "games/sport/Soccer"
+
+
+def test_a_wildcard_does_not_change_what_a_defined_channel_gets(make_broker):
+    a, b = linked(make_broker, "A", "B")
+    a.channels("o", "copy")
+    b.channels("o")
+    a.join("o", "o@B", filter="region = 'EU'")
+    a.join("o", "copy")
+    everything = subscriber(b, "#")
+    known(a, "#", "B")
+    for region in ("US", "EU"):
+        a.connect().sender("o").send(region, properties={"region": region}, durable=True)
+    got = sorted((message.annotations["x-opt-postroad-topic"], message.body) for message in everything.take(4))
+    assert got == [("copy", "EU"), ("copy", "US"), ("o", "EU"), ("o", "US")]
+    eventually(lambda: [message.body for message in b.contents("o")], ["EU"])
+    everything.nothing()
+
+
+def test_subscriptions_of_two_brokers_do_not_feed_each_other_for_ever(make_broker):
+    a, b = linked(make_broker, "A", "B")
+    for broker, other in ((a, "B"), (b, "A")):
+        broker.api.must("PUT", "topics", "t", body={"scope": "broker"})
+        broker.channels("t")
+        broker.api.must("PUT", "subscriptions", "s", body={"topic": "t", "to": f"t@{other}"})
+    publish(a, 1, topic="t")
+    assert a.connect().receiver("DLQ").receive(30).annotations["x-opt-postroad-dl-reason"] == "ROUTE_LOOP"

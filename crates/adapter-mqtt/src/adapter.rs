@@ -11,7 +11,7 @@ use postroad_engine::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent}
 use postroad_model::login::LoginRequest;
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{Ack, AckKind, DecodeError, Disconnect, Packet, Properties, Version, decode, reason};
-use postroad_wire::{Outgoing, Output};
+use postroad_wire::{Outgoing, Output, Share};
 use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it.
@@ -40,6 +40,7 @@ pub struct Adapter {
     pub(crate) early: Vec<Packet>,
     /// Nothing is sent before this time, because two devices take a client id from each other.
     pub(crate) quiet_until: Option<u64>,
+    unfinished: Share,
     pub(crate) out: Outbox,
     pub(crate) publishing: Publishing,
     pub(crate) delivering: Delivering,
@@ -56,6 +57,7 @@ impl Adapter {
         Self {
             conn,
             patience: config.open_timeout_ms,
+            unfinished: Share::of(&config.unfinished),
             config,
             peer_address,
             version: Version::default(),
@@ -86,6 +88,13 @@ impl Adapter {
                 }
                 Err(error) => self.misbehaved(error, commands),
             }
+        }
+        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len()) {
+            self.end_for(
+                reason::QUOTA_EXCEEDED,
+                "unfinished packets of all clients fill their memory",
+                commands,
+            );
         }
         if self.stage.is_known() {
             self.heard = now_ms;
@@ -254,7 +263,10 @@ impl Adapter {
         if self.next_deadline().is_none_or(|deadline| now_ms < deadline) {
             return;
         }
-        if self.quiet_until.take().is_some() || self.is_clogged() || matches!(self.stage, Stage::Opening { .. }) {
+        if self.quiet_until.take().is_some()
+            || self.is_clogged()
+            || matches!(self.stage, Stage::Opening { .. })
+        {
             // Time in which nothing is read does not count.
             self.heard = now_ms;
             return;

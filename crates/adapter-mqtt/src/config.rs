@@ -1,5 +1,8 @@
 //! The settings of an adapter: facts about its broker, and limits for its clients.
 
+use postroad_wire::Budget;
+use std::sync::Arc;
+
 /// The settings of an MQTT protocol adapter; shared by its connections.
 #[derive(Clone, Debug)]
 pub struct AdapterConfig {
@@ -9,6 +12,8 @@ pub struct AdapterConfig {
     pub open_timeout_ms: Option<u64>,
     /// The largest packet taken, in bytes.
     pub max_packet: usize,
+    /// Memory for packets that have come in part.
+    pub unfinished: Arc<Budget>,
     /// Seconds that a session may outlive its connection.
     pub max_session_expiry: u32,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
@@ -22,6 +27,7 @@ impl Default for AdapterConfig {
             open_timeout_ms: Some(10_000),
             max_packet: 4 << 20,
             max_session_expiry: 30 * 24 * 3_600,
+            unfinished: Budget::new(64 << 20),
             seed: 0,
         }
     }

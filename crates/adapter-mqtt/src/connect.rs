@@ -242,6 +242,7 @@ impl Adapter {
         let expiry = disconnect.properties.as_ref().and_then(|properties| properties.session_expiry);
         let expiry = expiry.map(|expiry| expiry.min(self.config.max_session_expiry));
         let with_will = disconnect.reason != reason::SUCCESS;
+        self.delivering.close_shared(commands);
         self.ask(SessionAsk::Leave { expiry, with_will }, commands);
         self.leave(commands);
     }

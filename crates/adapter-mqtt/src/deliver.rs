@@ -2,11 +2,13 @@
 //! a crash. A message whose packet id is still in use waits, and those behind it. So does one beyond the client's Receive Maximum.
 
 use crate::adapter::Adapter;
+use crate::connect::ALIASES;
 use crate::message::{QUEUES, is_topic, packet_parts, published_qos};
 use crate::source::Source;
-use crate::connect::ALIASES;
 use postroad_convert::Draft;
-use postroad_engine::{Command, ConsumerKey, Delivery, FilterOptions, LinkNo, SessionAsk};
+use postroad_engine::{
+    CloseMode, Command, ConsumerKey, Delivery, FilterOptions, Leftover, LinkNo, SessionAsk,
+};
 use postroad_model::id::EventId;
 use postroad_mqtt::{Ack, AckKind, Properties, Publish, QoS, Version, reason};
 use std::collections::{BTreeMap, VecDeque};
@@ -78,6 +80,18 @@ impl Delivering {
         self.sources.entry(link).or_default().open(consumer, self.window);
     }
 
+    /// The client leaves in order: messages of queues and groups that it holds count as no failed attempts.
+    pub(crate) fn close_shared(&mut self, commands: &mut Vec<Command>) {
+        self.flush(commands);
+        for consumer in self.sources.split_off(&LinkNo(SESSION.0 + 1)).values().filter_map(Source::consumer) {
+            commands.push(Command::CloseConsumer {
+                consumer,
+                mode: CloseMode::Detach,
+                leftover: Leftover::MaybeSeen,
+            });
+        }
+    }
+
     fn is_in_use(&self, id: u16) -> bool {
         self.in_flight.contains_key(&id) || self.owed.contains_key(&id)
     }
@@ -108,7 +122,11 @@ impl Delivering {
     /// unsubscribed since.
     fn options(&self, topic: &str) -> Option<(FilterOptions, Vec<u32>)> {
         let mut found: Option<(FilterOptions, Vec<u32>)> = None;
-        for (_, options) in self.filters.iter().filter(|(filter, _)| *filter == topic || postroad_topics::matches(filter, topic)) {
+        for (_, options) in self
+            .filters
+            .iter()
+            .filter(|(filter, _)| *filter == topic || postroad_topics::matches(filter, topic))
+        {
             let (all, ids) = found.get_or_insert_default();
             all.qos = all.qos.max(options.qos);
             all.retain_as_published |= options.retain_as_published;
@@ -136,7 +154,8 @@ impl Delivering {
             granted if delivery.durable => granted,
             _ => QoS::AtMostOnce,
         };
-        let retain = (from_session && self.was_retained(delivery.event)) || (options.retain_as_published && Draft::is_retained(&delivery.message));
+        let retain = (from_session && self.was_retained(delivery.event))
+            || (options.retain_as_published && Draft::is_retained(&delivery.message));
         let dup = is_repeated && qos > QoS::AtMostOnce;
         Some((Publish { dup, qos, retain, topic, ..Publish::default() }, ids))
     }
@@ -193,7 +212,7 @@ impl Adapter {
             has_new_alias = properties.topic_alias.is_some() && !publish.topic.is_empty();
             (publish.payload, publish.properties) = (payload, properties.boxed());
         } else {
-            publish.payload = Draft::body_of(&delivery.message).into_bytes();
+            publish.payload = Draft::body_of(&delivery.message).into_bytes(&delivery.message);
         }
         let limit = self.delivering.max_packet.map_or(usize::MAX, |max| max as usize);
         let sent = self.out.publish(self.version, &publish, limit);
@@ -203,7 +222,11 @@ impl Adapter {
             tracing::warn!(%peer, %client, topic = %publish.topic, %error, "a message is too large for its client");
             source.finish();
             // Section 3.1.2.11.4: as if the client had it. Of a shared place nobody else would get it then.
-            if link == SESSION { source.accept(tag, commands) } else { source.reject(tag, &error.to_string(), commands) }
+            if link == SESSION {
+                source.accept(tag, commands)
+            } else {
+                source.reject(tag, &error.to_string(), commands)
+            }
             return true;
         }
         if qos > QoS::AtMostOnce {

@@ -109,7 +109,10 @@ pub(crate) fn packet_parts(message: &Message) -> (Bytes, Properties) {
         _ => draft.properties,
     };
     let is_text = matches!(draft.body, Body::Text(_));
-    let (question, answer) = (draft.message_id.filter(|_| draft.reply_to.is_some() && Draft::note(message, UNCORRELATED).is_none()), draft.correlation_id);
+    let (question, answer) = (
+        draft.message_id.filter(|_| draft.reply_to.is_some() && Draft::note(message, UNCORRELATED).is_none()),
+        draft.correlation_id,
+    );
     let properties = Properties {
         payload_is_text: format.map(|format| format > 0).or_else(|| is_text.then_some(true)),
         content_type: draft.content_type.filter(|kind| format != Some(2) && fits(kind)),
@@ -122,7 +125,7 @@ pub(crate) fn packet_parts(message: &Message) -> (Bytes, Properties) {
         user: user.into_iter().filter(|(name, value)| fits(name) && fits(value)).collect(),
         ..Properties::default()
     };
-    (draft.body.into_bytes(), properties)
+    (draft.body.into_bytes(message), properties)
 }
 
 /// A number that tells messages with the same packet id apart. It is kept on disk, so it never changes.
@@ -222,8 +225,7 @@ mod tests {
             message_id: Some(MessageId::String("ID:1".into())),
             ..Draft::default()
         };
-        let (payload, properties) =
-            packet_parts(&question.into_incoming().unwrap().message);
+        let (payload, properties) = packet_parts(&question.into_incoming().unwrap().message);
         assert_eq!(&payload[..], b"stop");
         assert_eq!(properties.response_topic.as_deref(), Some("$queue/ANSWERS@hq"));
         assert_eq!(properties.correlation_data.as_deref(), Some(&b"ID:1"[..]));

@@ -110,12 +110,20 @@ impl Publishing {
 impl Adapter {
     pub(crate) fn on_publish(&mut self, mut publish: Publish, commands: &mut Vec<Command>) {
         if !self.publishing.resolve_alias(&mut publish) {
-            return self.end_for(reason::BAD_TOPIC_ALIAS, "the topic alias is unknown or out of range", commands);
+            return self.end_for(
+                reason::BAD_TOPIC_ALIAS,
+                "the topic alias is unknown or out of range",
+                commands,
+            );
         }
         if self.version == Version::V5 && publish.qos == QoS::ExactlyOnce {
             self.publishing.unreleased.insert(publish.id);
             if self.publishing.unreleased.len() > usize::from(RECEIVE_MAXIMUM) {
-                return self.end_for(reason::RECEIVE_MAXIMUM_EXCEEDED, "more messages are open than Receive Maximum allows", commands);
+                return self.end_for(
+                    reason::RECEIVE_MAXIMUM_EXCEEDED,
+                    "more messages are open than Receive Maximum allows",
+                    commands,
+                );
             }
         }
         let Publish { topic, payload, qos, retain, id, properties, .. } = publish;

@@ -22,7 +22,10 @@ pub(crate) const fn reason_of(code: Code) -> u8 {
 /// The same among the codes that the answer to a message may have.
 pub(crate) const fn reason_for_message(code: Code) -> u8 {
     match reason_of(code) {
-        known @ (reason::NOT_AUTHORIZED | reason::BAD_TOPIC_NAME | reason::QUOTA_EXCEEDED | reason::UNSPECIFIED) => known,
+        known @ (reason::NOT_AUTHORIZED
+        | reason::BAD_TOPIC_NAME
+        | reason::QUOTA_EXCEEDED
+        | reason::UNSPECIFIED) => known,
         _ => reason::IMPLEMENTATION_SPECIFIC,
     }
 }

@@ -58,7 +58,14 @@ impl Source {
     pub(crate) fn reject(&self, tag: u64, reason: &str, commands: &mut Vec<Command>) {
         let Some(consumer) = self.consumer else { return };
         let outcome = Settlement::Rejected { reason: Some(reason.to_owned()) };
-        commands.push(Command::Settle { consumer, first: tag, last: tag, outcome, confirm: false, txn: None });
+        commands.push(Command::Settle {
+            consumer,
+            first: tag,
+            last: tag,
+            outcome,
+            confirm: false,
+            txn: None,
+        });
     }
 
     /// Tells the engine what it has to know by now.

@@ -31,7 +31,8 @@ pub(crate) struct Subscribing {
 impl Adapter {
     pub(crate) fn on_subscribe(&mut self, subscribe: Subscribe, commands: &mut Vec<Command>) {
         if self.subscribing.answers.contains_key(&subscribe.id) {
-            return self.misbehaved(DecodeError::Protocol("the packet id of a SUBSCRIBE is in use"), commands);
+            return self
+                .misbehaved(DecodeError::Protocol("the packet id of a SUBSCRIBE is in use"), commands);
         }
         let number = subscribe.properties.as_ref().and_then(|properties| properties.subscription_ids.first());
         let number = number.copied().unwrap_or(0);

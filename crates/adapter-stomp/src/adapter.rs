@@ -11,12 +11,14 @@ use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::LoginRequest;
 use postroad_model::refusal::Refusal;
 use postroad_stomp::{Frame, Version, decode};
-use postroad_wire::{Outgoing, Output};
+use postroad_wire::{Budget, Outgoing, Output, Share};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it.
 const CLOGGED_FROM: usize = 256 * 1_024;
+/// Bodies of this many bytes and more are passed on as they are.
+const SHARE_FROM: usize = 2_048;
 /// The largest CONNECT, in bytes.
 const MAX_CONNECT: usize = 64 * 1_024;
 
@@ -29,6 +31,8 @@ pub struct AdapterConfig {
     pub open_timeout_ms: Option<u64>,
     /// The largest frame taken, in bytes.
     pub max_frame: usize,
+    /// Memory for frames that have come in part.
+    pub unfinished: Arc<Budget>,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
     pub seed: u64,
 }
@@ -60,9 +64,10 @@ pub struct Adapter {
     pub(crate) is_nameless: bool,
     /// Bytes of the input that hold no whole frame.
     searched: usize,
+    unfinished: Share,
     /// Frames that are not carried out yet.
     waiting: VecDeque<Frame>,
-    /// Frames for the client, each by itself: over WebSocket each is one message.
+    /// Frames for the client, each as one chunk, or as head, body and end. Over WebSocket each is one message.
     pub(crate) out: Vec<Bytes>,
     /// Bytes of them that are no messages.
     answers: usize,
@@ -81,6 +86,7 @@ impl Adapter {
         Self {
             conn,
             beats: Beats::new(now_ms, config.open_timeout_ms),
+            unfinished: Share::of(&config.unfinished),
             config,
             peer_address,
             version: Version::default(),
@@ -110,7 +116,10 @@ impl Adapter {
         while self.stage.takes_frames() {
             let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
             // A frame ends with NUL. One that comes in many pieces is not read again for each.
-            if self.searched > 0 && bytes.len() < limit && bytes.get(self.searched..).is_some_and(|new| !new.contains(&0)) {
+            if self.searched > 0
+                && bytes.len() < limit
+                && bytes.get(self.searched..).is_some_and(|new| !new.contains(&0))
+            {
                 self.searched = bytes.len();
                 break;
             }
@@ -127,6 +136,14 @@ impl Adapter {
                 }
                 Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
             }
+        }
+        if self.stage.takes_frames() && !self.unfinished.resize(bytes.len()) {
+            self.fail(
+                "LIMIT_REACHED",
+                "unfinished frames of all clients fill their memory: send it again later",
+                None,
+                commands,
+            );
         }
         if matches!(self.stage, Stage::Over) {
             bytes.clear();
@@ -147,7 +164,12 @@ impl Adapter {
                     self.send_receipts();
                 }
                 Err(fault) => {
-                    self.fail("the frame can't be carried out", &fault.to_string(), frame.header("receipt"), commands);
+                    self.fail(
+                        "the frame can't be carried out",
+                        &fault.to_string(),
+                        frame.header("receipt"),
+                        commands,
+                    );
                 }
             }
         }
@@ -179,7 +201,9 @@ impl Adapter {
         }
         match effect {
             Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
-            Effect::Published { link, first, last, outcome, .. } => self.published(link, first..=last, &outcome, commands),
+            Effect::Published { link, first, last, outcome, .. } => {
+                self.published(link, first..=last, &outcome, commands)
+            }
             Effect::Settled { link, last, .. } => self.answered(Answer::Delivery(link, last)),
             Effect::Declared { tag, txn, .. } => self.declared(tag, txn),
             Effect::ProducerOpened { link: Sending::LINK, producer, credit, .. } => {
@@ -194,8 +218,12 @@ impl Adapter {
                 self.subscriptions.all.remove(&link);
                 self.answered(Answer::Link(link));
             }
-            Effect::LinkRefused { link, refusal, .. } => self.refuse(&refusal, Some(Answer::Link(link)), commands),
-            Effect::DetachLink { refusal, .. } | Effect::ConnectRefused { refusal, .. } | Effect::HangUp { refusal, .. } => {
+            Effect::LinkRefused { link, refusal, .. } => {
+                self.refuse(&refusal, Some(Answer::Link(link)), commands)
+            }
+            Effect::DetachLink { refusal, .. }
+            | Effect::ConnectRefused { refusal, .. }
+            | Effect::HangUp { refusal, .. } => {
                 self.refuse(&refusal, None, commands);
             }
             // Effects of requests that this protocol does not have.
@@ -207,6 +235,12 @@ impl Adapter {
     /// Adds a frame to the output; its length.
     pub(crate) fn write(&mut self, frame: &Frame) -> usize {
         let mut bytes = BytesMut::new();
+        if frame.body.len() >= SHARE_FROM {
+            frame.encode_head(self.version, &mut bytes);
+            let length = bytes.len() + frame.body.len();
+            self.out.extend([bytes.freeze(), frame.body.clone(), Bytes::from_static(Frame::END)]);
+            return length;
+        }
         frame.encode(self.version, &mut bytes);
         let length = bytes.len();
         self.out.push(bytes.freeze());

@@ -1,8 +1,8 @@
 //! Versions, login, heart-beats, and the end of the connection.
 
 use crate::adapter::{Adapter, Progress};
-use bytes::Bytes;
 use crate::send::Sending;
+use bytes::Bytes;
 use postroad_engine::{Client, CloseMode, Command, ProducerTarget};
 use postroad_model::login::{Login, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};

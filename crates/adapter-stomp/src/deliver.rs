@@ -20,11 +20,16 @@ impl Adapter {
         let mut draft = Draft::of(&delivery.message);
         let number = format!("ack:{}:{}", delivery.link.0, delivery.tag);
         // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
-        let is_usable = |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
+        let is_usable =
+            |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
         let id = draft.message_id.take().map(id_text).filter(is_usable).unwrap_or_else(|| number.clone());
         let topic = delivery.annotations.topic.as_ref().filter(|_| subscription.is_topic);
-        let destination = topic.map_or_else(|| subscription.destination.clone(), |topic| format!("/topic/{topic}"));
-        let mut frame = Frame::new("MESSAGE").with("subscription", &subscription.id).with("destination", destination).with("message-id", &id);
+        let destination =
+            topic.map_or_else(|| subscription.destination.clone(), |topic| format!("/topic/{topic}"));
+        let mut frame = Frame::new("MESSAGE")
+            .with("subscription", &subscription.id)
+            .with("destination", destination)
+            .with("message-id", &id);
         subscription.delivered += 1;
         if matches!(subscription.mode, Mode::Cumulative | Mode::Single) {
             subscription.open.insert(delivery.tag, id);
@@ -48,7 +53,9 @@ impl Adapter {
     pub(crate) fn on_ack(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         let txn = self.sending.transaction_of(frame)?;
         let id = frame.header("id").or_else(|| frame.header("message-id")).ok_or(Fault::Missing("id"))?;
-        let Some((link, last)) = delivery_of(id).or_else(|| self.subscriptions.delivery_with(id, frame.header("subscription"))) else {
+        let Some((link, last)) =
+            delivery_of(id).or_else(|| self.subscriptions.delivery_with(id, frame.header("subscription")))
+        else {
             // It may be finished, or have gone back with its subscription.
             if !std::mem::replace(&mut self.subscriptions.is_reported, true) {
                 let (peer, client) = (&self.peer_address, &self.client);
@@ -71,7 +78,9 @@ impl Adapter {
         }
         let outcome = match frame.command.as_str() {
             "ACK" => Settlement::Accepted,
-            _ if is_cleared(frame, "requeue") => Settlement::Rejected { reason: frame.header("message").map(str::to_owned) },
+            _ if is_cleared(frame, "requeue") => {
+                Settlement::Rejected { reason: frame.header("message").map(str::to_owned) }
+            }
             _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
         };
         // The receipt of a later frame confirms this one, too.
@@ -94,6 +103,8 @@ impl Subscriptions {
             Some(name) => self.link_of(name).map(|link| self.all.range(link..=link))?,
             None => self.all.range(..),
         };
-        candidates.find_map(|(link, subscription)| Some((*link, *subscription.open.iter().find(|(_, known)| *known == id)?.0)))
+        candidates.find_map(|(link, subscription)| {
+            Some((*link, *subscription.open.iter().find(|(_, known)| *known == id)?.0))
+        })
     }
 }

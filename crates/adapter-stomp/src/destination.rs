@@ -66,7 +66,11 @@ impl Adapter {
         let mut named = ["destination", "reply-to"].into_iter().filter_map(|header| frame.header(header));
         let Some(name) = named.find(is_new) else { return false };
         self.destinations.asked = Some(name.to_owned());
-        let node = TemporaryNode { private: true, is_topic: name.starts_with(TEMP_TOPIC), ..TemporaryNode::default() };
+        let node = TemporaryNode {
+            private: true,
+            is_topic: name.starts_with(TEMP_TOPIC),
+            ..TemporaryNode::default()
+        };
         let (link, target) = (self.subscriptions.next_link(), ProducerTarget::Temporary(node));
         commands.push(Command::OpenProducer { conn: self.conn, link, target });
         true

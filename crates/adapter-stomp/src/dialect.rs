@@ -31,13 +31,26 @@ pub(crate) fn prefetch(frame: &Frame) -> Result<u64, Fault> {
     // For RabbitMQ 0 means no limit. Artemis counts bytes, and 0 means one message at a time.
     let rabbit = number(frame, &["prefetch-count"])?.filter(|count| *count > 0);
     let artemis = (frame.header("consumer-window-size") == Some("0")).then_some(1);
-    Ok(number(frame, &["activemq.prefetchSize"])?.or(rabbit).or(artemis).unwrap_or(PREFETCH).clamp(1, PREFETCH))
+    Ok(number(frame, &["activemq.prefetchSize"])?
+        .or(rabbit)
+        .or(artemis)
+        .unwrap_or(PREFETCH)
+        .clamp(1, PREFETCH))
 }
 
 /// The consumer that a SUBSCRIBE asks for. `is_nameless`: the client has no id of its own.
-pub(crate) fn consumer(frame: &Frame, from: &Destination, user: &str, is_nameless: bool) -> Result<ConsumerSpec, Fault> {
+pub(crate) fn consumer(
+    frame: &Frame,
+    from: &Destination,
+    user: &str,
+    is_nameless: bool,
+) -> Result<ConsumerSpec, Fault> {
     if is_set(frame, "activemq.exclusive") {
-        return Err(Fault::value("activemq.exclusive", "true", "leave it out, and give the queue the setting exclusive = true"));
+        return Err(Fault::value(
+            "activemq.exclusive",
+            "true",
+            "leave it out, and give the queue the setting exclusive = true",
+        ));
     }
     let mut spec = ConsumerSpec {
         selector: frame.header("selector").map(str::to_owned),
@@ -48,7 +61,8 @@ pub(crate) fn consumer(frame: &Frame, from: &Destination, user: &str, is_nameles
     };
     if let Some(name) = durable_name(frame) {
         spec.durable = Some(name.to_owned());
-        spec.sharing = is_set(frame, "shared").then(|| Sharing { name: name.to_owned(), global: is_nameless });
+        spec.sharing =
+            is_set(frame, "shared").then(|| Sharing { name: name.to_owned(), global: is_nameless });
         if is_nameless && spec.sharing.is_none() {
             return Err(Fault::Nameless);
         }

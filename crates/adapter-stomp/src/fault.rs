@@ -17,7 +17,9 @@ pub(crate) enum Fault {
     Unknown(&'static str, String),
     #[error("the {0} '{1}' exists already")]
     Exists(&'static str, String),
-    #[error("a durable subscription needs the header 'client-id' in CONNECT: without it nobody finds the subscription again")]
+    #[error(
+        "a durable subscription needs the header 'client-id' in CONNECT: without it nobody finds the subscription again"
+    )]
     Nameless,
     #[error("{}", .0.message)]
     Refused(#[from] Refusal),
@@ -36,8 +38,13 @@ pub(crate) fn required<'a>(frame: &'a Frame, name: &'static str) -> Result<&'a s
 
 /// The number in the first of these headers that the frame has.
 pub(crate) fn number<T: FromStr>(frame: &Frame, names: &[&'static str]) -> Result<Option<T>, Fault> {
-    let Some((name, text)) = names.iter().find_map(|&name| Some((name, frame.header(name)?))) else { return Ok(None) };
-    text.trim().parse().map(Some).map_err(|_| Fault::value(name, text, "write a whole number within its range"))
+    let Some((name, text)) = names.iter().find_map(|&name| Some((name, frame.header(name)?))) else {
+        return Ok(None);
+    };
+    text.trim()
+        .parse()
+        .map(Some)
+        .map_err(|_| Fault::value(name, text, "write a whole number within its range"))
 }
 
 /// Whether a header says `true`. Programs in Python write `True`.

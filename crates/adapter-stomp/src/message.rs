@@ -10,12 +10,32 @@ use postroad_stomp::Frame;
 
 /// Headers that say something of the frame, or have a field of their own. All others are properties.
 const OWN: [&str; 18] = [
-    "destination", "destination-type", "receipt", "transaction", "content-length", "content-type", "persistent", "expires",
-    "reply-to", "correlation-id", "message-id", "subscription", "ack", "priority", "redelivered", "retain", "JMSXGroupID", "amq-msg-type",
+    "destination",
+    "destination-type",
+    "receipt",
+    "transaction",
+    "content-length",
+    "content-type",
+    "persistent",
+    "expires",
+    "reply-to",
+    "correlation-id",
+    "message-id",
+    "subscription",
+    "ack",
+    "priority",
+    "redelivered",
+    "retain",
+    "JMSXGroupID",
+    "amq-msg-type",
 ];
 
 /// Converts a message from a client. `fallback_id` is the message-id of a message that brings none.
-pub(crate) fn draft(frame: &Frame, destinations: &Destinations, fallback_id: [u8; 16]) -> Result<Draft, Fault> {
+pub(crate) fn draft(
+    frame: &Frame,
+    destinations: &Destinations,
+    fallback_id: [u8; 16],
+) -> Result<Draft, Fault> {
     let text = |name| frame.header(name).map(str::to_owned);
     let until = number(frame, &["AMQ_SCHEDULED_TIME"])?.map(Delay::Until);
     let delay = number(frame, &["AMQ_SCHEDULED_DELAY"])?.map(Delay::For);
@@ -44,7 +64,10 @@ pub(crate) fn draft(frame: &Frame, destinations: &Destinations, fallback_id: [u8
 fn body_of(frame: &Frame) -> Body {
     let is_text = match frame.header("amq-msg-type") {
         Some(kind) => kind == "text",
-        None => frame.header("content-length").is_none() || frame.header("content-type").is_some_and(|kind| kind.starts_with("text/")),
+        None => {
+            frame.header("content-length").is_none()
+                || frame.header("content-type").is_some_and(|kind| kind.starts_with("text/"))
+        }
     };
     let text = is_text.then(|| String::from_utf8(frame.body.to_vec()).ok()).flatten();
     text.map_or_else(|| Body::Data(frame.body.clone()), Body::Text)
@@ -72,5 +95,5 @@ pub(crate) fn fill(frame: &mut Frame, delivery: &Delivery, draft: Draft) {
         frame.headers.extend(value.map(|value| (name.to_owned(), value)));
     }
     frame.headers.extend(draft.properties.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str())));
-    frame.body = draft.body.into_bytes();
+    frame.body = draft.body.into_bytes(&delivery.message);
 }

@@ -40,7 +40,11 @@ impl Sending {
     /// The transaction that a frame names, if it names one.
     pub(crate) fn transaction_of(&self, frame: &Frame) -> Result<Option<TxnNo>, Fault> {
         let Some(name) = frame.header("transaction") else { return Ok(None) };
-        self.transactions.get(name).copied().map(Some).ok_or_else(|| Fault::Unknown("transaction", name.to_owned()))
+        self.transactions
+            .get(name)
+            .copied()
+            .map(Some)
+            .ok_or_else(|| Fault::Unknown("transaction", name.to_owned()))
     }
 
     fn message_id(&self, seed: u64, conn: u64) -> [u8; 16] {
@@ -54,7 +58,9 @@ impl Adapter {
     pub(crate) fn on_send(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         let txn = self.sending.transaction_of(frame)?;
         let tag = self.sending.sent;
-        let Some(producer) = self.sending.producer.filter(|_| tag < self.sending.granted) else { return Ok(Progress::Later) };
+        let Some(producer) = self.sending.producer.filter(|_| tag < self.sending.granted) else {
+            return Ok(Progress::Later);
+        };
         if self.make_temporary(frame, commands) {
             return Ok(Progress::Later);
         }
@@ -67,7 +73,13 @@ impl Adapter {
     }
 
     /// The engine has answered messages, or the end of a transaction.
-    pub(crate) fn published(&mut self, link: LinkNo, tags: RangeInclusive<u64>, outcome: &Publication, commands: &mut Vec<Command>) {
+    pub(crate) fn published(
+        &mut self,
+        link: LinkNo,
+        tags: RangeInclusive<u64>,
+        outcome: &Publication,
+        commands: &mut Vec<Command>,
+    ) {
         for answer in tags.map(|tag| Answer::Delivery(link, tag)) {
             if let Publication::Refused(refusal) = outcome {
                 return self.refuse(refusal, Some(answer), commands);

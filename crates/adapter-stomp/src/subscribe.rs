@@ -47,7 +47,8 @@ impl Subscription {
     pub(crate) fn give_credit(&mut self, commands: &mut Vec<Command>) {
         let Some(consumer) = self.consumer else { return };
         let drain = self.mode == Mode::Browse;
-        let limit = if drain { u32::MAX.into() } else { self.delivered - self.open.len() as u64 + self.prefetch };
+        let limit =
+            if drain { u32::MAX.into() } else { self.delivered - self.open.len() as u64 + self.prefetch };
         if limit > self.limit && ((limit - self.limit) * 2 >= self.prefetch || self.delivered == self.limit) {
             self.limit = limit;
             commands.push(Command::Credit { consumer, limit, drain });
@@ -90,7 +91,11 @@ impl Subscriptions {
 }
 
 impl Adapter {
-    pub(crate) fn on_subscribe(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+    pub(crate) fn on_subscribe(
+        &mut self,
+        frame: &Frame,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
         let destination = required(frame, "destination")?;
         // It takes the place of the subscription that a reply-to has made.
         let implied = self.subscriptions.link_of(destination).filter(|_| destination.starts_with(TEMP_QUEUE));
@@ -113,8 +118,16 @@ impl Adapter {
         };
         spec.presettled = matches!(mode, Mode::Auto | Mode::Browse);
         let subscription = Subscription {
-            id: id.clone(), destination: destination.to_owned(), is_topic: !from.is_queue, mode, consumer: None,
-            open: BTreeMap::new(), delivered: 0, limit: 0, prefetch: dialect::prefetch(frame)?, durable: spec.durable.clone(),
+            id: id.clone(),
+            destination: destination.to_owned(),
+            is_topic: !from.is_queue,
+            mode,
+            consumer: None,
+            open: BTreeMap::new(),
+            delivered: 0,
+            limit: 0,
+            prefetch: dialect::prefetch(frame)?,
+            durable: spec.durable.clone(),
         };
         let link = self.subscriptions.next_link();
         self.subscriptions.by_id.insert(id, link);
@@ -124,7 +137,11 @@ impl Adapter {
     }
 
     /// Programs for RabbitMQ name a temporary queue as reply-to, and expect its messages without a SUBSCRIBE.
-    pub(crate) fn subscribe_to_replies(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<(), Fault> {
+    pub(crate) fn subscribe_to_replies(
+        &mut self,
+        frame: &Frame,
+        commands: &mut Vec<Command>,
+    ) -> Result<(), Fault> {
         if let Some(queue) = frame.header("reply-to").filter(|name| name.starts_with(TEMP_QUEUE))
             && self.subscriptions.find(|known| known.destination == queue).is_none()
         {
@@ -141,17 +158,27 @@ impl Adapter {
     }
 
     /// With the headers that made it, a durable subscription is deleted, whether the client is attached to it or not.
-    pub(crate) fn on_unsubscribe(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+    pub(crate) fn on_unsubscribe(
+        &mut self,
+        frame: &Frame,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
         let id = frame.header("id").or_else(|| frame.header("destination"));
         let (subscriptions, durable) = (&mut self.subscriptions, durable_name(frame));
         let attached = match (durable, id) {
             (Some(_), _) => subscriptions.find(|known| known.durable.as_deref() == durable),
-            (None, Some(id)) => subscriptions.link_of(id).or_else(|| subscriptions.find(|known| known.destination == id)),
+            (None, Some(id)) => {
+                subscriptions.link_of(id).or_else(|| subscriptions.find(|known| known.destination == id))
+            }
             (None, None) => return Err(Fault::Missing("id")),
         };
         let deletes = durable.is_some() || is_durable_queue(frame);
         if let Some(link) = attached {
-            return Ok(subscriptions.close(link, if deletes { CloseMode::Close } else { CloseMode::Detach }, commands));
+            return Ok(subscriptions.close(
+                link,
+                if deletes { CloseMode::Close } else { CloseMode::Detach },
+                commands,
+            ));
         }
         let name = durable.map(str::to_owned).or_else(|| queue_name(frame, &self.user)).filter(|_| deletes);
         let name = name.ok_or_else(|| Fault::Unknown("subscription", id.unwrap_or_default().to_owned()))?;

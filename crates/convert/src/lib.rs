@@ -17,6 +17,7 @@ pub use read::{id_of, id_text};
 use bytes::Bytes;
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::annotations::Delay;
+use postroad_model::message::Message;
 
 /// The annotation of a publication that stays for later subscribers.
 const RETAIN: &str = "x-opt-postroad-retain";
@@ -97,11 +98,14 @@ impl Default for Body {
 }
 
 impl Body {
-    /// Its bytes.
+    /// Its bytes. They are shared with the message that it was read from: many clients may wait with them.
     #[must_use]
-    pub fn into_bytes(self) -> Bytes {
+    pub fn into_bytes(self, of: &Message) -> Bytes {
         match self {
             Self::Data(bytes) => bytes,
+            Self::Text(text) if of.body().ends_with(text.as_bytes()) => {
+                of.bytes().slice_ref(&of.body()[of.body().len() - text.len()..])
+            }
             Self::Text(text) => text.into(),
         }
     }

@@ -30,9 +30,11 @@ impl Draft {
         Self {
             to: Destination::topic(properties.to.unwrap_or_default()),
             body: body_of(message),
-            content_type: properties.content_type.map(|kind| kind.as_str().to_owned()).or_else(|| match Self::note(message, CONTENT_TYPE)? {
-                Note::Binary(kind) => String::from_utf8(kind.into()).ok(),
-                Note::Number(_) => None,
+            content_type: properties.content_type.map(|kind| kind.as_str().to_owned()).or_else(|| {
+                match Self::note(message, CONTENT_TYPE)? {
+                    Note::Binary(kind) => String::from_utf8(kind.into()).ok(),
+                    Note::Number(_) => None,
+                }
             }),
             expires_at: properties.absolute_expiry_time.map(|time| time.0),
             group: properties.group_id,
@@ -76,7 +78,10 @@ pub fn id_text(id: MessageId) -> String {
         MessageId::Binary(bytes) => format!("ID:AMQP_BINARY:{}", hex(&bytes).to_uppercase()),
         MessageId::Ulong(number) => format!("ID:AMQP_ULONG:{number}"),
         MessageId::Uuid(bytes) => {
-            format!("ID:AMQP_UUID:{}", [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-"))
+            format!(
+                "ID:AMQP_UUID:{}",
+                [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-")
+            )
         }
     }
 }

@@ -5,8 +5,8 @@ use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::{
     Body as Sections, Header, Properties, write_application_properties, write_message_annotations,
 };
-use postroad_amqp_codec::{Buffer, Encode, Symbol, Value};
 use postroad_amqp_codec::value::Timestamp;
+use postroad_amqp_codec::{Buffer, Encode, Symbol, Value};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeSet;

@@ -178,6 +178,21 @@ impl Network {
         holders.any(|(broker, value)| broker != self.own && matches!(value, Value::Wanted(_)))
     }
 
+    /// Other brokers that have an entry with exactly this key, whether they can be reached or not.
+    pub fn wanting(&self, key: &Key) -> Vec<Demand<'_>> {
+        let demand = self.wide.entries.holders(key).filter_map(|(broker, value)| match value {
+            Value::Wanted(wanted) if broker != self.own => Some(Demand { broker, wanted }),
+            _ => None,
+        });
+        demand.collect()
+    }
+
+    /// Whether all entries of a broker have arrived. Only then a missing entry means something.
+    #[must_use]
+    pub fn is_complete(&self, broker: BrokerId) -> bool {
+        self.wide.entries.broker(broker).is_some_and(|broker| broker.version.number >= broker.newest.max(1))
+    }
+
     /// Other brokers that want a queue, topic string or channel and can be reached, sorted by name. For a topic string, a
     /// broker appears once for each of its filters that match. For a channel, only direct neighbours count.
     pub fn demand(&mut self, of: &Key) -> Vec<Demand<'_>> {

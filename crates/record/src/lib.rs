@@ -656,4 +656,15 @@ pub enum Record {
         /// What.
         change: SessionChange,
     },
+    /// Publications go to a neighbour for the subscribers of a broker, or do so no more. On disk for durable subscriptions (HI-9).
+    TopicWanted {
+        /// The filter, as the network names it.
+        filter: String,
+        /// The broker with the subscribers.
+        broker: String,
+        /// The neighbour on the way to it.
+        via: String,
+        /// False: no more.
+        wanted: bool,
+    },
 }

@@ -53,7 +53,10 @@ impl Command {
     pub fn unknown(&self) -> Option<&(String, String)> {
         self.fields.iter().find(|(name, _)| match self.version {
             Version::One => name.starts_with("MQPS"),
-            Version::Two => NAMES.iter().all(|(_, known)| known != name) && !["SubPoint", "Filter"].contains(&name.as_str()),
+            Version::Two => {
+                NAMES.iter().all(|(_, known)| known != name)
+                    && !["SubPoint", "Filter"].contains(&name.as_str())
+            }
         })
     }
 
@@ -61,7 +64,8 @@ impl Command {
     #[must_use]
     pub fn repeated(&self) -> Option<&(String, String)> {
         let nth = |name: &str, n| self.fields.iter().filter(|(field, _)| field == name).nth(n);
-        nth("Command", 0).or_else(|| ["StreamName", "QMgrName", "QName"].into_iter().find_map(|name| nth(name, 1)))
+        nth("Command", 0)
+            .or_else(|| ["StreamName", "QMgrName", "QName"].into_iter().find_map(|name| nth(name, 1)))
     }
 
     /// The first value of a field.

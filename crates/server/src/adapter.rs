@@ -9,7 +9,7 @@ use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::error::condition;
 use postroad_config::{Config, DeadLetterCompat, Protocol, SecurityMode};
 use postroad_engine::{Command, ConnId, Effect};
-use postroad_wire::Output;
+use postroad_wire::{Budget, Output};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -246,14 +246,18 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
         anonymous: config.security.mode == SecurityMode::Open,
         open_timeout_ms: Some(config.limits.login_timeout).filter(|&ms| ms > 0),
         max_packet: usual.max_packet.min(largest),
+        unfinished: Budget::new(
+            usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * usual.max_packet),
+        ),
         seed,
         ..usual
     }
 }
 
 fn stomp_config(config: &Config) -> stomp::AdapterConfig {
-    let mqtt::AdapterConfig { anonymous, open_timeout_ms, max_packet, seed, .. } = mqtt_config(config);
-    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame: max_packet, seed }
+    let mqtt::AdapterConfig { anonymous, open_timeout_ms, max_packet, unfinished, seed, .. } =
+        mqtt_config(config);
+    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame: max_packet, unfinished, seed }
 }
 
 /// The settings of AMQP's adapter.

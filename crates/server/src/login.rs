@@ -188,7 +188,13 @@ impl Logins {
             // A new user concerns no connection.
             self.users.send_if_modified(replace);
         }
-        let change = if new.is_empty() { "deleted" } else if existed { "altered" } else { "created" };
+        let change = if new.is_empty() {
+            "deleted"
+        } else if existed {
+            "altered"
+        } else {
+            "created"
+        };
         tracing::info!(user = name, change, "the users have changed");
     }
 

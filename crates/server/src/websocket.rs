@@ -16,6 +16,8 @@ use std::task::{Context, Poll, Waker, ready};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::http::HeaderValue;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
@@ -99,6 +101,7 @@ fn config() -> WebSocketConfig {
         .read_buffer_size(READ)
         // Everything that is ready comes at once, so there is nothing to wait for.
         .write_buffer_size(0)
+        .max_write_buffer_size(4 * MESSAGE)
         .max_message_size(Some(MAX_MESSAGE))
         .max_frame_size(Some(MAX_MESSAGE))
 }
@@ -114,6 +117,8 @@ pub(crate) struct WebSocket {
     /// A message of ours waits for the connection.
     unsent: bool,
     is_stomp: bool,
+    /// Bytes of a large frame of STOMP that are still to be sent, as fragments of its message.
+    rest_of_frame: usize,
     /// The peer has answered a ping, and the reader does not know yet.
     has_answered: bool,
 }
@@ -121,7 +126,15 @@ pub(crate) struct WebSocket {
 impl WebSocket {
     fn new(socket: WebSocketStream<Wire>, protocol: Protocol) -> Self {
         let is_stomp = protocol == Protocol::Stomp;
-        Self { socket, incoming: Bytes::new(), ended: false, unsent: false, is_stomp, has_answered: false }
+        Self {
+            socket,
+            incoming: Bytes::new(),
+            ended: false,
+            unsent: false,
+            is_stomp,
+            rest_of_frame: 0,
+            has_answered: false,
+        }
     }
 
     /// Passes on the message that waits.
@@ -134,23 +147,24 @@ impl WebSocket {
     }
 }
 
-/// The first chunk, which is one frame of STOMP. Browsers end a connection for text that is no UTF-8.
-fn frame_message(chunks: &[IoSlice<'_>]) -> Message {
-    match String::from_utf8(chunks.first().map(|frame| frame.to_vec()).unwrap_or_default()) {
-        Ok(text) => Message::text(text),
-        Err(error) => Message::binary(error.into_bytes()),
-    }
+/// The length of the first frame of STOMP, and whether it is text: browsers end a connection for text that is no UTF-8. A frame is one
+/// chunk, or head, body and end.
+fn first_frame(chunks: &[IoSlice<'_>]) -> (usize, Data) {
+    let is_head = chunks.first().is_some_and(|chunk| chunk.ends_with(b"\n\n"));
+    let parts = chunks.iter().take(if is_head { 3 } else { 1 });
+    let is_text = parts.clone().all(|part| std::str::from_utf8(part).is_ok());
+    (parts.map(|part| part.len()).sum(), if is_text { Data::Text } else { Data::Binary })
 }
 
-/// As many bytes as go into one message.
-fn binary_message(chunks: &[IoSlice<'_>]) -> Message {
+/// The first bytes, `most` at most.
+fn gather(chunks: &[IoSlice<'_>], most: usize) -> Bytes {
     let all: usize = chunks.iter().map(|chunk| chunk.len()).sum();
-    let mut message = BytesMut::with_capacity(all.min(MESSAGE));
+    let mut bytes = BytesMut::with_capacity(all.min(most));
     for chunk in chunks {
-        let room = MESSAGE - message.len();
-        message.extend_from_slice(&chunk[..chunk.len().min(room)]);
+        let room = most - bytes.len();
+        bytes.extend_from_slice(&chunk[..chunk.len().min(room)]);
     }
-    Message::Binary(message.freeze())
+    bytes.freeze()
 }
 
 fn io_error(error: Error) -> io::Error {
@@ -198,8 +212,15 @@ impl Stream for WebSocket {
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let mut context = Context::from_waker(Waker::noop());
         ready!(self.poll_flush(&mut context))?;
-        let message = if self.is_stomp { frame_message(chunks) } else { binary_message(chunks) };
-        let len = message.len();
+        let (rest, kind) = match (self.is_stomp, self.rest_of_frame) {
+            (false, _) => (MESSAGE, Data::Binary),
+            (true, 0) => first_frame(chunks),
+            (true, rest) => (rest, Data::Continue),
+        };
+        let bytes = gather(chunks, rest.min(MESSAGE));
+        let len = bytes.len();
+        self.rest_of_frame = if self.is_stomp { rest - len } else { 0 };
+        let message = Message::Frame(Frame::message(bytes, OpCode::Data(kind), self.rest_of_frame == 0));
         Pin::new(&mut self.socket).start_send(message).map_err(io_error)?;
         if self.is_stomp && len == 1 {
             // A ping goes with each heart-beat. A page in the background sends no heart-beats, but its browser answers.

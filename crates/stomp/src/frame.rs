@@ -148,6 +148,9 @@ fn escape(text: &str, version: Version, out: &mut BytesMut) {
 }
 
 impl Frame {
+    /// The bytes behind a body.
+    pub const END: &[u8] = b"\0\n";
+
     /// A frame without headers.
     #[must_use]
     pub fn new(command: &str) -> Self {
@@ -169,8 +172,15 @@ impl Frame {
 
     /// Writes the frame. It gets its true content-length if it has such a header, or a NUL in its body.
     pub fn encode(&self, version: Version, out: &mut BytesMut) {
-        let version = if is_plain(&self.command) { Version::V10 } else { version };
         out.reserve(self.body.len() + 256);
+        self.encode_head(version, out);
+        out.put_slice(&self.body);
+        out.put_slice(Self::END);
+    }
+
+    /// Writes everything before the body, so that a large one need not be copied. The body and [`Frame::END`] must follow.
+    pub fn encode_head(&self, version: Version, out: &mut BytesMut) {
+        let version = if is_plain(&self.command) { Version::V10 } else { version };
         out.put_slice(self.command.as_bytes());
         out.put_u8(b'\n');
         for (name, value) in self.headers.iter().filter(|(name, _)| name != LENGTH) {
@@ -188,7 +198,5 @@ impl Frame {
             out.put_slice(format!("{LENGTH}:{}\n", self.body.len()).as_bytes());
         }
         out.put_u8(b'\n');
-        out.put_slice(&self.body);
-        out.put_slice(b"\0\n");
     }
 }

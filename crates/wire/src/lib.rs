@@ -5,8 +5,10 @@
 //!
 //! What it must never know: protocols, sockets.
 
+mod budget;
 mod outgoing;
 mod output;
 
+pub use budget::{Budget, Share};
 pub use outgoing::Outgoing;
 pub use output::Output;

@@ -116,7 +116,11 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     );
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
-    let peers = if options.compare && options.only != ["mqtt"] { peers::install(workspace, only_links)? } else { Vec::new() };
+    let peers = if options.compare && options.only != ["mqtt"] {
+        peers::install(workspace, only_links)?
+    } else {
+        Vec::new()
+    };
     let bench = Bench {
         forwarder: Limit { programs: programs.clone(), joined: false },
         joined: Limit { programs: programs.clone(), joined: true },

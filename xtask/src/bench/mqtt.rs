@@ -18,8 +18,18 @@ const START: Duration = Duration::from_secs(30);
 
 /// The lines, each with its unit and its goal. Less is better.
 const LINES: [(&str, Shape, &str, f64); 5] = [
-    ("MQTT, QoS 0, 1 publisher, 100 subscribers", Shape::Messages { qos: 0, topics: 1, each: 100 }, "us", 1.0),
-    ("MQTT, QoS 1, 1 publisher, 100 subscribers", Shape::Messages { qos: 1, topics: 1, each: 100 }, "us", 2.0),
+    (
+        "MQTT, QoS 0, 1 publisher, 100 subscribers",
+        Shape::Messages { qos: 0, topics: 1, each: 100 },
+        "us",
+        1.0,
+    ),
+    (
+        "MQTT, QoS 1, 1 publisher, 100 subscribers",
+        Shape::Messages { qos: 1, topics: 1, each: 100 },
+        "us",
+        2.0,
+    ),
     ("MQTT, QoS 1, 50 pairs", Shape::Messages { qos: 1, topics: 50, each: 1 }, "us", 6.0),
     ("MQTT, a silent client with one filter", Shape::Silent, "KiB", 4.0),
     ("MQTT, a client connects and subscribes", Shape::Arrivals, "us", 100.0),
@@ -39,12 +49,23 @@ pub(crate) fn install(workspace: &Workspace) -> Result<Vec<Peer>, String> {
     let (folder, mut found) = (peers::folder(workspace)?, Vec::new());
     let root = folder.join("mosquitto");
     match peers::unpack_packages(&MOSQUITTO, &root) {
-        Ok(()) => found.push(Peer { name: "Mosquitto", root, program: "usr/sbin/mosquitto", settings: "mosquitto.conf" }),
+        Ok(()) => found.push(Peer {
+            name: "Mosquitto",
+            root,
+            program: "usr/sbin/mosquitto",
+            settings: "mosquitto.conf",
+        }),
         Err(error) => println!("Mosquitto is left out: {error}"),
     }
     let root = folder.join("rumqttd");
-    match run::must(Command::new("cargo").args(["install", "--locked", "--no-default-features", RUMQTTD, "--root"]).arg(&root)) {
-        Ok(()) => found.push(Peer { name: "rumqttd", root, program: "bin/rumqttd", settings: "rumqttd.toml" }),
+    match run::must(
+        Command::new("cargo")
+            .args(["install", "--locked", "--no-default-features", RUMQTTD, "--root"])
+            .arg(&root),
+    ) {
+        Ok(()) => {
+            found.push(Peer { name: "rumqttd", root, program: "bin/rumqttd", settings: "rumqttd.toml" })
+        }
         Err(error) => println!("rumqttd is left out: {error}"),
     }
     Ok(found)
@@ -77,7 +98,8 @@ pub(crate) fn measure(bench: &Bench, peers: &[Peer]) -> Result<Vec<Row>, String>
                 (Ok(figure), Some(_)) => best = Some(best.map_or(*figure, |best| best.min(*figure))),
                 (Err(_), _) => {}
             }
-            let told = figure.map_or_else(|error| format!("can't: {error}"), |figure| format!("{figure:.2} {unit}"));
+            let told =
+                figure.map_or_else(|error| format!("can't: {error}"), |figure| format!("{figure:.2} {unit}"));
             println!("  {name:<10} {told}");
             row.cells.insert(name, told);
         }
@@ -102,5 +124,6 @@ fn figure(bench: &Bench, peer: Option<&Peer>, folder: &Path, shape: Shape) -> Re
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    mqtt_load::run((port, process.id()), shape, bench.times(Role::Postroad), bench.idle_connections()).map_err(|error| error.to_string())
+    mqtt_load::run((port, process.id()), shape, bench.times(Role::Postroad), bench.idle_connections())
+        .map_err(|error| error.to_string())
 }

@@ -114,7 +114,12 @@ fn round(publishers: &mut [Client], subscribers: &mut [Client], qos: u8) -> io::
 }
 
 /// Puts the broker with this port and process id under load: the figure. `many` clients are silent, or arrive.
-pub(crate) fn run((port, pid): (u16, u32), shape: Shape, (warmup, duration): (Duration, Duration), many: u32) -> io::Result<f64> {
+pub(crate) fn run(
+    (port, pid): (u16, u32),
+    shape: Shape,
+    (warmup, duration): (Duration, Duration),
+    many: u32,
+) -> io::Result<f64> {
     let used = || {
         let kib = || Some(f64::from(u32::try_from(memory(pid)? >> 10).ok()?));
         let used = if matches!(shape, Shape::Silent) { kib() } else { cpu(pid).map(|seconds| seconds * 1e6) };

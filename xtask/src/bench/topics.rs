@@ -46,7 +46,8 @@ pub(crate) fn measure(bench: &Bench) -> Result<Vec<Row>, String> {
 fn run(bench: &Bench, (tables, login): (&str, Option<&'static str>), more: &str) -> Result<Load, String> {
     let (warmup, duration) = bench.times(Role::Postroad);
     let times = format!("--warmup {}s --duration {}s", warmup.as_secs(), duration.as_secs());
-    let options: Vec<String> = format!("--topic --non-persistent {times} {more}").split_whitespace().map(str::to_owned).collect();
+    let options: Vec<String> =
+        format!("--topic --non-persistent {times} {more}").split_whitespace().map(str::to_owned).collect();
     let folder = bench.folder(&bench.postroad)?;
     let mut running = bench.postroad.start_with(&folder, "bench", tables)?;
     running.login = login;

@@ -55,7 +55,10 @@ impl Bug {
             (_, Effect::Session { conn, event }) => match (self, &mut **event) {
                 (Self::NoOwed, SessionEvent::Opened { owed, .. }) => owed.clear(),
                 (Self::Reuse, &mut SessionEvent::Received { id }) => {
-                    return Some(Effect::Session { conn: *conn, event: Box::new(SessionEvent::Completed { id }) });
+                    return Some(Effect::Session {
+                        conn: *conn,
+                        event: Box::new(SessionEvent::Completed { id }),
+                    });
                 }
                 _ => {}
             },

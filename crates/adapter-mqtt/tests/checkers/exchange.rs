@@ -1,13 +1,13 @@
 //! QoS 2 from a publisher to a subscriber, each message once and in order, whatever crashes and whatever is cut. Both clients
 //! keep to the specification, and keep their own state.
 
+use crate::Random;
+use crate::bugs::Bug;
+use crate::world::{World, connect};
 use bytes::Bytes;
 use postroad_engine::ConnId;
 use postroad_mqtt::{Ack, AckKind, Filter, Packet, Publish, QoS, Subscribe};
 use std::collections::{BTreeMap, BTreeSet};
-use crate::Random;
-use crate::bugs::Bug;
-use crate::world::{World, connect};
 
 const MESSAGES: u32 = 30;
 const IDS: u16 = 4;
@@ -163,7 +163,17 @@ fn each_message_comes_once_and_in_order_whatever_crashes() {
 
 #[test]
 fn each_broken_rule_is_found() {
-    let bugs = [Bug::EarlyPubRec, Bug::EarlyPubRel, Bug::EarlyPubComp, Bug::EarlyResume, Bug::EarlyReuse, Bug::Reuse, Bug::NoOwed, Bug::IdsFromMemory];
-    let hidden: Vec<Bug> = bugs.into_iter().filter(|&bug| (0..1_000).all(|seed| history(seed, bug))).collect();
+    let bugs = [
+        Bug::EarlyPubRec,
+        Bug::EarlyPubRel,
+        Bug::EarlyPubComp,
+        Bug::EarlyResume,
+        Bug::EarlyReuse,
+        Bug::Reuse,
+        Bug::NoOwed,
+        Bug::IdsFromMemory,
+    ];
+    let hidden: Vec<Bug> =
+        bugs.into_iter().filter(|&bug| (0..1_000).all(|seed| history(seed, bug))).collect();
     assert_eq!(hidden, []);
 }

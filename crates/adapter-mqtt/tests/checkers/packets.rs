@@ -40,7 +40,8 @@ fn the_last_acknowledgement_counts() {
 fn a_retained_message_ends_in_its_turn() {
     let (mut world, hall) = subscriber(Properties::default(), &[]);
     for payload in ["on", ""] {
-        world.send(hall, &Packet::Publish(Publish { retain: true, ..publish("a", payload, QoS::AtMostOnce) }));
+        world
+            .send(hall, &Packet::Publish(Publish { retain: true, ..publish("a", payload, QoS::AtMostOnce) }));
     }
     world.send(hall, &subscribe("a", QoS::AtMostOnce));
     assert_eq!(world.messages(hall), []);
@@ -60,7 +61,8 @@ fn the_receive_maximum_holds_for_all_subscriptions_together() {
 
 #[test]
 fn aliases_stand_for_topics_in_both_directions() {
-    let (mut world, hall) = subscriber(Properties { topic_alias_maximum: Some(1), ..Properties::default() }, &["#"]);
+    let (mut world, hall) =
+        subscriber(Properties { topic_alias_maximum: Some(1), ..Properties::default() }, &["#"]);
     let message = |(topic, topic_alias)| Publish {
         id: 0,
         properties: Properties { topic_alias, ..Properties::default() }.boxed(),

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 const PRESS: &str = "press";
 const TOPICS: [&str; 3] = ["a/1", "a/2", "b/1"];
 /// Each filter with the topics that it matches.
-const FILTERS: [(&str, &[&str]); 4] = [("#", &TOPICS), ("a/+", &["a/1", "a/2"]), ("+/1", &["a/1", "b/1"]), ("a/2", &["a/2"])];
+const FILTERS: [(&str, &[&str]); 4] =
+    [("#", &TOPICS), ("a/+", &["a/1", "a/2"]), ("+/1", &["a/1", "b/1"]), ("a/2", &["a/2"])];
 const KEEP_ALIVE: u16 = 2;
 const GRACE_MS: u64 = 3_000;
 
@@ -36,7 +37,8 @@ struct History {
 
 impl Session {
     fn offer(&mut self, message: &Publish, retain: bool) {
-        let matching = self.filters.iter().filter(|((_, topics), _)| topics.contains(&message.topic.as_str()));
+        let matching =
+            self.filters.iter().filter(|((_, topics), _)| topics.contains(&message.topic.as_str()));
         let qos = matching.map(|(_, qos)| message.qos.min(*qos)).max();
         if let Some(qos) = qos.filter(|qos| self.conn.is_some() || *qos > QoS::AtMostOnce) {
             self.expected.push(Publish { qos, retain, ..message.clone() });
@@ -70,26 +72,49 @@ impl History {
         if away.and_then(|press| press.will.take_if(|(_, due)| *due <= now)).is_some() {
             self.publish_will();
         }
-        self.sessions.retain(|_, session| session.conn.is_some() || session.will.is_some() || session.ends > now);
+        self.sessions
+            .retain(|_, session| session.conn.is_some() || session.will.is_some() || session.ends > now);
     }
 
     fn connect(&mut self, client: &'static str) -> Result<(), String> {
-        let (clean, expiry, delay) = (self.random.one_in(4), self.random.pick(&[0, 4, 60]), self.random.pick(&[0, 5]));
+        let (clean, expiry, delay) =
+            (self.random.one_in(4), self.random.pick(&[0, 4, 60]), self.random.pick(&[0, 5]));
         self.sessions.entry(client).and_modify(|session| session.lose(self.world.now));
         self.do_what_is_due();
         let mut found = self.sessions.remove(client);
-        if found.take_if(|old| clean || old.expiry_ms == 0).is_some_and(|old| old.will.is_some() && !old.saw_crash) {
+        if found
+            .take_if(|old| clean || old.expiry_ms == 0)
+            .is_some_and(|old| old.will.is_some() && !old.saw_crash)
+        {
             self.publish_will();
         }
         let properties = Properties { will_delay: Some(delay), ..Properties::default() }.boxed();
-        let will = Will { topic: TOPICS[0].into(), payload: "lost".into(), qos: QoS::AtLeastOnce, retain: false, properties };
-        let connect = connect_with(client, Properties { session_expiry: Some(expiry), ..Properties::default() });
-        let conn = self.world.connect(Connect { clean, keep_alive: KEEP_ALIVE, will: (client == PRESS).then_some(will), ..connect });
+        let will = Will {
+            topic: TOPICS[0].into(),
+            payload: "lost".into(),
+            qos: QoS::AtLeastOnce,
+            retain: false,
+            properties,
+        };
+        let connect =
+            connect_with(client, Properties { session_expiry: Some(expiry), ..Properties::default() });
+        let conn = self.world.connect(Connect {
+            clean,
+            keep_alive: KEEP_ALIVE,
+            will: (client == PRESS).then_some(will),
+            ..connect
+        });
         if self.world.is_present(conn) != found.is_some() {
             return Err(format!("{client} should have a session: {}", found.is_some()));
         }
         let will = (client == PRESS).then_some((u64::from(delay.min(expiry)) * 1_000, 0));
-        let session = Session { conn: Some(conn), expiry_ms: u64::from(expiry) * 1_000, will, saw_crash: false, ..found.unwrap_or_default() };
+        let session = Session {
+            conn: Some(conn),
+            expiry_ms: u64::from(expiry) * 1_000,
+            will,
+            saw_crash: false,
+            ..found.unwrap_or_default()
+        };
         self.sessions.insert(client, session);
         Ok(())
     }
@@ -108,7 +133,8 @@ impl History {
     fn act(&mut self, client: &str, step: u32) {
         let Some(session) = self.sessions.get_mut(client) else { return };
         let Some(conn) = session.conn else { return };
-        let (filter, qos) = (self.random.pick(&FILTERS), self.random.pick(&[QoS::AtMostOnce, QoS::AtLeastOnce]));
+        let (filter, qos) =
+            (self.random.pick(&FILTERS), self.random.pick(&[QoS::AtMostOnce, QoS::AtLeastOnce]));
         match self.random.below(12) {
             0 => {
                 self.world.cut(conn);
@@ -122,15 +148,28 @@ impl History {
             2..6 if client != PRESS => {
                 self.world.send(conn, &subscribe(filter.0, qos));
                 session.filters.insert(filter, qos);
-                self.retained.iter().filter(|kept| filter.1.contains(&kept.topic.as_str())).for_each(|kept| session.offer(kept, true));
+                self.retained
+                    .iter()
+                    .filter(|kept| filter.1.contains(&kept.topic.as_str()))
+                    .for_each(|kept| session.offer(kept, true));
             }
             6 => {
-                self.world.send(conn, &Packet::Unsubscribe(Unsubscribe { id: 1, filters: vec![filter.0.into()], properties: None }));
+                self.world.send(
+                    conn,
+                    &Packet::Unsubscribe(Unsubscribe {
+                        id: 1,
+                        filters: vec![filter.0.into()],
+                        properties: None,
+                    }),
+                );
                 session.filters.remove(&filter);
             }
             _ => {
                 let payload = if self.random.one_in(4) { String::new() } else { step.to_string() };
-                let message = Publish { retain: self.random.one_in(2), ..publish(self.random.pick(&TOPICS), &payload, qos) };
+                let message = Publish {
+                    retain: self.random.one_in(2),
+                    ..publish(self.random.pick(&TOPICS), &payload, qos)
+                };
                 self.world.send(conn, &Packet::Publish(message.clone()));
                 self.published(&message);
             }
@@ -160,7 +199,12 @@ impl History {
 }
 
 fn history(seed: u64, bug: Bug) -> Result<(), String> {
-    let mut history = History { random: Random(seed), world: World::new(bug), sessions: BTreeMap::new(), retained: Vec::new() };
+    let mut history = History {
+        random: Random(seed),
+        world: World::new(bug),
+        sessions: BTreeMap::new(),
+        retained: Vec::new(),
+    };
     for step in 0..300 {
         let client = history.random.pick(&[PRESS, "hall", "office"]);
         let at = |error| format!("seed {seed}, step {step}: {error}");

@@ -6,7 +6,8 @@ use crate::world::{World, connect_with, publish, subscribe};
 use bytes::Bytes;
 use postroad_mqtt::{Packet, Properties, Publish, QoS};
 
-const TEXTS: [&str; 7] = ["", "a", "text/plain", "größe", "message-id", "ID:AMQP_ULONG:7", "ID:AMQP_BINARY:FF"];
+const TEXTS: [&str; 7] =
+    ["", "a", "text/plain", "größe", "message-id", "ID:AMQP_ULONG:7", "ID:AMQP_BINARY:FF"];
 const TOPICS: [&str; 6] = ["a", "/a//b/", "ä b", "queue://Q", "a@b?priority=1", "%41"];
 
 fn maybe<T: Copy>(random: &mut Random, all: &[T]) -> Option<T> {
@@ -21,7 +22,9 @@ fn any_message(random: &mut Random, id: u16) -> Publish {
         content_type: maybe(random, &TEXTS).map(str::to_owned),
         response_topic: maybe(random, &[TOPICS[1], TOPICS[3], "$queue/A@b"]).map(str::to_owned),
         correlation_data: maybe(random, &bytes).map(Bytes::from_static),
-        user: (0..random.below(4)).map(|_| (random.pick(&TEXTS).into(), random.pick(&TEXTS).into())).collect(),
+        user: (0..random.below(4))
+            .map(|_| (random.pick(&TEXTS).into(), random.pick(&TEXTS).into()))
+            .collect(),
         ..Properties::default()
     };
     let plain = publish(random.pick(&TOPICS), "", random.pick(&[QoS::AtLeastOnce, QoS::ExactlyOnce]));

@@ -57,7 +57,9 @@ impl World {
             last_conn: 0,
             now: 1_000,
             starts: 0,
-            auto_sync: true, has_few_ids: false, bug,
+            auto_sync: true,
+            has_few_ids: false,
+            bug,
         };
         world.start();
         world
@@ -212,7 +214,9 @@ impl World {
         let mut moved = false;
         for (after, mut effect) in std::mem::take(&mut self.held) {
             let conn = effect.conn();
-            if (after > self.durable && !self.bug.is_early(&effect)) || conn.is_some_and(|conn| late.contains(&conn)) {
+            if (after > self.durable && !self.bug.is_early(&effect))
+                || conn.is_some_and(|conn| late.contains(&conn))
+            {
                 late.extend(conn);
                 waiting.push_back((after, effect));
                 continue;

@@ -11,6 +11,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
+use crate::link::identity::check_login;
 use crate::state::State;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
@@ -20,7 +21,7 @@ use postroad_model::id::ObjectKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_model::settings::BrokerSettings;
+use postroad_model::settings::{BrokerSettings, ObjectType};
 use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
 use postroad_topics::{below, upwards};
 use std::collections::BTreeMap;
@@ -191,7 +192,7 @@ impl State {
         way
     }
 
-    fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
+    pub(crate) fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
         match self.person(user) {
             Some(person) => self.access.entries.may(person, right, self.way_of_subject(user, subject)),
             None => Verdict { allowed: true, entry: None },
@@ -236,6 +237,22 @@ impl State {
         Err(Refusal::new(Code::NotAuthorized, name, text))
     }
 
+    /// Refuses to let a user take, replace or delete a subscription that is not the user's: a client id is no proof.
+    pub(crate) fn check_claim(&self, key: ObjectKey, user: &str) -> Result<(), Refusal> {
+        let Some(object) = self.objects.get(&key).filter(|_| self.knows_users()) else { return Ok(()) };
+        let Some(topics) = &object.settings.topics else {
+            return self.check_right(user, Right::Receive, &Subject::Topic(self.address_of(object.store)));
+        };
+        if topics.user == user || object.settings.object_type != ObjectType::Exclusive {
+            return self.check_sharing(key, user);
+        }
+        let text = format!(
+            "the subscription '{}' belongs to another user: choose another client id, or have an operator delete it",
+            object.name
+        );
+        Err(Refusal::new(Code::NotAuthorized, &object.name, text))
+    }
+
     /// Finds out what the user of a subscription may have, if entries have changed since that was done: publications need no
     /// look at them then.
     pub(crate) fn clear_reader(&mut self, key: ReaderKey) {
@@ -248,7 +265,8 @@ impl State {
         let topics = object.and_then(|object| object.settings.topics.as_ref());
         let clearance = topics.map_or(Clearance::All, |topics| {
             // A session of a device has many filters, and none of its own.
-            let filters = object.filter(|_| reader.is_session()).and_then(|object| self.session_filters(&object.owner));
+            let filters =
+                object.filter(|_| reader.is_session()).and_then(|object| self.session_filters(&object.owner));
             let is_clear = |filter: &String| self.clearance(&topics.user, filter) == Clearance::All;
             if filters.is_some_and(|filters| filters.len() <= MANY_FILTERS && filters.keys().all(is_clear)) {
                 return Clearance::All;
@@ -426,10 +444,13 @@ impl Broker {
     pub(crate) fn review_consumers(&mut self) {
         for (&conn, state) in &self.clients.conns {
             // Neighbours have a right of their own.
-            if self.storage.state.links.of_conn(conn).is_some() {
-                continue;
-            }
-            if let Err(refusal) = self.storage.state.check_connect(&state.client.user) {
+            let checked =
+                match self.storage.state.links.of_conn(conn).and_then(|link| link.neighbour.as_ref()) {
+                    Some(called) if called.call.is_some() => Ok(()),
+                    Some(caller) => check_login(caller, self.storage.state.may_link(&caller.user)),
+                    None => self.storage.state.check_connect(&state.client.user),
+                };
+            if let Err(refusal) = checked {
                 self.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
             }
         }

@@ -6,13 +6,14 @@
 use super::Subject;
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::join::Join;
 use crate::link::call::Link;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::definition::Right;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::Refusal;
-use postroad_model::transit::Carried;
+use postroad_model::transit::{Carried, Transit};
 use std::sync::Arc;
 
 impl Store {
@@ -40,6 +41,8 @@ impl State {
     pub(crate) fn check_bringing_to(&self, conn: ConnId, store: StoreKey) -> Result<(), Refusal> {
         // Whoever sends to another broker is asked there, and of a publication its topic counts.
         let to = self.store(store).filter(|store| !store.is_transmission() && !store.is_hidden);
+        // The name of a temporary queue is its only protection, as for clients.
+        let to = to.filter(|store| store.owner.is_none());
         to.map_or(Ok(()), |store| self.check_bringing(conn, &store.subject()))
     }
 
@@ -56,6 +59,30 @@ impl State {
             }
             None => Ok(()),
         }
+    }
+
+    /// Whether a join of publications must wait: after a start nobody knows its neighbour's user, who may be denied some topics.
+    pub(crate) fn awaits_login(&self, join: &Join) -> bool {
+        let has_come =
+            |link: &Link| link.neighbour.is_some() && link.neighbour_name() == join.interested.as_deref();
+        self.topics.log == Some(join.source) && self.knows_users() && !self.links.table.values().any(has_come)
+    }
+
+    /// A command that comes over a link has the rights of the link's user, whoever the neighbour says has sent it. For a neighbour that
+    /// was called, that is the user with its name.
+    pub(crate) fn with_link_user(
+        &self,
+        conn: ConnId,
+        store: StoreKey,
+        transit: Arc<Transit>,
+    ) -> Arc<Transit> {
+        if transit.user.is_none() && !self.takes_commands(store) {
+            return transit;
+        }
+        let neighbour = self.links.of_conn(conn).and_then(|link| link.neighbour.as_ref());
+        let user =
+            neighbour.map(|it| if it.call.is_some() { it.hello.name.clone() } else { it.user.clone() });
+        Arc::new(Transit { user, ..Transit::clone(&transit) })
     }
 
     /// Whether a neighbour may get messages of a queue, channel or topic.

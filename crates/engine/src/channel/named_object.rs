@@ -235,7 +235,7 @@ impl Broker {
         let found =
             self.subscription(conn, name, global).and_then(|key| match self.storage.state.consumer_of(key) {
                 Some(consumer) => Err(self.in_use(key, consumer)),
-                None => Ok(key),
+                None => self.storage.state.check_claim(key, self.user_of(conn)).map(|()| key),
             });
         match found {
             Ok(key) => {

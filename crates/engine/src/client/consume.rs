@@ -99,6 +99,9 @@ impl Broker {
         let placed = self.place_for(conn, address, Intent::Get)?;
         let topics = placed.topic.map(|topic| topic.name.to_string());
         let topics = topics.or_else(|| self.storage.state.begins_with_retained(placed.store, spec));
+        let topics = topics.or_else(|| {
+            self.older_than_channel(conn, placed.store, spec).filter(|_| address.object.is_none())
+        });
         Ok((placed.store, Some(address.clone()), topics))
     }
 
@@ -229,8 +232,8 @@ impl Broker {
         };
         let found = self.storage.state.find_object(store, &owner, name);
         if let Some(key) = found {
-            let is_own = self.storage.state.has_user(key, self.user_of(conn));
-            if is_own && self.storage.state.same_definition(key, store, &wanted) {
+            self.storage.state.check_claim(key, self.user_of(conn))?;
+            if self.storage.state.same_definition(key, store, &wanted) {
                 self.take_over(key)?;
                 if spec.if_other == IfOther::Redefine {
                     self.storage.change_expiry(key, spec.expiry);
@@ -238,7 +241,6 @@ impl Broker {
                 return Ok(key);
             }
             if spec.if_other != IfOther::Redefine {
-                self.storage.state.check_sharing(key, self.user_of(conn))?;
                 self.storage.state.check_taken(key, store, &wanted, spec.if_other)?;
                 return self.take_over(key).map(|()| key);
             }
@@ -275,9 +277,11 @@ impl Broker {
             true => self.storage.state.find_object(store, &owner, name),
             false => self.storage.state.find_volatile(&owner, name),
         };
-        if let Some(key) = found.filter(|key| self.storage.state.same_definition(*key, store, &wanted)) {
-            self.storage.state.check_sharing(key, self.user_of(conn))?;
-            return Ok(key);
+        if let Some(key) = found {
+            self.storage.state.check_claim(key, self.user_of(conn))?;
+            if self.storage.state.same_definition(key, store, &wanted) {
+                return Ok(key);
+            }
         }
         match (persistent, found) {
             (true, _) => self.make_way(name, found)?,
@@ -467,12 +471,6 @@ impl Storage {
 }
 
 impl State {
-    /// Whether a subscription to topics has what this user may have. Another one begins anew.
-    fn has_user(&self, key: ObjectKey, user: &str) -> bool {
-        let topics = self.objects.get(&key).and_then(|object| object.settings.topics.as_ref());
-        topics.is_none_or(|topics| topics.user == user)
-    }
-
     fn same_definition(&self, key: ObjectKey, store: StoreKey, wanted: &NamedObjectSettings) -> bool {
         self.objects.get(&key).is_some_and(|object| {
             object.store == store

@@ -23,11 +23,17 @@ impl Broker {
     ///
     /// # Errors
     /// The refusal of the address, or `NOT_AUTHORIZED`.
-    pub(super) fn place_relayed(&mut self, conn: ConnId, message: &Incoming) -> Result<(Placed, Options), Refusal> {
+    pub(super) fn place_relayed(
+        &mut self,
+        conn: ConnId,
+        message: &Incoming,
+    ) -> Result<(Placed, Options), Refusal> {
         let topic = message.to.as_ref().filter(|_| message.to_kind == Some(Kind::Topic));
         let definitions = self.storage.state.definitions_changed;
         let latest = self.clients.conns.get(&conn).and_then(|conn| conn.latest_topic.as_ref());
-        if let Some(latest) = latest.filter(|latest| Some(&latest.to) == topic && latest.definitions == definitions) {
+        if let Some(latest) =
+            latest.filter(|latest| Some(&latest.to) == topic && latest.definitions == definitions)
+        {
             return Ok((latest.placed.clone(), latest.options.clone()));
         }
         let address = relay_address(message)?;
@@ -36,7 +42,8 @@ impl Broker {
         // Queues come and go without a change of the definitions.
         let is_channel = self.storage.state.store(placed.store).is_some_and(|store| !store.is_queue());
         if let (Some(to), Some(conn)) = (topic.filter(|_| is_channel), self.clients.conns.get_mut(&conn)) {
-            let latest = LatestTopic { to: to.clone(), definitions, placed: placed.clone(), options: options.clone() };
+            let latest =
+                LatestTopic { to: to.clone(), definitions, placed: placed.clone(), options: options.clone() };
             conn.latest_topic = Some(Box::new(latest));
         }
         Ok((placed, options))

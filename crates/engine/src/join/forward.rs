@@ -18,7 +18,7 @@ use postroad_selector::Selector;
 use std::sync::Arc;
 
 /// Stores that an event's path remembers at most (LOOP-3).
-const PATH_LENGTH: usize = 32;
+pub(crate) const PATH_LENGTH: usize = 32;
 
 /// How far a batch got.
 #[derive(Debug, Default)]
@@ -54,6 +54,9 @@ impl Broker {
     pub(crate) fn forward_batch(&mut self, key: JoinKey, target: StoreKey, batch: u32) -> Progress {
         let join = &self.storage.state.joins[&key];
         let (source, reader) = (join.source, join.reader);
+        if self.storage.state.awaits_login(join) {
+            return Progress::default();
+        }
         let mut left = batch;
         let mut reading = false;
         let mut stop = self.forward_reoffers(key, source, target, &mut left, &mut reading);
@@ -422,10 +425,15 @@ impl State {
         let mut path = before.path;
         let mut origin_store = before.origin_store;
         let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
-        let topic = before.topic.filter(|_| is_hidden);
-        if is_hidden {
-            origin_store = origin_store.or_else(|| topic.as_ref().map(ToString::to_string));
-        }
+        let topic = before.topic.filter(|_| is_hidden).map(|topic| {
+            // Neighbours know topics of streams by other names.
+            let name = self
+                .topics
+                .abroad
+                .onward(&topic, origin_store.as_deref().filter(|_| before.interest_hops > 0));
+            origin_store = Some(name.to_string());
+            name
+        });
         if let Some(store) = self.store(source) {
             path.push(store.uid);
             origin_store = origin_store.or_else(|| Some(store.name.to_string()));
@@ -442,8 +450,7 @@ impl State {
             // The message has reached the place that it was sent to. What a join adds is no part of that.
             transit: before.transit.map(without_destination),
             report: before.report,
-            // Neighbours know topics of streams by other names.
-            topic: topic.map(|topic| self.topics.abroad.outward(&topic)),
+            topic,
             ..Extra::default()
         }
     }

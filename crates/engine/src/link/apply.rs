@@ -32,6 +32,9 @@ impl Storage {
                 self.state.links.ways.insert(broker.into(), queue.into());
                 self.state.definitions_changed += 1;
             }
+            Record::TopicWanted { filter, broker, via, wanted } => {
+                self.state.apply_wanted(&filter, (broker, via), wanted.then_some(durable));
+            }
             Record::FlowMade { flow, queue, to, target, sent, told } => {
                 let mut outflow = Outflow::new(flow, queue, &to, target);
                 outflow.number_from(sent, told);
@@ -88,6 +91,7 @@ impl Storage {
             self.state.links.table.remove(&key);
             // Joins that wait for a neighbour may wait for nothing now: no link leads to it any more.
             self.state.links.interest.look_at_all();
+            self.state.topics.distant.look_at_all();
             self.work.schedule(Task::Talk);
         }
         self.state.definitions_changed += 1;

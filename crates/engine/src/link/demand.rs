@@ -154,13 +154,13 @@ impl Engine {
             match key {
                 Key::Queue(name) => links.demand.learn(name),
                 Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
-                Key::Topic(_) => self.broker.storage.state.topics.abroad.look_again(),
+                Key::Topic(name) => self.broker.storage.state.topics.distant.look_at(Arc::clone(name)),
                 Key::Link(_) => {}
             }
         }
         if std::mem::replace(&mut links.topology, topology) != topology {
             links.demand.plan_all();
-            self.broker.storage.state.topics.abroad.look_again();
+            self.broker.storage.state.topics.distant.look_at_all();
             self.plan_static();
             self.storage().learn_ways();
             Detours::new(&mut self.broker).plan();

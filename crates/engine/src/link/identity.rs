@@ -30,7 +30,7 @@ pub(super) fn mismatch(name: &str, text: String) -> Refusal {
 
 /// Refuses a caller whose login does not allow that: `allowed` is what the authority entries say. Also one that says another
 /// name than its login allows.
-fn check_login(neighbour: &Neighbour, allowed: Option<bool>) -> Result<(), Refusal> {
+pub(crate) fn check_login(neighbour: &Neighbour, allowed: Option<bool>) -> Result<(), Refusal> {
     let (user, name) = (shorten(&neighbour.user), shorten(&neighbour.hello.name));
     let may = |broker: &String| broker == "*" || *broker == neighbour.hello.name;
     let Some(brokers) = &neighbour.speaks_for else { return Ok(()) };

@@ -220,6 +220,7 @@ impl Engine {
         if let Some(origin) = carried.origin {
             self.state().check_room_for_origin(store, origin.store)?;
         }
+        let transit = transit.map(|transit| self.state().with_link_user(conn, store, transit));
         let archived = carried.archived.is_some();
         let event = self.broker.storage.state.arriving_event(store, &message, carried, transit);
         if message.ttl_ms == Some(0) {

@@ -54,7 +54,7 @@ impl Engine {
     pub(crate) fn talk(&mut self) -> bool {
         let now = self.state().now.mono;
         if self.state().links.table.is_empty() {
-            return self.follow_interest();
+            return self.follow_topics() | self.follow_interest();
         }
         if now >= self.state().links.next_tick {
             self.broker.storage.state.links.next_tick = now.saturating_add(TICK_MS);
@@ -65,12 +65,13 @@ impl Engine {
             self.tidy_routes();
             Detours::new(&mut self.broker).plan();
             self.wake_resting();
+            self.broker.storage.state.topics.distant.tick();
         }
         self.storage().give_up_questions();
         self.tell_demand();
         self.tell_topics();
         let unplanned = self.follow_demand();
-        self.follow_topics();
+        let more_topics = self.follow_topics();
         let more_channels = self.follow_interest();
         let Some(network) = self.broker.storage.state.links.network.as_mut() else { return false };
         let waiting = network.waiting();
@@ -84,7 +85,7 @@ impl Engine {
                 said.push((*peer, Bytes::from(words)));
             }
         }
-        let more = said.len() == SAID_PER_TURN || more_channels || unplanned;
+        let more = said.len() == SAID_PER_TURN || more_channels || more_topics || unplanned;
         for (peer, words) in said {
             if let Some(conn) = self.state().links.conn_to(peer) {
                 self.storage().work.emit(Step(0), Effect::Tell { conn, words });

@@ -10,7 +10,7 @@ use crate::engine::Engine;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::view::View;
-use postroad_model::address::Address;
+use postroad_model::address::{Address, Kind};
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -102,6 +102,12 @@ impl Engine {
                 (Sent::Held(event.body), address, facts, extra)
             }
         };
+        if address.object.is_some() {
+            let text = format!(
+                "'{address}' is a named object, and all subscribers of its channel would get the message: name a queue"
+            );
+            return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
+        }
         let placed = self.storage().place(&address, Intent::Put)?;
         if placed.store == key {
             let text = format!("'{address}' is the queue where the message lies");
@@ -142,6 +148,9 @@ impl State {
             let text = "it is no dead letter, so nothing says where it belongs: forward it";
             return Err(Refusal::new(Code::IllegalState, "", text));
         };
+        if dead.component.starts_with("subscription:") {
+            return Address::parse(&dead.dest, Some(Kind::Queue));
+        }
         if let Some(object) = &dead.named_object {
             // All other subscribers of the channel have had it.
             let text = format!("it was for '{}::{object}' alone: forward it to a queue", dead.dest);

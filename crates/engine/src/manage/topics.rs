@@ -35,6 +35,8 @@ impl Engine {
             Definition::Subscription(settings) => {
                 parse_selector(settings.selector.as_deref())?;
                 let definition = Definition::Subscription(settings.clone());
+                definition.check(name)?;
+                self.state().check_no_topic(&settings.to)?;
                 let created = self.storage().define(name, definition, made_by)?;
                 self.broker.follow_subscription(name, &settings, made_by);
                 Ok(created)

@@ -26,8 +26,7 @@ impl Storage {
                     sessions.due.remove(&(session.watched, key));
                     sessions.bytes -= session.will_bytes();
                     sessions.no_local -= session.filters.values().filter(|options| options.no_local).count();
-                    sessions.bytes -=
-                        session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
+                    sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
                 }
             }
             SessionChange::Subscribed { filter, options } => self.add_filter(key, &filter, options),

@@ -4,15 +4,16 @@ use crate::broker::Broker;
 use crate::client::publish::Facts;
 use crate::command::{Client, ConnId, LinkNo};
 use crate::effect::Effect;
-use crate::session::ask::{OpenSession, SessionAsk, SessionEvent};
 use crate::session::Session;
 use crate::session::apply::is_elsewhere;
+use crate::session::ask::{OpenSession, SessionAsk, SessionEvent};
 use crate::state::State;
 use crate::work::Task;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::WallMs;
 use postroad_model::message::Message;
+use postroad_model::name::check_topic;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_record::{Extra, Record, SessionChange, SessionKey, Will};
@@ -145,6 +146,8 @@ impl<'a> SessionKeeper<'a> {
             self.broker.storage.state.check_first_use()?;
         }
         let Some(will) = &open.will else { return Ok(()) };
+        let settings = &self.broker.storage.state.settings;
+        check_topic(&will.topic, settings.max_topic_bytes, settings.max_levels)?;
         let address = Address { kind: Some(Kind::Topic), name: will.topic.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Send)?;
         self.broker.storage.state.topic_to_publish(&will.topic).map(|_| ())
@@ -314,8 +317,10 @@ impl<'a> SessionKeeper<'a> {
     fn find_lost(&mut self, key: SessionKey, now: WallMs) {
         let Some(session) = self.session(key).filter(|session| session.conn.is_none()) else { return };
         session.lost_by_restart = true;
-        let waits =
-            session.will.as_ref().map(|will| (u64::from(will.delay.min(session.expiry)) * 1_000).max(will.grace_ms.into()));
+        let waits = session
+            .will
+            .as_ref()
+            .map(|will| (u64::from(will.delay.min(session.expiry)) * 1_000).max(will.grace_ms.into()));
         session.will_due = now.saturating_add(waits.unwrap_or_default());
         if session.left == 0 {
             self.change(key, SessionChange::Left { at: now });

@@ -23,8 +23,8 @@ pub(crate) use keeper::SessionKeeper;
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
 use postroad_model::id::{ObjectKey, StoreKey, WallMs};
-use postroad_record::{FilterOptions, Owner, SessionKey, Will};
 use postroad_model::refusal::{Code, Refusal};
+use postroad_record::{FilterOptions, Owner, SessionKey, Will};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +98,11 @@ pub(crate) fn check_not_session(name: &str) -> Result<(), Refusal> {
     if name != OBJECT {
         return Ok(());
     }
-    Err(Refusal::new(Code::BadName, name, format!("the name '{name}' is reserved for sessions of MQTT: choose another one")))
+    Err(Refusal::new(
+        Code::BadName,
+        name,
+        format!("the name '{name}' is reserved for sessions of MQTT: choose another one"),
+    ))
 }
 
 /// Bytes that a filter takes.
@@ -115,7 +119,8 @@ impl Session {
     /// When it ends, if the client does not come back. After a restart its will waits, though it would end with its connection.
     fn ends(&self) -> Option<WallMs> {
         let waits_until = if self.lost_by_restart && self.will.is_some() { self.will_due } else { 0 };
-        (self.left != 0 && self.expiry != NEVER).then(|| self.left.saturating_add(u64::from(self.expiry) * 1_000).max(waits_until))
+        (self.left != 0 && self.expiry != NEVER)
+            .then(|| self.left.saturating_add(u64::from(self.expiry) * 1_000).max(waits_until))
     }
 
     /// When something is due, if the client does not come back.

@@ -158,6 +158,7 @@ impl Storage {
             | Record::Defined { .. }
             | Record::Undefined { .. }
             | Record::WayLearned { .. }
+            | Record::TopicWanted { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }
             | Record::Given { .. }

@@ -28,7 +28,7 @@ impl Storage {
             store.last_after = store.last_after.max(under_way);
             store.durable_next = store.durable_next.max(id.saturating_add(1));
         }
-        if let Some(origin) = origin_of(&event).filter(|_| !store.forgets_origins()) {
+        if let Some(origin) = origin_of(&event).filter(|_| store.remembers(&event)) {
             store.origins.take(origin, event.arrived, &store.dedupe());
         }
         store.index(&event, durable);
@@ -314,7 +314,7 @@ impl Store {
 
     /// Remembers where an event came from that a checkpoint kept.
     fn take_back_origin(&mut self, event: &StoredEvent) {
-        if let Some(origin) = origin_of(event).filter(|_| !self.forgets_origins()) {
+        if let Some(origin) = origin_of(event).filter(|_| self.remembers(event)) {
             self.origins.take_back(origin, event.arrived, &self.dedupe());
         }
     }

@@ -103,6 +103,7 @@ impl State {
         for join in self.joins.values() {
             self.visit_join(join, visit);
         }
+        self.topics.distant.visit(visit);
         for (broker, queue) in &self.links.ways {
             visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
         }

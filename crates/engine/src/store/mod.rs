@@ -387,7 +387,14 @@ impl Store {
     /// twice. And one event may be in a transmission queue for several stores; those recognise what they have.
     #[must_use]
     pub(crate) fn forgets_origins(&self) -> bool {
-        self.backlog_of.is_some() || self.is_hidden || self.is_transmission()
+        self.backlog_of.is_some() || self.is_transmission()
+    }
+
+    /// Whether it remembers the origin of this event. Into `$topics` only those of other brokers come by several ways.
+    #[must_use]
+    pub(crate) fn remembers(&self, event: &StoredEvent) -> bool {
+        let is_foreign = || event.extra.as_ref().is_some_and(|extra| extra.transit.is_some());
+        !self.forgets_origins() && (!self.is_hidden || is_foreign())
     }
 
     /// Whether what it takes from other stores is remembered on disk (DUP-5).

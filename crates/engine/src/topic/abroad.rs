@@ -1,35 +1,30 @@
 //! Publications between linked brokers (HI-1). Each tells all others for which topics it has subscribers, and sends what they
 //! want to the neighbour on the way to them.
 //!
-//! Filters are entries of the network's table. For each neighbour that leads to subscribers there is a join from `$topics` here
-//! to `$topics` there, with the filters of all of them. So lost connections, order and duplicates are the join's business.
+//! Filters are entries of the network's table. This module tells them, and `distant` follows those of others.
 
 use crate::engine::Engine;
 use crate::join::Join;
 use crate::link::call::Link;
-use crate::link::interest::INTEREST_JOIN;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::TOPICS;
 use crate::topic::settings::before_wildcards;
 use crate::work::Task;
-use postroad_model::address::Address;
 use postroad_model::definition::{Crossing, DestinationKind};
-use postroad_model::id::{BrokerId, JoinKey, StoreKey};
-use postroad_model::settings::JoinSettings;
+use postroad_model::id::StoreKey;
 use postroad_network::{Key, Value, Wanted};
-use postroad_record::{MadeBy, Record, StoredEvent};
+use postroad_record::{MadeBy, StoredEvent};
 use postroad_topics::Streams;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The interest in topics here, as other brokers are told, and theirs.
+/// The interest in topics here, as other brokers are told.
 #[derive(Debug, Default)]
 pub(crate) struct Abroad {
     /// The streams, by which topics have other names in the network.
-    streams: Streams,
+    pub(super) streams: Streams,
     /// For each filter, how many subscriptions there are, and how many of them are durable.
     subscriptions: BTreeMap<Arc<str>, (u32, u32)>,
     /// Filters whose subscriptions have changed since others were told.
@@ -38,26 +33,20 @@ pub(crate) struct Abroad {
     told: BTreeMap<Arc<str>, BTreeSet<String>>,
     /// For which filters each name was told, and whether these have durable subscriptions.
     names: BTreeMap<String, BTreeMap<Arc<str>, bool>>,
-    /// Others want other topics than before, or links have changed.
-    is_heard_due: bool,
-    /// For each join, the filters with durable subscriptions.
-    durable: BTreeMap<JoinKey, BTreeSet<String>>,
-    /// Over which neighbour a broker was reached last.
-    ways: BTreeMap<BrokerId, BrokerId>,
 }
 
-/// The filters for a neighbour, and whether each has durable subscriptions.
-type Filters = BTreeMap<String, bool>;
-
 impl Abroad {
-    /// Other brokers want other topics, or links have changed.
-    pub(crate) const fn look_again(&mut self) {
-        self.is_heard_due = true;
-    }
-
     /// The name of a topic in the network.
     pub(crate) fn outward(&self, topic: &str) -> Arc<str> {
         self.streams.outward(topic).into()
+    }
+
+    /// The name under which a publication goes on. It keeps the name that its first broker gave it, whatever streams the brokers on
+    /// its way have.
+    pub(crate) fn onward(&self, topic: &str, first_name: Option<&str>) -> Arc<str> {
+        first_name
+            .filter(|name| self.streams.inward(name) == topic)
+            .map_or_else(|| self.outward(topic), Arc::from)
     }
 
     /// The topic here that has this name in the network.
@@ -130,38 +119,6 @@ impl Engine {
             }
         }
     }
-
-    /// Sends neighbours what they and the brokers behind them want from now on.
-    pub(crate) fn follow_topics(&mut self) {
-        if !std::mem::take(&mut self.broker.storage.state.topics.abroad.is_heard_due) {
-            return;
-        }
-        let wanted = self.broker.storage.state.wanted_abroad();
-        let joins = self.state().topic_joins();
-        for (to, filters) in &wanted {
-            match joins.get(to) {
-                Some(join) => self.storage().change_topics(*join, filters.keys().cloned().collect()),
-                None => self.storage().begin_topics(to, filters.keys().cloned().collect()),
-            }
-            let durable = filters.iter().filter(|(_, durable)| **durable).map(|(filter, _)| filter.clone());
-            let durable = durable.collect();
-            if let Some(join) = self.state().topic_joins().get(to) {
-                self.broker.storage.state.topics.abroad.durable.insert(*join, durable);
-            }
-        }
-        for (to, join) in joins.into_iter().filter(|(to, _)| !wanted.contains_key(to)) {
-            let links = &self.state().links;
-            if !links.lead_to(&to) {
-                self.end_interest(join, "no link leads to the neighbour any more");
-            } else if links.is_connected(&to) {
-                self.storage().change_topics(join, Vec::new());
-            } else if let Some(durable) = self.state().topics.abroad.durable.get(&join) {
-                // Publications do not wait for subscribers that are away, unless their subscriptions are durable.
-                let durable = durable.iter().cloned().collect();
-                self.storage().change_topics(join, durable);
-            }
-        }
-    }
 }
 
 impl Storage {
@@ -193,60 +150,13 @@ impl Storage {
         let streams =
             self.state.streams().map(|(name, string)| (name.to_owned(), string.to_owned())).collect();
         if self.state.topics.abroad.streams != streams {
+            self.state.file_all_wanted(false);
             self.state.topics.abroad.streams = streams;
+            self.state.file_all_wanted(true);
             self.state.tell_all_topics();
             self.tell_topics_soon();
         }
     }
-
-    fn begin_topics(&mut self, to: &str, topics: Vec<String>) {
-        if self.state.disk_full {
-            self.state.topics.abroad.look_again();
-            return;
-        }
-        tracing::info!(%to, filters = topics.len(), "a neighbour has subscribers of topics, and gets what is published there");
-        let source = self.topic_log();
-        let cursor = self.state.store(source).map_or(0, Store::last_id);
-        let destination =
-            Address { name: TOPICS.to_owned(), broker: Some(to.to_owned()), ..Address::default() }
-                .to_string();
-        let settings = JoinSettings {
-            source: TOPICS.to_owned(),
-            destination,
-            allow_missing: true,
-            topics,
-            ..JoinSettings::default()
-        };
-        let (join, name) = (JoinKey(self.state.next_join), topic_join(to));
-        let made_by = MadeBy::Broker;
-        self.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
-    }
-
-    fn change_topics(&mut self, key: JoinKey, topics: Vec<String>) {
-        let Some(join) = self.state.joins.get(&key).filter(|join| join.settings.topics != topics) else {
-            return;
-        };
-        let settings = JoinSettings { topics, ..join.settings.clone() };
-        self.record_altered(key, settings);
-    }
-
-    /// The topics of a join change, or it begins or ends: publications look for its reader by them.
-    pub(crate) fn file_join(&mut self, key: JoinKey, begins: bool) {
-        let Some(join) = self.state.joins.get(&key) else { return };
-        let (filters, reader) = (&mut self.state.topics.filters, join.reader);
-        for filter in &join.settings.topics {
-            if begins {
-                filters.insert(filter, reader);
-            } else {
-                filters.remove(filter, &reader);
-            }
-        }
-    }
-}
-
-/// The name of the join that takes publications to a neighbour.
-fn topic_join(to: &str) -> String {
-    format!("{INTEREST_JOIN}{to}/{TOPICS}")
 }
 
 impl State {
@@ -272,41 +182,6 @@ impl State {
         let read = readers.is_some_and(|(readers, joins)| readers.all.len() > joins);
         let kept = readers.is_some_and(|(readers, _)| readers.objects > 0);
         (all > 0 || read).then_some(durable > 0 || kept)
-    }
-
-    /// The filters for each neighbour, by its name.
-    fn wanted_abroad(&mut self) -> BTreeMap<String, Filters> {
-        let (own, mut wanted) = (BrokerId(self.broker_id), BTreeMap::<String, Filters>::new());
-        let Some(network) = self.links.network.as_mut() else { return wanted };
-        let demand =
-            network.all_demand().filter(|(key, broker, _)| matches!(key, Key::Topic(_)) && *broker != own);
-        let demand: Vec<(Key, BrokerId, bool)> =
-            demand.map(|(key, broker, wanted)| (key.clone(), broker, wanted.durable)).collect();
-        for (key, broker, durable) in demand {
-            let Some(network) = self.links.network.as_mut() else { return wanted };
-            let found = network.next_hop(broker, &[], Some(&key), 0);
-            let abroad = &mut self.topics.abroad;
-            if let Some(next) = found {
-                abroad.ways.insert(broker, next);
-            }
-            // For durable subscriptions of a broker that is away, publications wait as far on the way as they come.
-            let next = found.or_else(|| abroad.ways.get(&broker).copied().filter(|_| durable));
-            let name =
-                next.and_then(|next| self.links.sending_link(next)?.neighbour_name().map(str::to_owned));
-            let Some(name) = name else { continue };
-            let filters = wanted.entry(name).or_default();
-            for filter in self.topics.abroad.streams.heard(key.name()) {
-                *filters.entry(filter).or_default() |= durable;
-            }
-        }
-        wanted
-    }
-
-    /// The joins that take publications to neighbours, by the names of these.
-    fn topic_joins(&self) -> BTreeMap<String, JoinKey> {
-        let log = self.topics.log.and_then(|log| self.store(log));
-        let joins = log.into_iter().flat_map(|log| &log.joins_out).filter_map(|key| self.joins.get(key));
-        joins.filter_map(|join| Some((join.interested.as_ref()?.to_string(), join.key))).collect()
     }
 
     /// Whether a publication goes to the neighbour of a join; `None` for a join of a channel.

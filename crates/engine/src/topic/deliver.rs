@@ -1,8 +1,12 @@
 //! Publications that a subscription puts into a queue which others read: an operator's, or one of a queued program (RP-6).
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
+use crate::client::place::Placed;
+use crate::join::forward::PATH_LENGTH;
 use crate::state::State;
+use crate::storage::Storage;
 use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::work::Task;
@@ -19,6 +23,8 @@ use postroad_rfh::Version;
 
 /// Milliseconds until a publication is tried again that not even the dead-letter queue could take.
 const RETRY_MS: u64 = 1_000;
+/// How often one message may come back to the subscriptions of a broker.
+const ROUNDS: usize = 3;
 
 impl Broker {
     /// Puts an event of `$topics` into the queue that its reader fills. False if nothing can take it now: the reader stays
@@ -145,22 +151,24 @@ impl Broker {
     }
 
     fn put_publication(&mut self, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
-        let placed = self.storage.place(&Address::parse(&topics.to, Some(Kind::Queue))?, Intent::Put)?;
-        if self
-            .storage
-            .state
-            .store(placed.store)
-            .and_then(|store| store.queue())
-            .is_some_and(|q| q.settings.stream)
-        {
-            let text =
-                format!("'{}' takes commands, and a publication is none: name another queue", topics.to);
-            return Err(Refusal::new(Code::BadValue, topics.to.clone(), text));
+        let placed = self.storage.queue_to_fill(&topics.to)?;
+        let Extra { topic, dead, mut path, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+        // A message comes back as a dead letter on a channel, or from a channel of another broker.
+        let log = self.storage.topic_log();
+        let log = &self.storage.state.stores[log];
+        let rounds = path.iter().filter(|uid| log.was_identity(**uid)).count();
+        if rounds >= ROUNDS || dead.as_ref().is_some_and(|dead| dead.count as usize > ROUNDS) {
+            let text = format!(
+                "the message goes round in a circle through '{}': change the subscription",
+                topics.to
+            );
+            return Err(Refusal::new(Code::RouteLoop, topics.to.clone(), text));
         }
+        path.extend(placed.envelope.is_some().then_some(log.uid));
+        path.drain(..path.len().saturating_sub(PATH_LENGTH));
         let body = self.storage.state.form_of(topics, event)?;
         self.storage.state.bodies.hold(body, false);
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
-        let extra = Extra { topic: before.topic, transit: placed.envelope, ..Extra::default() };
+        let extra = Extra { topic, dead, path, transit: placed.envelope, ..Extra::default() };
         let parcel = StoredEvent { body, extra: Some(Box::new(extra)), ..event.clone() };
         let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
         let expires = queue
@@ -174,7 +182,33 @@ impl Broker {
     }
 }
 
+/// The refusal of a place from which a subscription's messages would be published again.
+fn no_plain_queue(to: &str) -> Refusal {
+    Refusal::new(
+        Code::BadValue,
+        to,
+        format!("'{to}' is a topic or takes commands, and a subscription fills a queue: name another one"),
+    )
+}
+
+impl Storage {
+    /// The queue that a subscription names.
+    pub(super) fn queue_to_fill(&mut self, to: &str) -> Result<Placed, Refusal> {
+        let placed = self.place(&Address::parse(to, Some(Kind::Queue))?, Intent::Put)?;
+        let queue = self.state.store(placed.store).and_then(|store| store.queue());
+        if queue.is_none_or(|queue| queue.settings.stream) { Err(no_plain_queue(to)) } else { Ok(placed) }
+    }
+}
+
 impl State {
+    /// Refuses a subscription into a topic. Its queue need not exist yet.
+    pub(crate) fn check_no_topic(&self, to: &str) -> Result<(), Refusal> {
+        match self.subject_of(&Address::parse(to, Some(Kind::Queue))?, Intent::Put) {
+            Some(Subject::Topic(_)) => Err(no_plain_queue(to)),
+            _ => Ok(()),
+        }
+    }
+
     /// The message that a subscription puts into its queue: as it was published, or with a header before its data.
     fn form_of(&mut self, topics: &TopicReader, event: &StoredEvent) -> Result<BodyId, Refusal> {
         let version = match topics.form {

@@ -123,7 +123,11 @@ impl State {
             Who::Volatile => ("a subscription without a name".to_owned(), topic.to_owned(), None),
             Who::Join(join) => {
                 let join = self.joins.get(&join)?;
-                let filter = join.settings.topics.iter().find(|filter| matches(filter, topic));
+                let filter = self
+                    .topics
+                    .distant
+                    .filters_for(join.interested.as_deref())
+                    .find(|filter| matches(filter, topic));
                 let filter = filter.map_or(topic, String::as_str).to_owned();
                 match &join.interested {
                     Some(neighbour) => (format!("broker {neighbour}"), filter, None),

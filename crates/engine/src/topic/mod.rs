@@ -9,6 +9,7 @@
 pub(crate) mod abroad;
 pub(crate) mod command;
 pub(crate) mod deliver;
+mod distant;
 mod look;
 mod options;
 pub(crate) mod publish;
@@ -56,8 +57,10 @@ pub(crate) struct Topics {
     kept: BTreeMap<Arc<str>, EventId>,
     /// Bytes of memory for what clients made: retained publications, and filters of subscriptions.
     pub(crate) remembered: u64,
-    /// The interest of other brokers, and ours as they were told.
+    /// The interest here, as other brokers were told.
     pub(crate) abroad: Abroad,
+    /// The interest of other brokers.
+    pub(crate) distant: distant::Distant,
     /// Topics below those of streams to which programs published that do not use the stream.
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.

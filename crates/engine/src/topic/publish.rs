@@ -7,10 +7,11 @@ use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::origins::Verdict;
 use crate::topic::settings::TopicPlace;
-use postroad_model::id::{BodyId, EventId, StoreKey};
+use postroad_model::id::{BodyId, EventId, Origin, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::{Extra, StoredEvent};
+use postroad_record::{Extra, MadeBy, Record, StoredEvent};
 use std::sync::Arc;
 
 /// Topics without subscribers of which the log tells.
@@ -67,9 +68,24 @@ impl Broker {
         let Some(entry) = store.log.get(id) else { return };
         let (event, topic, origin) = (entry.event.clone(), store.name.clone(), store.origin_of(&entry.event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
-        let origin_store = before.origin_store.clone().or_else(|| Some(topic.to_string()));
-        let extra = Extra { origin: Some(origin), origin_store, topic: Some(topic), ..before };
+        // Under another name it is another publication.
+        let is_same = before.origin.is_none()
+            || before.interest_hops > 0
+            || before.origin_store.as_deref() == Some(&topic);
+        let origin_store =
+            before.origin_store.clone().filter(|_| is_same).or_else(|| Some(topic.to_string()));
+        let extra = Extra { origin: is_same.then_some(origin), origin_store, topic: Some(topic), ..before };
         let log = self.storage.topic_log();
+        if is_same && extra.transit.is_some() {
+            // It may have come for the filters before a join brought it to its channel.
+            if self.storage.state.has_publication(origin) {
+                return;
+            }
+            if !event.durable {
+                let at = self.storage.state.now.wall;
+                self.storage.record(Record::OriginTaken { store: log, origin, at }, true);
+            }
+        }
         self.storage.prove_identity(log);
         self.store_event(log, event.body, &Facts::of(&event), Some(Box::new(extra)));
     }
@@ -125,12 +141,21 @@ impl State {
         (goes_nowhere && self.queues.contains_key(topic)).then(|| Arc::clone(topic))
     }
 
-    /// Where a publication of a neighbour goes: into the channel of its topic, if there is one.
+    /// Where a publication of a neighbour goes: into the channel that first use made for its topic, if there is one. A channel that
+    /// somebody defined takes from other brokers only what its joins and switches say (INT-2).
     pub(crate) fn place_by_topic(&self, store: StoreKey, event: StoredEvent) -> (StoreKey, StoredEvent) {
-        let topic = event.extra.as_ref().and_then(|extra| extra.topic.as_ref());
-        let channel =
-            topic.filter(|_| self.topics.log == Some(store)).and_then(|topic| self.channels.get(topic));
-        (channel.copied().unwrap_or(store), event)
+        let channel = event.extra.as_ref().filter(|_| self.topics.log == Some(store)).and_then(|extra| {
+            let channel = self.store(*self.channels.get(extra.topic.as_ref()?)?)?;
+            let is_new = extra.origin.is_none_or(|origin| !self.has_publication(origin));
+            (channel.made_by == MadeBy::FirstUse && is_new).then_some(channel.key)
+        });
+        (channel.unwrap_or(store), event)
+    }
+
+    /// Whether a publication of another broker was in `$topics` before.
+    fn has_publication(&self, origin: Origin) -> bool {
+        let log = self.topics.log.and_then(|log| self.store(log));
+        log.is_some_and(|log| log.origins.judge(origin) == Verdict::Duplicate)
     }
 
     /// Whether anybody wants a publication that is placed in this store.

@@ -7,6 +7,7 @@ use crate::client::publish::Facts;
 use crate::state::State;
 use crate::topic::options::Options;
 use crate::topic::settings::before_wildcards;
+use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::message::Message;
@@ -111,7 +112,7 @@ impl Broker {
             let filter = self.storage.state.filter_named(asked.command.version, stream, name)?;
             let topics = Subject::Topic(before_wildcards(&filter).to_owned());
             self.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
-            self.forget_retained(&filter);
+            self.forget_retained_of(user_of(asked), &filter);
             Ok(())
         })
     }
@@ -137,18 +138,7 @@ impl Broker {
         options: Options,
     ) -> Result<(), Refusal> {
         self.storage.state.topics_to_subscribe(&settings.filter)?;
-        self.storage.place(
-            &postroad_model::address::Address::parse(
-                &settings.to,
-                Some(postroad_model::address::Kind::Queue),
-            )?,
-            postroad_resolver::Intent::Put,
-        )?;
-        if self.storage.state.takes_commands_named(&settings.to) {
-            let text =
-                format!("'{}' takes commands, and a publication is none: name another queue", settings.to);
-            return Err(Refusal::new(Code::BadValue, settings.to, text));
-        }
+        self.storage.queue_to_fill(&settings.to)?;
         let log = self.storage.topic_log();
         if let Some(before) = self.storage.state.find_object(log, &Owner::Native, &name) {
             // Registered again it is replaced, so that nothing comes twice.
@@ -282,10 +272,11 @@ impl State {
 
     /// Who has publications put into a queue, or no longer, must be allowed to send to it (AU-9).
     fn check_filled(&self, user: &str, queue: &str) -> Result<(), Refusal> {
-        if queue.starts_with("$tmp.") {
+        let name = Address::parse(queue, Some(Kind::Queue))?.name;
+        if name.starts_with("$tmp.") {
             return Ok(());
         }
-        self.check_right(user, Right::Send, &Subject::Queue(queue.to_owned()))
+        self.check_right(user, Right::Send, &Subject::Queue(name))
     }
 
     /// A topic of a stream, to publish to.
@@ -344,10 +335,6 @@ impl State {
             let text = "there is no subscription with this topic, stream, queue and correlation id";
             Refusal::new(Code::SubscriptionNotFound, name, text)
         })
-    }
-
-    fn takes_commands_named(&self, queue: &str) -> bool {
-        self.queues.get(queue).is_some_and(|key| self.takes_commands(*key))
     }
 }
 

@@ -1,11 +1,13 @@
 //! Retained publications: the latest one of each topic stays for those who subscribe later (RP-1 to RP-4).
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::publish::Facts;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
 use crate::topic::{RETAINED, RETAINED_COST, Topics};
+use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::{ChannelSettings, StoreType, TopicReader};
@@ -32,6 +34,20 @@ impl Broker {
         let ids: Vec<EventId> = self.storage.state.retained(filter).collect();
         self.take_out(key, &ids, Removal::Purged);
         ids.len()
+    }
+
+    /// The same for those on topics to which a user may send.
+    pub(super) fn forget_retained_of(&mut self, user: &str, filter: &str) {
+        let state = &self.storage.state;
+        let Some(log) = state.topics.retained.and_then(|key| state.store(key)) else { return };
+        let may_send = |id: &EventId| {
+            let topic = log.log.get(*id).and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref());
+            topic.is_some_and(|topic| {
+                state.verdict(user, Right::Send, &Subject::Topic(topic.to_string())).allowed
+            })
+        };
+        let (key, ids): (_, Vec<EventId>) = (log.key, state.retained(filter).filter(may_send).collect());
+        self.take_out(key, &ids, Removal::Purged);
     }
 }
 

@@ -50,6 +50,28 @@ impl Broker {
         object.ok_or_else(|| Refusal::new(Code::IllegalState, filter, "the connection is gone"))
     }
 
+    /// The topic of a consumer's subscription, if that was made before the topic had this channel. It goes on as it is.
+    pub(crate) fn older_than_channel(
+        &self,
+        conn: ConnId,
+        channel: StoreKey,
+        spec: &ConsumerSpec,
+    ) -> Option<String> {
+        let state = &self.storage.state;
+        let name = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref())?;
+        let owner = match &spec.sharing {
+            Some(sharing) if sharing.global => Owner::Global,
+            _ => Owner::Client(self.clients.conns.get(&conn)?.client.id.clone()),
+        };
+        let key = if spec.durable.is_some() {
+            state.find_object(channel, &owner, name)
+        } else {
+            state.find_volatile(&owner, name)
+        };
+        let filter = &state.objects.get(&key?)?.settings.topics.as_ref()?.filter;
+        (state.channels.get(filter.as_str()) == Some(&channel)).then(|| filter.clone())
+    }
+
     /// Makes the object of a subscription that an operator defined, or another one if its settings have changed.
     pub(crate) fn follow_subscription(
         &mut self,

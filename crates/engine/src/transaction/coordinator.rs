@@ -124,9 +124,8 @@ impl<'a> Coordinator<'a> {
         if let Some(reason) = &transaction.failed {
             return Err(rolled_back(reason));
         }
-        let admitted = transaction.check_limit(together).and_then(|()| {
-            self.admit(conn, placed, options, message)
-        });
+        let admitted =
+            transaction.check_limit(together).and_then(|()| self.admit(conn, placed, options, message));
         match admitted {
             Ok(put) => {
                 let cost = PUT_COST + 2 * put.admitted.extra_len();

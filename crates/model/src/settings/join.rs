@@ -66,7 +66,7 @@ pub struct JoinSettings {
     /// How long that join must be down before a standby forwards.
     #[schemars(range(max = 4_233_600_000_u32), extend("x-unit" = "ms"))]
     pub standby_delay: u32,
-    /// For publications to a neighbour: the topics of which it has subscribers, as filters. The broker fills it in.
+    /// Without effect: older data folders have the topic filters of a neighbour here.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<String>,

@@ -92,6 +92,7 @@ names! {
     ObjectBound,
     ObjectSet,
     Session,
+    TopicWanted,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -180,6 +181,12 @@ pub(super) fn samples() -> Vec<Record> {
     let (object, name, low, done) = (ObjectKey(4), "o".into(), 6, vec![(8, 8)]);
     records.push(Record::ObjectSet { object, name, settings, low, done });
     records.extend(sessions());
+    records.push(Record::TopicWanted {
+        filter: "#".into(),
+        broker: "C".into(),
+        via: "B".into(),
+        wanted: true,
+    });
     records
 }
 

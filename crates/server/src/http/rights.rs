@@ -7,7 +7,7 @@ use super::remote::percent_decoded;
 use crate::login::Caller;
 use axum::Json;
 use axum::body::{Body, to_bytes};
-use axum::extract::State;
+use axum::extract::{Request as HttpRequest, State};
 use axum::http::{StatusCode, header};
 use axum::response::Response as HttpResponse;
 use postroad_api::{Request, Response, RightOn, RightView};
@@ -16,13 +16,49 @@ use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
 use serde::Deserialize;
 use serde_json::Value;
+use std::time::Duration;
 
 /// Bytes of a refusal at most.
 const MAX_REFUSAL: usize = 64 << 10;
+/// Bytes of settings at most, and how long they may take to arrive.
+const MAX_SETTINGS: usize = 1 << 20;
+const SETTINGS_TIME: Duration = Duration::from_secs(30);
 
 /// Refuses a request for which the caller lacks the right.
 pub(super) async fn check(app: &App, caller: &Caller, right: Right, path: &str) -> ApiResult<()> {
-    let view = ask(app, caller.user.clone(), right, subject(path)).await?;
+    require(app, caller, right, subject(path)).await
+}
+
+/// Refuses settings of a queue or channel that lead its messages to a place where the caller may not send.
+pub(super) async fn check_outlets(
+    app: &App,
+    caller: Option<&Caller>,
+    request: HttpRequest,
+) -> ApiResult<HttpRequest> {
+    let Some(caller) = caller.filter(|_| subject(request.uri().path()) != RightOn::Broker) else {
+        return Ok(request);
+    };
+    // A manager of the whole broker can give that right anyway.
+    if ask(app, caller.user.clone(), Right::Manage, RightOn::Broker).await?.allowed {
+        return Ok(request);
+    }
+    let (parts, body) = request.into_parts();
+    let body =
+        tokio::time::timeout(SETTINGS_TIME, to_bytes(body, MAX_SETTINGS)).await.ok().and_then(Result::ok);
+    let body =
+        body.ok_or_else(|| ApiError::bad_value("request", "body", "it is too large, or did not arrive"))?;
+    // The handler refuses a body that is no JSON.
+    let settings: Value = serde_json::from_slice(&body).unwrap_or_default();
+    for key in ["dead_event_store", "expiry_queue", "dead_letter_queue"] {
+        let Some(name) = settings[key].as_str().filter(|name| !name.is_empty()) else { continue };
+        let on = if key == "dead_letter_queue" { RightOn::Queue } else { RightOn::Address };
+        require(app, caller, Right::Send, on(name.to_owned())).await?;
+    }
+    Ok(HttpRequest::from_parts(parts, Body::from(body)))
+}
+
+async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {
+    let view = ask(app, caller.user.clone(), right, on).await?;
     if view.allowed {
         return Ok(());
     }

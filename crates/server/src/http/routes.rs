@@ -421,6 +421,10 @@ async fn permit(
             "operators of other brokers may only look at this one: set 'operators' of the link to manage";
         return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
     }
+    let request = match rights::check_outlets(&app, caller.as_ref(), request).await {
+        Ok(request) => request,
+        Err(error) => return error.into_response(),
+    };
     let by = from_afar.map(|from_afar| from_afar.user).or_else(|| Some(caller.as_ref()?.user.clone()));
     let peer = caller.as_ref().map(|caller| caller.via.peer.to_string()).unwrap_or_default();
     let only_asks = request.method() == axum::http::Method::GET

@@ -54,7 +54,9 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     if let Some(error) = stranger(&gate.info, &request) {
         return error.into_response();
     }
-    let served = || SUBPROTOCOLS.into_iter().filter(|(_, protocol)| gate.protocol.is_none_or(|only| only == *protocol));
+    let served = || {
+        SUBPROTOCOLS.into_iter().filter(|(_, protocol)| gate.protocol.is_none_or(|only| only == *protocol))
+    };
     let chosen = served().find(|(name, _)| asks(request.headers(), name));
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY);
     let Some((key, (subprotocol, protocol))) = key.zip(chosen) else {

@@ -118,9 +118,10 @@ async fn define(
                 told = Some(made);
                 kept.into()
             }
-            Value::String(text) if !text.is_empty() => {
-                tokio::task::spawn_blocking(move || keep(&text)).await.map_err(|_| ApiError::odd_answer())?.into()
-            }
+            Value::String(text) if !text.is_empty() => tokio::task::spawn_blocking(move || keep(&text))
+                .await
+                .map_err(|_| ApiError::odd_answer())?
+                .into(),
             _ => return Err(ApiError::bad_value(name, "password", "a password is a text that is not empty")),
         };
     }
@@ -138,11 +139,12 @@ async fn define(
 async fn follow_one(app: &App, name: &str) -> ApiResult<()> {
     // Nobody changes it meanwhile: else older settings could come last.
     let change = app.admin.change().await;
-    let settings = match change.read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() }).await {
-        Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
-        Err(AdminError::Refused(_)) => None,
-        Err(error) => return Err(error.into()),
-    };
+    let settings =
+        match change.read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() }).await {
+            Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
+            Err(AdminError::Refused(_)) => None,
+            Err(error) => return Err(error.into()),
+        };
     app.info.logins.know_one(name, settings);
     Ok(())
 }

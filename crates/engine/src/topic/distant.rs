@@ -1,0 +1,302 @@
+//! Subscribers at other brokers (HI-1, HI-9).
+//!
+//! For each neighbour that leads to some there is a join from `$topics` here to `$topics` there, with the filters of all of them.
+//! So lost connections, order and duplicates are the join's business. The network's table forgets a broker that is away, and is empty
+//! after a start. So the filters of durable subscriptions are on disk here, until their own broker says that they have ended.
+
+use crate::engine::Engine;
+use crate::link::interest::INTEREST_JOIN;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::topic::TOPICS;
+use crate::work::Task;
+use postroad_model::address::Address;
+use postroad_model::id::{EventId, JoinKey};
+use postroad_model::settings::JoinSettings;
+use postroad_network::Key;
+use postroad_record::{MadeBy, Record};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Filters that one turn looks at.
+const FILTERS_PER_TURN: usize = 1_024;
+/// Milliseconds for which an old way is used beside the new one, until all brokers agree about the ways.
+const OVERLAP_MS: u64 = 5_000;
+
+/// A broker with subscribers, and the neighbour on the way to it.
+type Way = (String, String);
+
+/// The interest of other brokers in topics.
+#[derive(Debug, Default)]
+pub(crate) struct Distant {
+    /// The ways of each filter, by its name in the network.
+    wanted: BTreeMap<Arc<str>, BTreeMap<Way, Use>>,
+    /// For each neighbour the filters in the names of this broker, and how many ways need each.
+    filed: BTreeMap<String, BTreeMap<String, u32>>,
+    /// Filters to look at now, and with the next tick.
+    due: BTreeSet<Arc<str>>,
+    undecided: BTreeSet<Arc<str>>,
+    all_due: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Use {
+    durable: bool,
+    /// Since when there is a better way, and the last publication before that.
+    replaced: Option<(u64, EventId)>,
+}
+
+/// The words of one broker about a filter.
+struct Heard {
+    durable: bool,
+    /// The neighbour on the best way to it, if there is a way.
+    via: Option<String>,
+}
+
+enum Fate {
+    Stays,
+    Ends,
+    Undecided,
+}
+
+impl Distant {
+    /// A broker said something new about a filter.
+    pub(crate) fn look_at(&mut self, filter: Arc<str>) {
+        self.due.insert(filter);
+    }
+
+    /// Links have changed.
+    pub(crate) const fn look_at_all(&mut self) {
+        self.all_due = true;
+    }
+
+    /// A second has passed.
+    pub(crate) fn tick(&mut self) {
+        self.due.append(&mut self.undecided);
+    }
+
+    /// The filters by which publications go to a neighbour.
+    pub(super) fn filters_for(&self, neighbour: Option<&str>) -> impl Iterator<Item = &String> + use<'_> {
+        neighbour.and_then(|to| self.filed.get(to)).into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// The durable part, for a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        for (filter, ways) in &self.wanted {
+            ways.iter()
+                .filter(|(_, used)| used.durable)
+                .for_each(|(way, _)| visit(record(filter, way.clone(), true)));
+        }
+    }
+}
+
+fn record(filter: &str, (broker, via): Way, wanted: bool) -> Record {
+    Record::TopicWanted { filter: filter.to_owned(), broker, via, wanted }
+}
+
+/// The name of the join that takes publications to a neighbour.
+fn join_name(to: &str) -> String {
+    format!("{INTEREST_JOIN}{to}/{TOPICS}")
+}
+
+impl Engine {
+    /// Sends neighbours what they and the brokers behind them want from now on; whether there is more to do.
+    pub(crate) fn follow_topics(&mut self) -> bool {
+        if std::mem::take(&mut self.broker.storage.state.topics.distant.all_due) {
+            self.review_topic_joins();
+            let State { topics, links, .. } = &mut self.broker.storage.state;
+            let keys = links.network.iter().flat_map(|network| network.all_demand()).map(|(key, ..)| key);
+            let told = keys.filter(|key| matches!(key, Key::Topic(_))).map(Key::name);
+            topics.distant.due.extend(told.chain(topics.distant.wanted.keys()).cloned());
+        }
+        let storage = self.storage();
+        if storage.state.disk_full {
+            return false;
+        }
+        for _ in 0..FILTERS_PER_TURN {
+            let Some(filter) = storage.state.topics.distant.due.pop_first() else { return false };
+            Follower { storage, filter }.follow();
+            storage.work.end_long_step();
+        }
+        true
+    }
+
+    fn review_topic_joins(&mut self) {
+        let log = self.state().topics.log.and_then(|log| self.state().store(log));
+        for key in log.map(|log| log.joins_out.clone()).unwrap_or_default() {
+            let Some(to) = self.state().joins.get(&key).and_then(|join| join.interested.as_ref()) else {
+                continue;
+            };
+            if self.state().links.lead_to(to) {
+                // It may have waited for its neighbour to log in.
+                self.storage().work.schedule(Task::Join(key));
+            } else {
+                self.end_interest(key, "no link leads to the neighbour any more");
+            }
+        }
+    }
+}
+
+/// Brings the ways of one filter in line with the network's table.
+struct Follower<'a> {
+    storage: &'a mut Storage,
+    filter: Arc<str>,
+}
+
+impl Follower<'_> {
+    fn follow(&mut self) {
+        let heard = self.heard();
+        let ways = self.storage.state.topics.distant.wanted.get(&self.filter).cloned().unwrap_or_default();
+        for (way, Use { durable, .. }) in ways {
+            match self.fate(&way, durable, heard.get(&way.0)) {
+                Fate::Stays => {}
+                Fate::Ends => self.storage.record(record(&self.filter, way, false), durable),
+                Fate::Undecided => {
+                    drop(self.storage.state.topics.distant.undecided.insert(Arc::clone(&self.filter)))
+                }
+            }
+        }
+        for (broker, Heard { durable, via }) in heard {
+            let Some(via) = via else { continue };
+            self.make_join(&via);
+            let way = (broker, via);
+            match self.use_of(&way) {
+                Some(used) => used.replaced = None,
+                None => self.storage.record(record(&self.filter, way, true), durable),
+            }
+        }
+    }
+
+    fn use_of(&mut self, way: &Way) -> Option<&mut Use> {
+        self.storage.state.topics.distant.wanted.get_mut(&self.filter)?.get_mut(way)
+    }
+
+    /// The brokers that want the filter, by name.
+    fn heard(&mut self) -> BTreeMap<String, Heard> {
+        let (links, key) = (&mut self.storage.state.links, Key::Topic(Arc::clone(&self.filter)));
+        let demand = links.network.iter().flat_map(|network| network.wanting(&key));
+        let demand: Vec<_> = demand.map(|demand| (demand.broker, demand.wanted.durable)).collect();
+        let words = |(broker, durable)| {
+            let network = links.network.as_mut()?;
+            let (name, next) =
+                (network.name(broker)?.to_string(), network.next_hop(broker, &[], Some(&key), 0));
+            let via = next.and_then(|next| links.sending_link(next)?.neighbour_name().map(str::to_owned));
+            Some((name, Heard { durable, via }))
+        };
+        let mut heard: Vec<_> = demand.into_iter().filter_map(words).collect();
+        // A broker that was set up anew counts, and not its namesake that is gone.
+        heard.sort_by_key(|(_, heard)| heard.via.is_some());
+        heard.into_iter().collect()
+    }
+
+    fn fate(&mut self, way @ (broker, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
+        let links = &mut self.storage.state.links;
+        match heard {
+            _ if !links.lead_to(via) => Fate::Ends,
+            Some(heard) if heard.durable != durable => Fate::Ends,
+            Some(heard) if heard.via.as_ref() == Some(via) => Fate::Stays,
+            _ if !durable => Fate::Ends,
+            // While its link is down, publications come that others have sent this way only.
+            Some(heard) if heard.via.is_none() || !links.is_connected(via) => Fate::Stays,
+            Some(_) => self.fate_of_replaced(way),
+            None => match links
+                .network
+                .as_mut()
+                .and_then(|network| network.broker(broker).map(|id| network.is_complete(id)))
+            {
+                None => Fate::Stays,
+                Some(false) => Fate::Undecided,
+                Some(true) => Fate::Ends,
+            },
+        }
+    }
+
+    /// An old way ends when it has taken all publications that the new one did not get.
+    fn fate_of_replaced(&mut self, way: &Way) -> Fate {
+        let state = &self.storage.state;
+        let (now, last) =
+            (state.now.mono, state.topics.log.and_then(|log| state.store(log)).map_or(0, Store::last_id));
+        let next =
+            state.join_names.get(&join_name(&way.1)).map_or(EventId::MAX, |join| state.join_position(*join));
+        let Some(used) = self.use_of(way) else { return Fate::Stays };
+        let (since, last) = *used.replaced.get_or_insert((now, last));
+        if now >= since.saturating_add(OVERLAP_MS) && next > last { Fate::Ends } else { Fate::Undecided }
+    }
+
+    fn make_join(&mut self, to: &str) {
+        let name = join_name(to);
+        if self.storage.state.join_names.contains_key(&name) {
+            return;
+        }
+        tracing::info!(%to, "a neighbour has subscribers of topics, and gets what is published there");
+        let source = self.storage.topic_log();
+        let cursor = self.storage.state.store(source).map_or(0, Store::last_id);
+        let destination =
+            Address { name: TOPICS.to_owned(), broker: Some(to.to_owned()), ..Address::default() }
+                .to_string();
+        let settings = JoinSettings {
+            source: TOPICS.to_owned(),
+            destination,
+            allow_missing: true,
+            ..JoinSettings::default()
+        };
+        let (join, made_by) = (JoinKey(self.storage.state.next_join), MadeBy::Broker);
+        self.storage.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
+    }
+}
+
+impl Storage {
+    /// A join begins or ends: publications look for its reader by the filters of its neighbour.
+    pub(crate) fn file_join(&mut self, key: JoinKey, begins: bool) {
+        let State { joins, topics, .. } = &mut self.state;
+        let Some(join) = joins.get(&key).filter(|join| Some(join.source) == topics.log) else { return };
+        for filter in topics.distant.filters_for(join.interested.as_deref()) {
+            if begins {
+                topics.filters.insert(filter, join.reader);
+            } else {
+                topics.filters.remove(filter, &join.reader);
+            }
+        }
+    }
+}
+
+impl State {
+    /// A way begins, durable or not, or ends (`None`).
+    pub(crate) fn apply_wanted(&mut self, filter: &str, way: Way, durable: Option<bool>) {
+        let ways = self.topics.distant.wanted.entry(filter.into()).or_default();
+        let existed = ways.remove(&way).is_some();
+        ways.extend(durable.map(|durable| (way.clone(), Use { durable, replaced: None })));
+        if ways.is_empty() {
+            self.topics.distant.wanted.remove(filter);
+        }
+        if existed != durable.is_some() {
+            self.file_wanted(filter, &way.1, !existed);
+        }
+    }
+
+    /// Takes all filters out before the streams change, or puts them in again.
+    pub(super) fn file_all_wanted(&mut self, begins: bool) {
+        let wanted = std::mem::take(&mut self.topics.distant.wanted);
+        for (filter, ways) in &wanted {
+            ways.keys().for_each(|(_, via)| self.file_wanted(filter, via, begins));
+        }
+        self.topics.distant.wanted = wanted;
+    }
+
+    fn file_wanted(&mut self, told: &str, via: &str, begins: bool) {
+        let reader =
+            self.join_names.get(&join_name(via)).and_then(|key| self.joins.get(key)).map(|join| join.reader);
+        let filed = self.topics.distant.filed.entry(via.to_owned()).or_default();
+        for filter in self.topics.abroad.streams.heard(told) {
+            let before = filed.remove(&filter).unwrap_or(0);
+            let count = if begins { before + 1 } else { before.saturating_sub(1) };
+            match reader {
+                Some(reader) if count == 0 => drop(self.topics.filters.remove(&filter, &reader)),
+                Some(reader) if before == 0 => drop(self.topics.filters.insert(&filter, reader)),
+                _ => {}
+            }
+            filed.extend((count > 0).then_some((filter, count)));
+        }
+    }
+}
