@@ -5,6 +5,7 @@ import contextlib
 import pytest
 
 from harness import Broker, Cluster
+from harness.mqtt import Patient
 from harness.network import Network
 
 
@@ -16,6 +17,13 @@ def pytest_runtest_makereport(item, call):
         shared = getattr(item.getparent(pytest.Module), "brokers", [])
         for broker in [*getattr(item, "brokers", []), *shared]:
             report.sections.append((f"log of broker {broker.name}", broker.tail()))
+
+
+@pytest.fixture(autouse=True)
+def devices_end():
+    """No client of Paho outlives its test."""
+    yield
+    Patient.end_all()
 
 
 @contextlib.contextmanager

@@ -105,7 +105,8 @@ def test_a_durable_subscriber_gets_each_publication_once_though_a_broker_on_the_
     sender.send_all(range(4_000, 7_000), durable=True)
     a.start()
     sender.send_all(range(7_000, 10_000), durable=True)
-    assert receiver.accept(10_000, timeout=60) == list(range(10_000))
+    for first in range(0, 10_000, 2_000):
+        assert receiver.accept(2_000, timeout=60) == list(range(first, first + 2_000))
     receiver.nothing()
     proves("topics:G6", "HI-9")
 

@@ -27,8 +27,9 @@ class Message:
 
     @property
     def body(self):
-        """The decoded body."""
-        return self.wire.body
+        """The decoded body. Bytes are copied: Proton's view of them ends with the message."""
+        body = self.wire.body
+        return bytes(body) if isinstance(body, memoryview) else body
 
     @property
     def properties(self):

@@ -17,10 +17,20 @@ class Patient(paho.Client):
     """Paho 2.1 publishes a message again that it has released, if an attempt to reconnect fails: then it comes twice, and no
     broker can tell. This client tries only when somebody listens."""
 
+    made = []
+
+    @classmethod
+    def end_all(cls):
+        """Stop all clients: else they would go on calling ports that later tests use."""
+        while cls.made:
+            cls.made.pop()._thread_terminate = True
+
     def reconnect(self):
         """Connect again, once that is possible."""
         deadline = time.monotonic() + PATIENCE_S
         while True:
+            if self not in self.made:
+                raise ConnectionAbortedError("its test is over")
             try:
                 socket.create_connection((self._host, self._port), timeout=1).close()
                 return super().reconnect()
@@ -38,6 +48,7 @@ class Device:
         protocol = paho.MQTTv5 if version == 5 else paho.MQTTv311
         options = {} if version == 5 else {"clean_session": clean}
         self.paho = Patient(CallbackAPIVersion.VERSION2, client_id, protocol=protocol, transport=transport, **options)
+        Patient.made.append(self.paho)
         if transport == "websockets":
             self.paho.ws_set_options(path="/ws/mqtt")
         if user is not None:

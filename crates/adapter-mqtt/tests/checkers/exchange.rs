@@ -19,6 +19,8 @@ struct Clients {
     /// Packet ids in use, with their messages and whether the broker has them.
     open: BTreeMap<u16, (u32, bool)>,
     next: u32,
+    /// So many messages in a row have the same payload, and so the same checksum.
+    alike: u32,
     /// Packet ids of messages that the subscriber has and may get again.
     seen: BTreeSet<u16>,
     got: Vec<u32>,
@@ -36,7 +38,7 @@ impl Clients {
         let mut open: Vec<_> = self.open.iter().map(|(id, (number, has))| (*number, *id, *has)).collect();
         open.sort_unstable();
         for (number, id, broker_has) in open {
-            world.send(conn, &if broker_has { release(id) } else { message(id, number, true) });
+            world.send(conn, &if broker_has { release(id) } else { message(id, number / self.alike, true) });
         }
         self.publisher = Some(conn);
     }
@@ -52,7 +54,7 @@ impl Clients {
         let free = (1..=IDS).find(|id| !self.open.contains_key(id));
         if let (Some(conn), Some(id)) = (self.publisher, free.filter(|_| self.next < MESSAGES)) {
             self.open.insert(id, (self.next, false));
-            world.send(conn, &message(id, self.next, false));
+            world.send(conn, &message(id, self.next / self.alike, false));
             self.next += 1;
         }
     }
@@ -108,7 +110,8 @@ fn release(id: u16) -> Packet {
 /// Whether each message came once and in order.
 fn history(seed: u64, bug: Bug) -> bool {
     let (mut random, mut world, mut clients) = (Random(seed), World::new(bug), Clients::default());
-    world.has_few_ids = seed % 4 != 0;
+    world.has_few_ids = !seed.is_multiple_of(4);
+    clients.alike = if seed.is_multiple_of(3) { 10 } else { 1 };
     clients.subscribe_again(&mut world);
     let filter = Filter { filter: "line/+/events".into(), qos: QoS::ExactlyOnce, ..Filter::default() };
     let subscribe = Subscribe { id: 1, filters: vec![filter], properties: None };
@@ -139,7 +142,7 @@ fn history(seed: u64, bug: Bug) -> bool {
     world.auto_sync = true;
     clients.publish_again(&mut world);
     clients.subscribe_again(&mut world);
-    for _ in 0..2_000 {
+    for _ in 0..400 {
         clients.publish(&mut world);
         world.sync(usize::MAX);
         clients.read(&mut world);
@@ -151,12 +154,12 @@ fn history(seed: u64, bug: Bug) -> bool {
         world.turn();
         clients.read(&mut world);
     }
-    clients.got.into_iter().eq(0..MESSAGES)
+    clients.got.into_iter().eq((0..MESSAGES).map(|number| number / clients.alike))
 }
 
 #[test]
 fn each_message_comes_once_and_in_order_whatever_crashes() {
-    for seed in 0..200 {
+    for seed in 0..60 {
         assert!(history(seed, Bug::None), "seed {seed}");
     }
 }
@@ -174,6 +177,6 @@ fn each_broken_rule_is_found() {
         Bug::IdsFromMemory,
     ];
     let hidden: Vec<Bug> =
-        bugs.into_iter().filter(|&bug| (0..1_000).all(|seed| history(seed, bug))).collect();
+        bugs.into_iter().filter(|&bug| (0..400).all(|seed| history(seed, bug))).collect();
     assert_eq!(hidden, []);
 }

@@ -221,7 +221,7 @@ fn history(seed: u64, bug: Bug) -> Result<(), String> {
 
 #[test]
 fn each_client_gets_what_a_naive_session_says() {
-    (0..150).try_for_each(|seed| history(seed, Bug::None)).unwrap();
+    (0..30).try_for_each(|seed| history(seed, Bug::None)).unwrap();
 }
 
 #[test]

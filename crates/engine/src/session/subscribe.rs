@@ -21,8 +21,8 @@ use postroad_record::{FilterOptions, MadeBy, Owner, Record, SessionChange, Sessi
 const FILTERS: usize = 5_000;
 /// Messages that nobody asked to keep wait in a session's queue at most: further ones are left out.
 const UNKEPT: u64 = 10_000;
-/// The same while memory is short.
-const UNKEPT_IF_SHORT: u64 = 8;
+/// The same in bytes.
+const UNKEPT_BYTES: u64 = 16 << 20;
 
 impl SessionKeeper<'_> {
     pub(super) fn subscribe(
@@ -195,10 +195,8 @@ impl State {
 
     /// Whether so many messages wait for a client that those of QoS 0 are left out.
     fn is_too_slow(&self, session: &Session, object: ObjectKey) -> bool {
-        let waiting = self.backlog(object).map_or(0, |queue| queue.log.len());
-        // Publishers of all protocols would wait for this client if its messages filled the memory.
-        let is_short = self.bodies.resident() > self.settings.memory / 4 * 3;
-        let is_slow = waiting >= if is_short { UNKEPT_IF_SHORT } else { UNKEPT };
+        let (waiting, bytes) = self.backlog(object).map_or((0, 0), |queue| (queue.log.len(), queue.bytes));
+        let is_slow = waiting >= UNKEPT || bytes >= UNKEPT_BYTES;
         if is_slow && !session.drops.replace(true) {
             tracing::warn!(client = %session.client, waiting, "a client reads too slowly: messages of QoS 0 for it are dropped");
         }

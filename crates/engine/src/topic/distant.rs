@@ -153,7 +153,7 @@ impl Follower<'_> {
                 Fate::Stays => {}
                 Fate::Ends => self.storage.record(record(&self.filter, way, false), durable),
                 Fate::Undecided => {
-                    drop(self.storage.state.topics.distant.undecided.insert(Arc::clone(&self.filter)))
+                    self.storage.state.topics.distant.undecided.insert(Arc::clone(&self.filter));
                 }
             }
         }

@@ -402,7 +402,7 @@ pub(super) fn router(app: &App) -> Router {
 async fn permit(
     State(gate): State<Gate>,
     names: Result<RawPathParams, RawPathParamsRejection>,
-    mut request: Request,
+    request: Request,
     next: Next,
 ) -> Response {
     let Gate { app, right, does } = gate;
@@ -421,7 +421,7 @@ async fn permit(
             "operators of other brokers may only look at this one: set 'operators' of the link to manage";
         return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
     }
-    let request = match rights::check_outlets(&app, caller.as_ref(), request).await {
+    let mut request = match rights::check_outlets(&app, caller.as_ref(), request).await {
         Ok(request) => request,
         Err(error) => return error.into_response(),
     };
