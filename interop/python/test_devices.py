@@ -14,7 +14,8 @@ import pytest
 from harness import Refused, eventually, proves
 from harness.mqtt import Device
 
-DEVICES = int(os.environ.get("POSTROAD_DEVICES", "15000"))
+# 15,000 take minutes with a debug build, most of it to make their users.
+DEVICES = int(os.environ.get("POSTROAD_DEVICES", "1000"))
 FLEET = """
 [limits]
 max_connections = 16000

@@ -223,9 +223,9 @@ impl Adapter {
             source.finish();
             // Section 3.1.2.11.4: as if the client had it. Of a shared place nobody else would get it then.
             if link == SESSION {
-                source.accept(tag, commands)
+                source.accept(tag, commands);
             } else {
-                source.reject(tag, &error.to_string(), commands)
+                source.reject(tag, &error.to_string(), commands);
             }
             return true;
         }

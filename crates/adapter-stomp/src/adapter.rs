@@ -202,7 +202,7 @@ impl Adapter {
         match effect {
             Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
             Effect::Published { link, first, last, outcome, .. } => {
-                self.published(link, first..=last, &outcome, commands)
+                self.published(link, first..=last, &outcome, commands);
             }
             Effect::Settled { link, last, .. } => self.answered(Answer::Delivery(link, last)),
             Effect::Declared { tag, txn, .. } => self.declared(tag, txn),
@@ -219,7 +219,7 @@ impl Adapter {
                 self.answered(Answer::Link(link));
             }
             Effect::LinkRefused { link, refusal, .. } => {
-                self.refuse(&refusal, Some(Answer::Link(link)), commands)
+                self.refuse(&refusal, Some(Answer::Link(link)), commands);
             }
             Effect::DetachLink { refusal, .. }
             | Effect::ConnectRefused { refusal, .. }

@@ -64,7 +64,7 @@ pub(crate) fn install(workspace: &Workspace) -> Result<Vec<Peer>, String> {
             .arg(&root),
     ) {
         Ok(()) => {
-            found.push(Peer { name: "rumqttd", root, program: "bin/rumqttd", settings: "rumqttd.toml" })
+            found.push(Peer { name: "rumqttd", root, program: "bin/rumqttd", settings: "rumqttd.toml" });
         }
         Err(error) => println!("rumqttd is left out: {error}"),
     }

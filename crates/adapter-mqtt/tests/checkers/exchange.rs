@@ -176,7 +176,6 @@ fn each_broken_rule_is_found() {
         Bug::NoOwed,
         Bug::IdsFromMemory,
     ];
-    let hidden: Vec<Bug> =
-        bugs.into_iter().filter(|&bug| (0..400).all(|seed| history(seed, bug))).collect();
+    let hidden: Vec<Bug> = bugs.into_iter().filter(|&bug| (0..400).all(|seed| history(seed, bug))).collect();
     assert_eq!(hidden, []);
 }

@@ -76,3 +76,37 @@ fn aliases_stand_for_topics_in_both_directions() {
     world.turn();
     assert!(world.is_closed(hall));
 }
+
+#[test]
+fn a_client_beyond_the_receive_maximum_of_the_broker_is_told() {
+    let (mut world, hall) = subscriber(Properties::default(), &[]);
+    (1..=2_049).for_each(|id| {
+        world.send(hall, &Packet::Publish(Publish { id, ..publish("a", "", QoS::ExactlyOnce) }))
+    });
+    assert_eq!(
+        world.received(hall).pop(),
+        Some(Packet::Disconnect(Disconnect { reason: 0x93, properties: None }))
+    );
+}
+
+#[test]
+fn searches_among_retained_messages_have_a_limit() {
+    let (mut world, hall) = subscriber(Properties::default(), &[]);
+    for number in 0..2_000 {
+        world.send(
+            hall,
+            &Packet::Publish(Publish {
+                retain: true,
+                ..publish(&format!("${number}"), "on", QoS::AtMostOnce)
+            }),
+        );
+    }
+    let answer = |world: &mut World| {
+        world.send(hall, &subscribe("+", QoS::AtMostOnce));
+        let Some(Packet::SubAck(answer)) = world.received(hall).pop() else { panic!("no SUBACK") };
+        answer.reasons[0]
+    };
+    assert_eq!((0..2_000).position(|_| answer(&mut world) == 0x97), Some(1_000));
+    world.now += 10_000;
+    assert_eq!(answer(&mut world), 0);
+}

@@ -67,6 +67,9 @@ impl Broker {
                     return false;
                 }
             }
+            if self.storage.state.bodies.have_looked_enough() {
+                break;
+            }
         }
         true
     }

@@ -145,7 +145,7 @@ impl Broker {
                 continue;
             }
             self.storage.state.clear_reader(reader);
-            if self.storage.work.is_step_long() {
+            if self.storage.work.is_step_long() || self.storage.state.bodies.have_looked_enough() {
                 self.storage.fall_behind(reader, id);
                 self.storage.work.schedule(Task::Feed(reader));
             } else if self.storage.state.reader_matches(reader, id) {

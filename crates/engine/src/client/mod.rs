@@ -60,6 +60,8 @@ pub(crate) struct Conn {
     pub(crate) held: bool,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
+    /// Its recent searches among retained publications: what they cost, and when the first one was.
+    pub(crate) searched: (usize, u64),
     latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
@@ -75,6 +77,7 @@ impl Conn {
             on_the_way: 0,
             held: false,
             session: None,
+            searched: (0, 0),
             latest_topic: None,
         }
     }

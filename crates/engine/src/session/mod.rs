@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the object of a session, among those of its client.
 pub(crate) const OBJECT: &str = "$mqtt";
-/// Bytes that a session takes, and a filter besides its text, which is kept twice.
+/// Bytes that a session takes, and a filter besides its text.
 const SESSION: u64 = 1 << 10;
 const FILTER: u64 = 256;
 /// An expiry that never comes.
@@ -106,8 +106,8 @@ pub(crate) fn check_not_session(name: &str) -> Result<(), Refusal> {
 }
 
 /// Bytes that a filter takes.
-const fn memory_of(filter: &str) -> u64 {
-    FILTER + 2 * filter.len() as u64
+fn memory_of(filter: &str) -> u64 {
+    FILTER + crate::topic::filter_cost(filter)
 }
 
 impl Session {

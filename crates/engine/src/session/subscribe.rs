@@ -58,6 +58,9 @@ impl SessionKeeper<'_> {
             let text = format!("a session has {FILTERS} topic filters at most: use wildcards");
             return Err(Refusal::new(Code::LimitReached, filter.clone(), text));
         }
+        if is_new && session.on_disk {
+            self.state().check_first_use()?;
+        }
         if is_new {
             self.broker.check_budget(conn, None)?;
         }
@@ -71,9 +74,13 @@ impl SessionKeeper<'_> {
         let address = Address { kind: Some(Kind::Topic), name: filter.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Receive)?;
         self.state().topics_to_subscribe(filter)?;
+        let wants_retained = *retained && (is_new || !only_if_new);
+        if wants_retained {
+            self.broker.charge_retained(conn, filter)?;
+        }
         self.make_queue((conn, key), filter)?;
         self.change(key, change);
-        let queue = self.queue_of(key).filter(|_| *retained && (is_new || !only_if_new));
+        let queue = self.queue_of(key).filter(|_| wants_retained);
         Ok(queue.and_then(|queue| self.add_retained(key, queue, filter)))
     }
 
@@ -98,7 +105,6 @@ impl SessionKeeper<'_> {
         let (client, user, persistent) = (session.client.clone(), session.user.clone(), session.expiry > 0);
         if persistent {
             self.state().check_disk(filter)?;
-            self.state().check_first_use()?;
         }
         let settings = NamedObjectSettings {
             persistent,

@@ -52,7 +52,7 @@ impl EventPage {
     pub(crate) fn put(&mut self, at: usize, entry: Entry) -> bool {
         if self.live == 0 {
             self.slots.clear();
-            self.base = at;
+            (self.base, self.low) = (at, 0);
         } else if at < self.base {
             self.begin_at(at);
         }

@@ -263,9 +263,9 @@ impl Storage {
 
 impl State {
     /// A way begins, durable or not, or ends (`None`).
-    pub(crate) fn apply_wanted(&mut self, filter: &str, way: Way, durable: Option<bool>) {
+    pub(crate) fn apply_wanted(&mut self, filter: &str, way: &Way, durable: Option<bool>) {
         let ways = self.topics.distant.wanted.entry(filter.into()).or_default();
-        let existed = ways.remove(&way).is_some();
+        let existed = ways.remove(way).is_some();
         ways.extend(durable.map(|durable| (way.clone(), Use { durable, replaced: None })));
         if ways.is_empty() {
             self.topics.distant.wanted.remove(filter);

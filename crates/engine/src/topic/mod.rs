@@ -41,6 +41,14 @@ const FIRST_ID: EventId = 1 << 40;
 const RETAINED_COST: u64 = 1 << 10;
 /// How often the filter of a subscription is in memory.
 const FILTER_COPIES: u64 = 6;
+/// Bytes that a level of a filter with wildcards takes in the index.
+const LEVEL_COST: u64 = 96;
+
+/// Bytes that the filter of a subscription takes.
+pub(crate) fn filter_cost(filter: &str) -> u64 {
+    let levels = if postroad_topics::has_wildcards(filter) { filter.split('/').count() } else { 0 };
+    FILTER_COPIES * filter.len() as u64 + LEVEL_COST * levels as u64
+}
 
 /// State of topics besides the definitions.
 #[derive(Debug, Default)]

@@ -3,19 +3,47 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::publish::Facts;
+use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
 use crate::topic::{RETAINED, RETAINED_COST, Topics};
 use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, EventId, StoreKey};
-use postroad_model::refusal::Refusal;
+use postroad_model::name::shorten;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, StoreType, TopicReader};
 use postroad_record::{Extra, Record, Removal, StoredEvent};
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// Retained topics that the subscriptions of one connection may look at within so many milliseconds; a copy counts as ten.
+const LOOKS: usize = 2_000_000;
+const LOOKS_MS: u64 = 10_000;
+const COPY: usize = 10;
+
 impl Broker {
+    /// Counts the search of a new subscription for retained publications, during which all other clients wait.
+    ///
+    /// # Errors
+    /// `LIMIT_REACHED`, if the connection has searched too much before.
+    pub(crate) fn charge_retained(&mut self, conn: ConnId, filter: &str) -> Result<(), Refusal> {
+        let state = &self.storage.state;
+        let Some((spent, since)) = self.clients.conns.get_mut(&conn).map(|conn| &mut conn.searched) else {
+            return Ok(());
+        };
+        if state.now.mono >= since.saturating_add(LOOKS_MS) {
+            (*spent, *since) = (0, state.now.mono);
+        }
+        if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
+            let text =
+                "this connection has searched too many retained publications: subscribe again in 10 seconds";
+            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+        }
+        *spent += state.topics.candidates(filter).count() + COPY * state.retained(filter).count();
+        Ok(())
+    }
+
     /// Keeps a publication in place of the one that its topic has now.
     pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts) {
         let key = self.storage.retained_log();
@@ -80,10 +108,7 @@ impl State {
     /// The retained publications that a filter matches and whose time is not over.
     pub(crate) fn retained(&self, filter: &str) -> impl Iterator<Item = EventId> {
         let log = self.topics.retained.and_then(|key| self.store(key));
-        // All of them begin with what stands before the first wildcard.
-        let stem = before_wildcards(filter);
-        let kept = self.topics.kept.range::<str, _>((Bound::Included(stem), Bound::Unbounded));
-        let kept = kept.take_while(move |(topic, _)| topic.starts_with(stem));
+        let kept = self.topics.candidates(filter);
         let matching = kept.filter(move |(topic, _)| postroad_topics::matches(filter, topic));
         matching.map(|(_, id)| *id).filter(move |id| {
             let entry = log.and_then(|log| Some((log.log.get(*id)?, log)));
@@ -119,6 +144,15 @@ impl State {
 }
 
 impl Topics {
+    /// The retained publications that a filter may match: they begin with what stands before its first wildcard.
+    fn candidates(&self, filter: &str) -> impl Iterator<Item = (&Arc<str>, &EventId)> {
+        let stem = before_wildcards(filter);
+        let end = if stem == filter { Bound::Included(stem) } else { Bound::Unbounded };
+        self.kept
+            .range::<str, _>((Bound::Included(stem), end))
+            .take_while(move |(topic, _)| topic.starts_with(stem))
+    }
+
     /// An event was stored: the latest of its topic counts.
     pub(crate) fn note_stored(&mut self, store: StoreKey, event: &StoredEvent) {
         if self.retained == Some(store)

@@ -61,6 +61,13 @@ impl State {
 
     /// Settings for those who subscribe to a filter: it stands where its first wildcard is.
     pub(crate) fn topics_to_subscribe(&self, filter: &str) -> Result<TopicPlace, Refusal> {
+        /// Each `#` costs a look at every level of every publication.
+        const MOST: usize = 4;
+        if filter.split('/').filter(|level| *level == ANY).count() > MOST {
+            let text =
+                format!("a filter may have # at {MOST} levels at most: one stands for any number of levels");
+            return Err(Refusal::new(Code::BadTopic, shorten(filter), text));
+        }
         if let Some((Switch::Disabled, object)) =
             self.topic_setting(before_wildcards(filter), |settings| settings.subscribe)
         {

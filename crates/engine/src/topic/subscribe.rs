@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
 use crate::state::State;
 use crate::storage::Storage;
-use crate::topic::FILTER_COPIES;
+use crate::topic::filter_cost;
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -29,6 +29,7 @@ impl Broker {
         spec: &ConsumerSpec,
         selector: Option<&Selector>,
     ) -> Result<ObjectKey, Refusal> {
+        self.charge_retained(conn, filter)?;
         let log = self.storage.topic_log();
         if let Some(sharing) = &spec.sharing {
             return self.shared_object(conn, log, sharing, spec, selector, Some(filter));
@@ -127,7 +128,7 @@ impl Storage {
         if topics.filter.is_empty() {
             return self.file_session(object.key, begins);
         }
-        let cost = FILTER_COPIES * topics.filter.len() as u64;
+        let cost = filter_cost(&topics.filter);
         if begins {
             self.state.topics.filters.insert(&topics.filter, reader);
             self.state.topics.remembered += cost;
