@@ -88,6 +88,7 @@ test('a message goes from MQTT.js to a durable subscription of stompjs, on to rh
     const second = await connect();
     const kept = await (await subscribe(second, '/topic/line/#', durable))();
     second.publish({ destination: '/queue/ON', body: `${kept.headers.destination} ${kept.body}`, skipContentLengthHeader: true });
+    const rhea = window.rheaUmd;
     const program = rhea.connect({ connection_details: rhea.websocket_connect(WebSocket)(url, ['amqp']), reconnect: false });
     const sender = program.open_sender('topic://back');
     program.open_receiver('queue://ON').on('message', ({ message }) => sender.send({ body: message.body }));

@@ -80,8 +80,7 @@ def connected(broker, secrets, present):
 
 def test_all_devices_are_back_after_a_kill(make_broker):
     _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if files < DEVICES + 1_500:
-        pytest.skip(f"a process may have only {files} open files")
+    assert files >= DEVICES + 500, "raise the limit on open files (ulimit -n)"
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     broker = make_broker(FLEET + '[[queue]]\nname = "LOST"\n[[subscription]]\nname = "s"\ntopic = "dev/+/lost"\nto = "LOST"')
     broker.api.login = ("root", "r")

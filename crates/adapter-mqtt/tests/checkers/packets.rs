@@ -97,7 +97,7 @@ fn searches_among_retained_messages_have_a_limit() {
             hall,
             &Packet::Publish(Publish {
                 retain: true,
-                ..publish(&format!("${number}"), "on", QoS::AtMostOnce)
+                ..publish(&format!("t/{number}"), "on", QoS::AtMostOnce)
             }),
         );
     }
