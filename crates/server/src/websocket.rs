@@ -1,5 +1,5 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
-//! messages. Where a message ends means nothing.
+//! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
 use crate::connection::{self, Shared};
 use crate::listener::Connections;
@@ -16,6 +16,8 @@ use std::task::{Context, Poll, Waker, ready};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::http::HeaderValue;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
@@ -82,7 +84,7 @@ pub(crate) async fn accept(
             let config = Some(config());
             let socket =
                 WebSocketStream::from_partially_read(stream, read.into(), Role::Server, config).await;
-            connection::serve(WebSocket::new(socket), adapter, conn, Some(arrival), shared).await;
+            connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
             connections.leave(conn);
         });
     }
@@ -94,7 +96,7 @@ pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String
     let mut request = url.into_client_request().map_err(refused)?;
     request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(SUBPROTOCOL));
     let (socket, _) = client_async_with_config(request, stream, Some(config())).await.map_err(refused)?;
-    Ok(WebSocket::new(socket))
+    Ok(WebSocket::new(socket, Protocol::Amqp))
 }
 
 fn config() -> WebSocketConfig {
@@ -117,11 +119,25 @@ pub(crate) struct WebSocket {
     ended: bool,
     /// A message of ours waits for the connection.
     unsent: bool,
+    is_stomp: bool,
+    /// Bytes of a large frame of STOMP that are still to be sent, as fragments of its message.
+    rest_of_frame: usize,
+    /// The peer has answered a ping, and the reader does not know yet.
+    has_answered: bool,
 }
 
 impl WebSocket {
-    fn new(socket: WebSocketStream<Wire>) -> Self {
-        Self { socket, incoming: Bytes::new(), ended: false, unsent: false }
+    fn new(socket: WebSocketStream<Wire>, protocol: Protocol) -> Self {
+        let is_stomp = protocol == Protocol::Stomp;
+        Self {
+            socket,
+            incoming: Bytes::new(),
+            ended: false,
+            unsent: false,
+            is_stomp,
+            rest_of_frame: 0,
+            has_answered: false,
+        }
     }
 
     /// Passes on the message that waits.
@@ -134,6 +150,26 @@ impl WebSocket {
     }
 }
 
+/// The length of the first frame of STOMP, and whether it is text: browsers end a connection for text that is no UTF-8. A frame is one
+/// chunk, or head, body and end.
+fn first_frame(chunks: &[IoSlice<'_>]) -> (usize, Data) {
+    let is_head = chunks.first().is_some_and(|chunk| chunk.ends_with(b"\n\n"));
+    let parts = chunks.iter().take(if is_head { 3 } else { 1 });
+    let is_text = parts.clone().all(|part| std::str::from_utf8(part).is_ok());
+    (parts.map(|part| part.len()).sum(), if is_text { Data::Text } else { Data::Binary })
+}
+
+/// The first bytes, `most` at most.
+fn gather(chunks: &[IoSlice<'_>], most: usize) -> Bytes {
+    let all: usize = chunks.iter().map(|chunk| chunk.len()).sum();
+    let mut bytes = BytesMut::with_capacity(all.min(most));
+    for chunk in chunks {
+        let room = most - bytes.len();
+        bytes.extend_from_slice(&chunk[..chunk.len().min(room)]);
+    }
+    bytes.freeze()
+}
+
 fn io_error(error: Error) -> io::Error {
     match error {
         Error::Io(error) => error,
@@ -143,9 +179,11 @@ fn io_error(error: Error) -> io::Error {
 
 impl Stream for WebSocket {
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.incoming.is_empty() && !self.ended {
+        while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.incoming = bytes,
+                Some(Ok(Message::Text(text))) if self.is_stomp => self.incoming = text.into(),
+                Some(Ok(Message::Pong(_))) => self.has_answered = self.is_stomp,
                 Some(Ok(Message::Text(_))) => {
                     let text = "AMQP and MQTT come in binary messages, not in text";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, text)));
@@ -165,6 +203,9 @@ impl Stream for WebSocket {
 
     fn try_read(&mut self, input: &mut BytesMut) -> Poll<io::Result<usize>> {
         ready!(self.poll_readable(&mut Context::from_waker(Waker::noop())))?;
+        if std::mem::take(&mut self.has_answered) {
+            return Poll::Ready(Ok(1));
+        }
         let len = self.incoming.len().min(input.capacity() - input.len());
         input.extend_from_slice(&self.incoming[..len]);
         self.incoming.advance(len);
@@ -174,14 +215,20 @@ impl Stream for WebSocket {
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let mut context = Context::from_waker(Waker::noop());
         ready!(self.poll_flush(&mut context))?;
-        let all: usize = chunks.iter().map(|chunk| chunk.len()).sum();
-        let mut message = BytesMut::with_capacity(all.min(MESSAGE));
-        for chunk in chunks {
-            let room = MESSAGE - message.len();
-            message.extend_from_slice(&chunk[..chunk.len().min(room)]);
+        let (rest, kind) = match (self.is_stomp, self.rest_of_frame) {
+            (false, _) => (MESSAGE, Data::Binary),
+            (true, 0) => first_frame(chunks),
+            (true, rest) => (rest, Data::Continue),
+        };
+        let bytes = gather(chunks, rest.min(MESSAGE));
+        let len = bytes.len();
+        self.rest_of_frame = if self.is_stomp { rest - len } else { 0 };
+        let message = Message::Frame(Frame::message(bytes, OpCode::Data(kind), self.rest_of_frame == 0));
+        Pin::new(&mut self.socket).start_send(message).map_err(io_error)?;
+        if self.is_stomp && len == 1 {
+            // A ping goes with each heart-beat. A page in the background sends no heart-beats, but its browser answers.
+            Pin::new(&mut self.socket).start_send(Message::Ping(Bytes::new())).map_err(io_error)?;
         }
-        let len = message.len();
-        Pin::new(&mut self.socket).start_send(Message::Binary(message.freeze())).map_err(io_error)?;
         self.unsent = true;
         match self.poll_flush(&mut context) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),

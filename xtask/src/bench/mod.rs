@@ -10,6 +10,8 @@ mod joins;
 mod lines;
 mod links;
 mod load;
+mod mqtt;
+mod mqtt_load;
 mod pairs;
 mod peers;
 mod process;
@@ -19,6 +21,7 @@ mod stores;
 mod table;
 mod turns;
 mod watching;
+mod topics;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -36,7 +39,7 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 3] = ["joins", "links", "store"];
+const OTHER_LINES: [&str; 5] = ["joins", "links", "mqtt", "store", "topics"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -124,7 +127,11 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     );
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
-    let peers = if options.compare { peers::install(workspace, only_links)? } else { Vec::new() };
+    let peers = if options.compare && options.only != ["mqtt"] {
+        peers::install(workspace, only_links)?
+    } else {
+        Vec::new()
+    };
     let bench = Bench::new(programs, peers, data, options.quick);
     let mut brokers = vec![&bench.postroad as &dyn Server];
     brokers.extend(bench.peers.iter().map(AsRef::as_ref));
@@ -132,12 +139,18 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     for (name, version) in &versions {
         println!("{name}: {version}");
     }
-    let rows = bench.rows(options, &disk)?;
+    let mut rows = bench.rows(options, &disk)?;
+    let mut names: Vec<_> = brokers.iter().map(|broker| broker.name()).collect();
+    if options.wants("mqtt") {
+        let peers = if options.compare { mqtt::install(workspace)? } else { Vec::new() };
+        names.extend(peers.iter().map(|peer| peer.name));
+        rows.extend(mqtt::measure(&bench, &peers)?);
+    }
     let about = json!({
         "versions": versions.into_iter().collect::<std::collections::BTreeMap<_, _>>(), "quick": options.quick,
         "file_system": kind, "sync_us": disk.sync_us, "sync_p99_us": disk.sync_p99_us, "writer": disk.reports,
     });
-    Ok((rows, about, brokers.iter().map(|broker| broker.name()).collect()))
+    Ok((rows, about, names))
 }
 
 fn build(workspace: &Workspace) -> Result<Programs, String> {
@@ -224,6 +237,9 @@ impl Bench {
         }
         if options.wants("watching") {
             rows.push(watching::measure(self)?);
+}
+        if options.wants("topics") {
+            rows.extend(topics::measure(self)?);
         }
         Ok(rows)
     }

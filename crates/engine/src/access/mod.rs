@@ -11,6 +11,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
+use crate::link::identity::check_login;
 use crate::state::State;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
@@ -20,7 +21,7 @@ use postroad_model::id::ObjectKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_model::settings::BrokerSettings;
+use postroad_model::settings::{BrokerSettings, ObjectType};
 use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
 use postroad_topics::{below, upwards};
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ pub(crate) struct Access {
 
 /// Entries that are looked through for what they say of the topics of one subscription.
 const MANY_ENTRIES: usize = 1_000;
+/// Filters of one session that are looked through for the same.
+const MANY_FILTERS: usize = 64;
 
 /// The part of a filter's publications that a subscriber may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,29 +164,37 @@ impl State {
     }
 
     /// The places that decide about a subject, from its name upwards.
-    fn way_of_subject(&self, subject: &Subject) -> Vec<On> {
+    fn way_of_subject(&self, user: &str, subject: &Subject) -> Vec<On> {
         let topic = match subject {
             Subject::Queue(name) => return way_of_queue(name).collect(),
             Subject::Broker => return vec![On::Broker],
             Subject::Topic(topic) => topic,
         };
         let mut way = Vec::new();
+        let mut pass = |name: &str, rest: &str| {
+            if !user.is_empty() && rest.split('/').next() == Some(user) {
+                way.push(On::Own(name.to_owned()));
+            }
+            way.push(On::Topic(name.to_owned()));
+        };
         for string in upwards(topic) {
+            let rest = topic.get(string.len() + 1..).unwrap_or_default();
             if let Some(object) = self.topics.objects.get(string) {
-                way.push(On::Topic(object.clone()));
+                pass(object, rest);
             }
             // An entry names a channel only if no topic object has that name.
             if self.channels.contains_key(string) && self.string_of_object(string).is_none() {
-                way.push(On::Topic(string.to_owned()));
+                pass(string, rest);
             }
         }
-        way.extend([On::Topic(BASE_TOPIC.to_owned()), On::Broker]);
+        pass(BASE_TOPIC, topic);
+        way.push(On::Broker);
         way
     }
 
-    fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
+    pub(crate) fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
         match self.person(user) {
-            Some(person) => self.access.entries.may(person, right, self.way_of_subject(subject)),
+            Some(person) => self.access.entries.may(person, right, self.way_of_subject(user, subject)),
             None => Verdict { allowed: true, entry: None },
         }
     }
@@ -226,6 +237,22 @@ impl State {
         Err(Refusal::new(Code::NotAuthorized, name, text))
     }
 
+    /// Refuses to let a user take, replace or delete a subscription that is not the user's: a client id is no proof.
+    pub(crate) fn check_claim(&self, key: ObjectKey, user: &str) -> Result<(), Refusal> {
+        let Some(object) = self.objects.get(&key).filter(|_| self.knows_users()) else { return Ok(()) };
+        let Some(topics) = &object.settings.topics else {
+            return self.check_right(user, Right::Receive, &Subject::Topic(self.address_of(object.store)));
+        };
+        if topics.user == user || object.settings.object_type != ObjectType::Exclusive {
+            return self.check_sharing(key, user);
+        }
+        let text = format!(
+            "the subscription '{}' belongs to another user: choose another client id, or have an operator delete it",
+            object.name
+        );
+        Err(Refusal::new(Code::NotAuthorized, &object.name, text))
+    }
+
     /// Finds out what the user of a subscription may have, if entries have changed since that was done: publications need no
     /// look at them then.
     pub(crate) fn clear_reader(&mut self, key: ReaderKey) {
@@ -236,7 +263,16 @@ impl State {
         }
         let object = reader.who.object().and_then(|object| self.objects.get(&object));
         let topics = object.and_then(|object| object.settings.topics.as_ref());
-        let clearance = topics.map_or(Clearance::All, |topics| self.clearance(&topics.user, &topics.filter));
+        let clearance = topics.map_or(Clearance::All, |topics| {
+            // A session of a device has many filters, and none of its own.
+            let filters =
+                object.filter(|_| reader.is_session()).and_then(|object| self.session_filters(&object.owner));
+            let is_clear = |filter: &String| self.clearance(&topics.user, filter) == Clearance::All;
+            if filters.is_some_and(|filters| filters.len() <= MANY_FILTERS && filters.keys().all(is_clear)) {
+                return Clearance::All;
+            }
+            self.clearance(&topics.user, &topics.filter)
+        });
         if let Some(reader) = self.readers.get_mut(key) {
             reader.cleared = Some((now, clearance));
         }
@@ -247,14 +283,14 @@ impl State {
         if user.is_empty() || self.person(user).is_none() {
             return Clearance::All;
         }
-        // A session of a device has many filters, and none of its own.
         if filter.is_empty() {
             return Clearance::Some;
         }
         let root = before_wildcards(filter);
-        let is_below = |name: &str| {
+        let is_below = |on: &On| {
+            let (On::Topic(name) | On::Own(name)) = on else { return false };
             let string = self.string_of_object(name).unwrap_or(name);
-            string != root && (root.is_empty() || below(string, root).is_some())
+            (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(string, root).is_some())
         };
         if root != filter {
             let mut others = self.access.entries.topics_with(Right::Receive);
@@ -348,7 +384,7 @@ impl State {
             }
             _ => (allowed, reason),
         };
-        let looked_at = self.way_of_subject(subject).iter().map(ToString::to_string).collect();
+        let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {
             user: user.to_owned(),
             groups: groups.unwrap_or_default(),
@@ -408,10 +444,13 @@ impl Broker {
     pub(crate) fn review_consumers(&mut self) {
         for (&conn, state) in &self.clients.conns {
             // Neighbours have a right of their own.
-            if self.storage.state.links.of_conn(conn).is_some() {
-                continue;
-            }
-            if let Err(refusal) = self.storage.state.check_connect(&state.client.user) {
+            let checked =
+                match self.storage.state.links.of_conn(conn).and_then(|link| link.neighbour.as_ref()) {
+                    Some(called) if called.call.is_some() => Ok(()),
+                    Some(caller) => check_login(caller, self.storage.state.may_link(&caller.user)),
+                    None => self.storage.state.check_connect(&state.client.user),
+                };
+            if let Err(refusal) = checked {
                 self.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
             }
         }

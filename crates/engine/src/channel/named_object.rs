@@ -241,7 +241,7 @@ impl Broker {
         let found =
             self.subscription(conn, name, global).and_then(|key| match self.storage.state.consumer_of(key) {
                 Some(consumer) => Err(self.in_use(key, consumer)),
-                None => Ok(key),
+                None => self.storage.state.check_claim(key, self.user_of(conn)).map(|()| key),
             });
         match found {
             Ok(key) => {
@@ -255,6 +255,7 @@ impl Broker {
     }
 
     fn subscription(&self, conn: ConnId, name: &str, global: bool) -> Result<ObjectKey, Refusal> {
+        crate::session::check_not_session(name)?;
         if global {
             return self.storage.state.find_durable(&Owner::Global, name).ok_or_else(|| {
                 let text = format!("clients without an id have no durable subscription named '{name}'");

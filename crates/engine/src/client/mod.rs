@@ -11,6 +11,7 @@ pub(crate) mod publish;
 pub(crate) mod redelivery;
 pub(crate) mod run;
 pub(crate) mod returns;
+mod relay;
 pub(crate) mod settle;
 pub(crate) mod withheld;
 
@@ -62,6 +63,9 @@ pub(crate) struct Conn {
     pub(crate) held: bool,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
+    /// Its recent searches among retained publications: what they cost, and when the first one was.
+    pub(crate) searched: (usize, u64),
+    latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
 impl Conn {
@@ -76,6 +80,8 @@ impl Conn {
             on_the_way: 0,
             held: false,
             session: None,
+            searched: (0, 0),
+            latest_topic: None,
         }
     }
 }

@@ -35,6 +35,8 @@ impl Engine {
             Definition::Subscription(settings) => {
                 parse_selector(settings.selector.as_deref())?;
                 let definition = Definition::Subscription(settings.clone());
+                definition.check(name)?;
+                self.state().check_no_topic(&settings.to)?;
                 let created = self.storage().define(name, definition, made_by)?;
                 self.broker.follow_subscription(name, &settings, made_by);
                 Ok(created)
@@ -42,8 +44,10 @@ impl Engine {
             other => {
                 let is_about_rights =
                     matches!(other, Definition::Authority(_) | Definition::Topic(_) | Definition::User(_));
+                let is_user = matches!(other, Definition::User(_));
                 let created = self.storage().define(name, other, made_by)?;
-                if is_about_rights {
+                // A new user has no connections yet, and devices get theirs by the thousand.
+                if is_about_rights && !(is_user && created) {
                     self.broker.review_consumers();
                 }
                 Ok(created)

@@ -21,6 +21,8 @@ use postroad_record::{FilterOptions, MadeBy, Owner, Record, SessionChange, Sessi
 const FILTERS: usize = 5_000;
 /// Messages that nobody asked to keep wait in a session's queue at most: further ones are left out.
 const UNKEPT: u64 = 10_000;
+/// The same in bytes.
+const UNKEPT_BYTES: u64 = 16 << 20;
 
 impl SessionKeeper<'_> {
     pub(super) fn subscribe(
@@ -56,6 +58,9 @@ impl SessionKeeper<'_> {
             let text = format!("a session has {FILTERS} topic filters at most: use wildcards");
             return Err(Refusal::new(Code::LimitReached, filter.clone(), text));
         }
+        if is_new && session.on_disk {
+            self.state().check_first_use()?;
+        }
         if is_new {
             self.broker.check_budget(conn, None)?;
         }
@@ -69,9 +74,13 @@ impl SessionKeeper<'_> {
         let address = Address { kind: Some(Kind::Topic), name: filter.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Receive)?;
         self.state().topics_to_subscribe(filter)?;
+        let wants_retained = *retained && (is_new || !only_if_new);
+        if wants_retained {
+            self.broker.charge_retained(conn, filter)?;
+        }
         self.make_queue((conn, key), filter)?;
         self.change(key, change);
-        let queue = self.queue_of(key).filter(|_| *retained && (is_new || !only_if_new));
+        let queue = self.queue_of(key).filter(|_| wants_retained);
         Ok(queue.and_then(|queue| self.add_retained(key, queue, filter)))
     }
 
@@ -111,7 +120,7 @@ impl SessionKeeper<'_> {
         Ok(())
     }
 
-    fn queue_of(&mut self, key: SessionKey) -> Option<StoreKey> {
+    pub(super) fn queue_of(&mut self, key: SessionKey) -> Option<StoreKey> {
         let state = self.state();
         let object = state.session_object(state.sessions.all.get(&key)?)?;
         state.backlogs.get(&object).copied()
@@ -176,8 +185,7 @@ impl State {
         let Some(session) = sessions.by_client.get(client).and_then(|key| sessions.all.get(key)) else {
             return false;
         };
-        let waiting = || self.backlog(object).map_or(0, |queue| queue.log.len());
-        if !event.durable && (session.conn.is_none() || waiting() >= UNKEPT) {
+        if !event.durable && (session.conn.is_none() || self.is_too_slow(session, object)) {
             return false;
         }
         let is_own = extra.publisher.as_ref() == Some(client);
@@ -189,6 +197,16 @@ impl State {
                 .filters
                 .iter()
                 .any(|(filter, options)| wants(options) && postroad_topics::matches(filter, topic))
+    }
+
+    /// Whether so many messages wait for a client that those of QoS 0 are left out.
+    fn is_too_slow(&self, session: &Session, object: ObjectKey) -> bool {
+        let (waiting, bytes) = self.backlog(object).map_or((0, 0), |queue| (queue.log.len(), queue.bytes));
+        let is_slow = waiting >= UNKEPT || bytes >= UNKEPT_BYTES;
+        if is_slow && !session.drops.replace(true) {
+            tracing::warn!(client = %session.client, waiting, "a client reads too slowly: messages of QoS 0 for it are dropped");
+        }
+        is_slow
     }
 }
 

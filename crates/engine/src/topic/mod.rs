@@ -9,6 +9,7 @@
 pub(crate) mod abroad;
 pub(crate) mod command;
 pub(crate) mod deliver;
+mod distant;
 mod look;
 mod options;
 pub(crate) mod publish;
@@ -40,6 +41,14 @@ const FIRST_ID: EventId = 1 << 40;
 const RETAINED_COST: u64 = 1 << 10;
 /// How often the filter of a subscription is in memory.
 const FILTER_COPIES: u64 = 6;
+/// Bytes that a level of a filter with wildcards takes in the index.
+const LEVEL_COST: u64 = 96;
+
+/// Bytes that the filter of a subscription takes.
+pub(crate) fn filter_cost(filter: &str) -> u64 {
+    let levels = if postroad_topics::has_wildcards(filter) { filter.split('/').count() } else { 0 };
+    FILTER_COPIES * filter.len() as u64 + LEVEL_COST * levels as u64
+}
 
 /// State of topics besides the definitions.
 #[derive(Debug, Default)]
@@ -56,8 +65,10 @@ pub(crate) struct Topics {
     kept: BTreeMap<Arc<str>, EventId>,
     /// Bytes of memory for what clients made: retained publications, and filters of subscriptions.
     pub(crate) remembered: u64,
-    /// The interest of other brokers, and ours as they were told.
+    /// The interest here, as other brokers were told.
     pub(crate) abroad: Abroad,
+    /// The interest of other brokers.
+    pub(crate) distant: distant::Distant,
     /// Topics below those of streams to which programs published that do not use the stream.
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
 use crate::state::State;
 use crate::storage::Storage;
-use crate::topic::FILTER_COPIES;
+use crate::topic::filter_cost;
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -29,6 +29,7 @@ impl Broker {
         spec: &ConsumerSpec,
         selector: Option<&Selector>,
     ) -> Result<ObjectKey, Refusal> {
+        self.charge_retained(conn, filter)?;
         let log = self.storage.topic_log();
         if let Some(sharing) = &spec.sharing {
             return self.shared_object(conn, log, sharing, spec, selector, Some(filter));
@@ -48,6 +49,28 @@ impl Broker {
         let object =
             self.storage.create_object(log, Owner::Client(client), &name, settings, MadeBy::FirstUse);
         object.ok_or_else(|| Refusal::new(Code::IllegalState, filter, "the connection is gone"))
+    }
+
+    /// The topic of a consumer's subscription, if that was made before the topic had this channel. It goes on as it is.
+    pub(crate) fn older_than_channel(
+        &self,
+        conn: ConnId,
+        channel: StoreKey,
+        spec: &ConsumerSpec,
+    ) -> Option<String> {
+        let state = &self.storage.state;
+        let name = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref())?;
+        let owner = match &spec.sharing {
+            Some(sharing) if sharing.global => Owner::Global,
+            _ => Owner::Client(self.clients.conns.get(&conn)?.client.id.clone()),
+        };
+        let key = if spec.durable.is_some() {
+            state.find_object(channel, &owner, name)
+        } else {
+            state.find_volatile(&owner, name)
+        };
+        let filter = &state.objects.get(&key?)?.settings.topics.as_ref()?.filter;
+        (state.channels.get(filter.as_str()) == Some(&channel)).then(|| filter.clone())
     }
 
     /// Makes the object of a subscription that an operator defined, or another one if its settings have changed.
@@ -105,7 +128,7 @@ impl Storage {
         if topics.filter.is_empty() {
             return self.file_session(object.key, begins);
         }
-        let cost = FILTER_COPIES * topics.filter.len() as u64;
+        let cost = filter_cost(&topics.filter);
         if begins {
             self.state.topics.filters.insert(&topics.filter, reader);
             self.state.topics.remembered += cost;

@@ -93,6 +93,7 @@ names! {
     ObjectSet,
     Session,
     StoreUndeleted,
+    TopicWanted,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -181,6 +182,12 @@ pub(super) fn samples() -> Vec<Record> {
     let (object, name, low, done) = (ObjectKey(4), "o".into(), 6, vec![(8, 8)]);
     records.push(Record::ObjectSet { object, name, settings, low, done });
     records.extend(sessions());
+    records.push(Record::TopicWanted {
+        filter: "#".into(),
+        broker: "C".into(),
+        via: "B".into(),
+        wanted: true,
+    });
     records
 }
 

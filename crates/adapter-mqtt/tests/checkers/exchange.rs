@@ -1,28 +1,16 @@
 //! QoS 2 from a publisher to a subscriber, each message once and in order, whatever crashes and whatever is cut. Both clients
 //! keep to the specification, and keep their own state.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::Random;
+use crate::bugs::Bug;
+use crate::world::{World, connect};
 use bytes::Bytes;
 use postroad_engine::ConnId;
 use postroad_mqtt::{Ack, AckKind, Filter, Packet, Publish, QoS, Subscribe};
 use std::collections::{BTreeMap, BTreeSet};
-use support::{World, connect};
 
 const MESSAGES: u32 = 30;
 const IDS: u16 = 4;
-
-/// A small generator: the same seed gives the same history.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end
-    }
-}
 
 #[derive(Default)]
 struct Clients {
@@ -31,6 +19,8 @@ struct Clients {
     /// Packet ids in use, with their messages and whether the broker has them.
     open: BTreeMap<u16, (u32, bool)>,
     next: u32,
+    /// So many messages in a row have the same payload, and so the same checksum.
+    alike: u32,
     /// Packet ids of messages that the subscriber has and may get again.
     seen: BTreeSet<u16>,
     got: Vec<u32>,
@@ -48,7 +38,7 @@ impl Clients {
         let mut open: Vec<_> = self.open.iter().map(|(id, (number, has))| (*number, *id, *has)).collect();
         open.sort_unstable();
         for (number, id, broker_has) in open {
-            world.send(conn, &if broker_has { release(id) } else { message(id, number, true) });
+            world.send(conn, &if broker_has { release(id) } else { message(id, number / self.alike, true) });
         }
         self.publisher = Some(conn);
     }
@@ -64,7 +54,7 @@ impl Clients {
         let free = (1..=IDS).find(|id| !self.open.contains_key(id));
         if let (Some(conn), Some(id)) = (self.publisher, free.filter(|_| self.next < MESSAGES)) {
             self.open.insert(id, (self.next, false));
-            world.send(conn, &message(id, self.next, false));
+            world.send(conn, &message(id, self.next / self.alike, false));
             self.next += 1;
         }
     }
@@ -117,8 +107,11 @@ fn release(id: u16) -> Packet {
     Packet::Ack(Ack::new(AckKind::PubRel, id))
 }
 
-fn history(seed: u64) {
-    let (mut random, mut world, mut clients) = (Random(seed), World::new(), Clients::default());
+/// Whether each message came once and in order.
+fn history(seed: u64, bug: Bug) -> bool {
+    let (mut random, mut world, mut clients) = (Random(seed), World::new(bug), Clients::default());
+    world.has_few_ids = !seed.is_multiple_of(4);
+    clients.alike = if seed.is_multiple_of(3) { 10 } else { 1 };
     clients.subscribe_again(&mut world);
     let filter = Filter { filter: "line/+/events".into(), qos: QoS::ExactlyOnce, ..Filter::default() };
     let subscribe = Subscribe { id: 1, filters: vec![filter], properties: None };
@@ -149,7 +142,7 @@ fn history(seed: u64) {
     world.auto_sync = true;
     clients.publish_again(&mut world);
     clients.subscribe_again(&mut world);
-    for _ in 0..2_000 {
+    for _ in 0..400 {
         clients.publish(&mut world);
         world.sync(usize::MAX);
         clients.read(&mut world);
@@ -157,10 +150,32 @@ fn history(seed: u64) {
             break;
         }
     }
-    assert_eq!(clients.got, (0..MESSAGES).collect::<Vec<_>>(), "seed {seed}");
+    for _ in 0..MESSAGES {
+        world.turn();
+        clients.read(&mut world);
+    }
+    clients.got.into_iter().eq((0..MESSAGES).map(|number| number / clients.alike))
 }
 
 #[test]
 fn each_message_comes_once_and_in_order_whatever_crashes() {
-    (0..25).for_each(history);
+    for seed in 0..60 {
+        assert!(history(seed, Bug::None), "seed {seed}");
+    }
+}
+
+#[test]
+fn each_broken_rule_is_found() {
+    let bugs = [
+        Bug::EarlyPubRec,
+        Bug::EarlyPubRel,
+        Bug::EarlyPubComp,
+        Bug::EarlyResume,
+        Bug::EarlyReuse,
+        Bug::Reuse,
+        Bug::NoOwed,
+        Bug::IdsFromMemory,
+    ];
+    let hidden: Vec<Bug> = bugs.into_iter().filter(|&bug| (0..400).all(|seed| history(seed, bug))).collect();
+    assert_eq!(hidden, []);
 }
