@@ -55,6 +55,8 @@ pub enum Sabotage {
     FreedAtCut,
     /// Messages on an old connection of a link are taken although there is a new one.
     OldLineKept,
+    /// A flow reserves a block of numbers, and takes them all for given after a start.
+    NumbersInBlocks,
     /// What a commit takes from queues is recorded a step after what it puts there.
     SplitCommit,
     /// The position of a shared object is recorded without the event that it passed.
@@ -501,7 +503,11 @@ fn sabotage_command(sabotage: Sabotage, command: &mut Command) {
 fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mut Vec<Record>) {
     let is_of_records = matches!(
         sabotage,
-        Sabotage::NoSentMark | Sabotage::SplitCommit | Sabotage::NoCopies | Sabotage::ForgottenRights
+        Sabotage::NoSentMark
+            | Sabotage::SplitCommit
+            | Sabotage::NoCopies
+            | Sabotage::ForgottenRights
+            | Sabotage::NumbersInBlocks
     );
     if !is_of_records {
         return;
@@ -511,6 +517,13 @@ fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mut Vec<Recor
         Sabotage::NoSentMark => records.retain(|record| !matches!(record, Record::Sent { .. })),
         Sabotage::ForgottenRights => records
             .retain(|record| !matches!(record, Record::Defined { definition: Definition::Authority(_), .. })),
+        Sabotage::NumbersInBlocks => {
+            for record in &mut records {
+                if let Record::FlowMade { sent, .. } = record {
+                    *sent += 100;
+                }
+            }
+        }
         Sabotage::SplitCommit => {
             let puts = records.iter().any(|record| matches!(record, Record::Stored { .. }));
             let is_take = |record: &Record| matches!(record, Record::Removed { why: Removal::Consumed, .. });

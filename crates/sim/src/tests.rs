@@ -144,10 +144,16 @@ fn linked_brokers_lose_and_double_nothing() {
 
 #[test]
 fn bugs_of_links_are_found() {
-    for sabotage in [Sabotage::EarlyEffects, Sabotage::FreedAtCut, Sabotage::OldLineKept] {
+    let bugs = [
+        (Sabotage::EarlyEffects, "numbers"),
+        (Sabotage::FreedAtCut, "holder"),
+        (Sabotage::OldLineKept, ""),
+        (Sabotage::NumbersInBlocks, "numbers"),
+    ];
+    for (sabotage, rule) in bugs {
         let plans = (1..=400).map(|seed| Plan { seed, sabotage, operations: 600, ..PLAN });
-        let mut outcomes = plans.map(|plan| network::run(&plan));
-        assert!(outcomes.any(|outcome| outcome.violation.is_some()), "{sabotage:?} is never found");
+        let mut found = plans.filter_map(|plan| network::run(&plan).violation);
+        assert!(found.any(|(found, _)| found.rule.contains(rule)), "{sabotage:?} is never found");
     }
 }
 

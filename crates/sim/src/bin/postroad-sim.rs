@@ -19,7 +19,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [
   --keep-going     go on after a violation
   --trace N        lines of the trace to show for a violation (default 60)
   --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends; with --links
-                   early, freed, line; with --topics early, copies, rights
+                   early, freed, line, blocks; with --topics early, copies, rights
 ";
 
 struct Arguments {
@@ -144,6 +144,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                     Some("mark") => Sabotage::NoSentMark,
                     Some("freed") => Sabotage::FreedAtCut,
                     Some("line") => Sabotage::OldLineKept,
+                    Some("blocks") => Sabotage::NumbersInBlocks,
                     Some("split") => Sabotage::SplitCommit,
                     Some("copies") => Sabotage::NoCopies,
                     Some("free") => Sabotage::FreeEnlisted,

@@ -21,12 +21,12 @@ impl Network {
     pub(super) fn back_up(&mut self, at: usize) {
         let name = self.names[at];
         self.note(|| format!("the folder of {name} is copied"));
-        self.nodes[at].copy = Some(self.nodes[at].disk.copy());
+        self.copies[at] = Some((self.nodes[at].disk.copy(), self.accounts[at].clone()));
     }
 
     /// A broker dies, and starts on the copy of its folder, if there is one.
     pub(super) fn restore(&mut self, at: usize) -> Result<(), Violation> {
-        let Some(copy) = self.nodes[at].copy.as_ref().map(postroad_journal::MemDisk::copy) else {
+        let Some((copy, account)) = self.copies[at].clone() else {
             return Ok(());
         };
         self.kill(at);
@@ -35,7 +35,8 @@ impl Network {
         self.tally.restores += 1;
         let confirmed = self.confirmed.iter().map(Vec::len).collect();
         self.restores.push(Restore { broker: at, confirmed });
-        self.nodes[at].disk = copy;
+        self.nodes[at].disk = copy.copy();
+        self.accounts[at] = account;
         self.now.mono += TAKES_MS;
         self.now.wall += TAKES_MS;
         self.start(at)

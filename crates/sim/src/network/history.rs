@@ -99,6 +99,8 @@ fn something(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
         95..=96 if network.nodes[at].broker.is_none() => network.start(at)?,
         97..=98 if !plan.calm && network.random.one_in(2) => {
             check_duplicates(network)?;
+            // A question may have made steps.
+            (0..network.nodes.len()).try_for_each(|at| network.after_turn(at))?;
             strike(network, at)?;
         }
         _ => {}

@@ -2,9 +2,10 @@
 //! or both, stall, and bring old bytes. What was confirmed arrives once, in the order in which it was sent.
 //!
 //! `node` is a broker with its disk, `wire` a connection between two; `history` is what happens and what must come of it;
-//! `copies` are restores from old copies, `sabotage` is bugs that must be found.
+//! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
 
 mod copies;
+mod custody;
 mod history;
 pub(crate) mod node;
 mod sabotage;
@@ -20,6 +21,7 @@ use crate::random::Random;
 use crate::run::{Outcome, Plan, caught};
 use crate::world::Tally;
 use copies::Restore;
+use custody::Account;
 use history::WAYS;
 use node::Node;
 use postroad_adapter_amqp::{Adapter, Outgoing};
@@ -49,6 +51,10 @@ struct Network {
     now: Now,
     names: &'static [&'static str],
     nodes: Vec<Node>,
+    /// The records of each broker.
+    accounts: Vec<Account>,
+    /// The folder of each broker as it was some time ago.
+    copies: Vec<Option<(postroad_journal::MemDisk, Account)>>,
     wires: Vec<Wire>,
     seats: Vec<Seat>,
     messages: Messages,
@@ -82,6 +88,8 @@ fn attempt(plan: &Plan, trace_lines: usize) -> Outcome {
         now: Now { wall: 1_000_000, mono: 0 },
         names,
         nodes,
+        accounts: vec![Account::default(); names.len()],
+        copies: vec![None; names.len()],
         wires: Vec::new(),
         seats,
         messages: Messages::default(),
@@ -115,7 +123,9 @@ impl Network {
 
     /// Starts a broker on what is on its disk.
     fn start(&mut self, at: usize) -> Result<(), Violation> {
-        self.nodes[at].start(&mut self.random, self.now.wall)
+        let start = self.nodes[at].start(&mut self.random, self.now.wall)?;
+        self.accounts[at].resume(&start, &self.messages)?;
+        self.after_turn(at)
     }
 
     /// One turn of a broker; whether it has more to do.
@@ -150,6 +160,7 @@ impl Network {
         if let Some(text) = broker.difference() {
             return Err(Violation::new("twin run", text));
         }
+        self.accounts[at].watch(broker);
         let fresh = std::mem::take(&mut broker.fresh);
         let ready = std::mem::take(&mut broker.ready);
         let (answers, dials) = (std::mem::take(&mut broker.answers), std::mem::take(&mut broker.dials));
@@ -159,6 +170,7 @@ impl Network {
         for payload in fresh {
             self.tally.steps += 1;
             self.mix(recovery::hash(&payload));
+            custody::check_step(self, at, payload)?;
         }
         for (conn, mut effects) in ready {
             effects.retain(|effect| self.distortion.lets_pass(at, effect));

@@ -1,6 +1,6 @@
 //! One of several brokers: its disk, and its life while it has one.
 
-use crate::broker::{Broker, Config, Input, Sabotage};
+use crate::broker::{Broker, Config, Input, Sabotage, Start};
 use crate::check::Violation;
 use crate::random::Random;
 use postroad_adapter_amqp::AdapterConfig;
@@ -13,8 +13,6 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) disk: MemDisk,
-    /// How its folder was some time ago.
-    pub(crate) copy: Option<MemDisk>,
     config: Config,
     pub(crate) adapter: Arc<AdapterConfig>,
     /// The broker, while it runs.
@@ -32,7 +30,6 @@ impl Node {
         let checkpoint_every = if random.one_in(3) { u64::MAX } else { random.range(30, 300) << 10 };
         Self {
             disk: MemDisk::new(),
-            copy: None,
             config: Config { settings, checkpoint_every, sabotage, started: 0 },
             adapter: Arc::new(AdapterConfig { broker: name.to_owned(), ..AdapterConfig::default() }),
             broker: None,
@@ -41,14 +38,14 @@ impl Node {
     }
 
     /// Starts the broker on what is on its disk.
-    pub(crate) fn start(&mut self, random: &mut Random, wall: u64) -> Result<(), Violation> {
+    pub(crate) fn start(&mut self, random: &mut Random, wall: u64) -> Result<Start, Violation> {
         self.conns = ConnIds::default();
         self.config.started = wall;
         for _ in 0..100 {
             match Broker::start(&self.disk, &self.config, random.bits()) {
-                Ok((broker, _)) => {
+                Ok((broker, start)) => {
                     self.broker = Some(broker);
-                    return Ok(());
+                    return Ok(start);
                 }
                 // A crash that strikes while the journal is being opened.
                 Err(error) if error.is_of_the_disk() => self.die(random),

@@ -1,0 +1,170 @@
+//! Which broker has which persistent message, by the records of each. Every step is checked against the neighbours' records:
+//!
+//! - **holder**: a message is at one broker, or at two of which the first has given it to the second;
+//! - **numbers**: a sender forgets only what is on its neighbour's disk, and believes no number that it has not given;
+//! - **path**: a message has come through no broker twice.
+
+use super::Network;
+use crate::broker::{Broker, Made, Start};
+use crate::check::Violation;
+use crate::check::recovery::{Checkpoints, check_start};
+use crate::messages::Messages;
+use postroad_model::id::{BodyId, EventId, FlowKey, StoreKey};
+use postroad_record::{Record, Removal, StoredEvent};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The steps in one data folder, and what they say of messages.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Account {
+    written: Vec<Vec<u8>>,
+    checkpoints: Checkpoints,
+    /// Steps from before the latest start.
+    before: u64,
+    /// Steps that are on disk for certain.
+    durable: u64,
+    bodies: BTreeMap<BodyId, u64>,
+    /// The number of each stored message, and the flow that it is given to.
+    held: BTreeMap<(StoreKey, EventId), (u64, Option<FlowKey>)>,
+    /// The step that first stored each message.
+    arrived: BTreeMap<u64, u64>,
+    /// The queue of each flow, and the last number that it gave.
+    flows: BTreeMap<FlowKey, (StoreKey, u64)>,
+}
+
+impl Account {
+    /// Forgets the steps that a start did not find.
+    pub(super) fn resume(&mut self, start: &Start, messages: &Messages) -> Result<(), Violation> {
+        let found = check_start(&self.written, self.durable, &self.checkpoints, &start.frames)?;
+        if found < self.written.len() {
+            let Self { written, mut checkpoints, .. } = std::mem::take(self);
+            checkpoints.retain(|(_, before)| *before <= found as u64);
+            self.checkpoints = checkpoints;
+            for payload in written.into_iter().take(found) {
+                self.add(payload)?.iter().for_each(|record| self.apply(record, messages));
+            }
+        }
+        (self.before, self.durable) = (found as u64, found as u64);
+        Ok(())
+    }
+
+    /// Notes how far the running broker's disk is.
+    pub(super) fn watch(&mut self, broker: &mut Broker) {
+        self.durable = self.before + broker.durable();
+        if let Some(Made { hash, steps }) = broker.checkpoint.take() {
+            self.checkpoints.insert((hash, self.before + steps));
+        }
+    }
+
+    fn add(&mut self, payload: Vec<u8>) -> Result<Vec<Record>, Violation> {
+        let records = postroad_record::decode_step(&payload);
+        self.written.push(payload);
+        records.map_err(|error| Violation::new("records", error.to_string()))
+    }
+
+    fn number_of(&self, event: &StoredEvent) -> Option<u64> {
+        self.bodies.get(&event.body).copied().filter(|_| event.durable)
+    }
+
+    fn apply(&mut self, record: &Record, messages: &Messages) {
+        match record {
+            Record::Body { id, annotations, bytes } => {
+                self.bodies
+                    .extend(messages.read_stored(bytes.clone(), *annotations).map(|number| (*id, number)));
+            }
+            Record::Stored { store, event } => {
+                if let Some(number) = self.number_of(event) {
+                    self.held.insert((*store, event.id), (number, None));
+                    self.arrived.entry(number).or_insert(self.written.len() as u64);
+                }
+            }
+            Record::Removed { store, ids, .. } => {
+                let is_named = |id| ids.iter().any(|&(first, last)| (first..=last).contains(&id));
+                self.held.retain(|(of, id), _| of != store || !is_named(*id));
+            }
+            Record::FlowMade { flow, queue, .. } => drop(self.flows.insert(*flow, (*queue, 0))),
+            Record::Given { flow, number, event } => {
+                let Some((queue, last)) = self.flows.get_mut(flow) else { return };
+                *last = *number;
+                self.held.entry((*queue, *event)).and_modify(|(_, given)| *given = Some(*flow));
+            }
+            Record::Answered { flow, .. } => {
+                for (_, given) in self.held.values_mut() {
+                    given.take_if(|given| given == flow);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks a record by itself. This holds for old copies too.
+    fn check(&self, record: &Record) -> Result<(), Violation> {
+        match record {
+            Record::Answered { flow, stored }
+                if self.flows.get(flow).is_some_and(|(_, last)| stored > last) =>
+            {
+                Err(Violation::new("numbers", format!("number {stored} is believed, and was not given")))
+            }
+            Record::Stored { event, .. } => {
+                let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
+                let path = transit.map_or(&[][..], |transit| &transit.path);
+                if path.iter().collect::<BTreeSet<_>>().len() < path.len() {
+                    return Err(Violation::new("path", format!("a message came through {path:?}")));
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks a record against the broker that sends to this one.
+    fn check_taken(&self, record: &Record, sender: &Self) -> Result<(), Violation> {
+        let Record::Stored { event, .. } = record else { return Ok(()) };
+        let is_given = |number| sender.held.values().any(|(held, given)| *held == number && given.is_some());
+        match self.number_of(event).filter(|number| !self.arrived.contains_key(number) && !is_given(*number))
+        {
+            Some(number) => {
+                Err(Violation::new("holder", format!("message {number} is taken, and not given")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks a record against the broker that this one sends to.
+    fn check_given(&self, record: &Record, receiver: &Self) -> Result<(), Violation> {
+        let is_there =
+            |number: &u64| receiver.arrived.get(number).is_some_and(|step| *step <= receiver.durable);
+        let broken = match record {
+            Record::Removed { store, ids, why: Removal::Forwarded, .. } => {
+                let mut gone =
+                    ids.iter().flat_map(|&(first, last)| self.held.range((*store, first)..=(*store, last)));
+                gone.find(|(_, (number, _))| !is_there(number)).map(|(_, (number, _))| {
+                    ("numbers", format!("message {number} is forgotten, and not on the neighbour's disk"))
+                })
+            }
+            Record::Answered { flow, .. } => {
+                let freed =
+                    self.held.values().find(|(number, given)| *given == Some(*flow) && is_there(number));
+                freed.map(|(number, _)| {
+                    ("holder", format!("message {number} is free, and the neighbour has it"))
+                })
+            }
+            _ => None,
+        };
+        broken.map_or(Ok(()), |(rule, text)| Err(Violation::new(rule, text)))
+    }
+}
+
+/// Checks a step of one broker, and enters it in its account. After a restore the neighbours' records no longer agree.
+pub(super) fn check_step(network: &mut Network, at: usize, payload: Vec<u8>) -> Result<(), Violation> {
+    let Network { accounts, messages, restores, .. } = network;
+    for record in accounts[at].add(payload)? {
+        let own = &accounts[at];
+        own.check(&record)?;
+        if restores.is_empty() {
+            accounts[..at].last().map_or(Ok(()), |sender| own.check_taken(&record, sender))?;
+            accounts.get(at + 1).map_or(Ok(()), |receiver| own.check_given(&record, receiver))?;
+        }
+        accounts[at].apply(&record, messages);
+    }
+    Ok(())
+}
