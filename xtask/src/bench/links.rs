@@ -19,6 +19,8 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const DELAY_MS: u64 = 50;
 /// Messages that a link has under way at most, and that the limit may have, too.
 const UNDER_WAY: &str = "16384";
+/// Credit of the forwarder's consumer. It reaches the producer over both lines, and must never be what limits that.
+const AMPLE_CREDIT: &str = "262144";
 /// The most CPU time of both brokers, as a multiple of that of one broker alone.
 const MOST_CPU: f64 = 2.3;
 /// The most CPU time of both brokers, as a part of what two Artemis brokers spend on a bridge.
@@ -193,13 +195,16 @@ fn cross(bench: &Bench, from: &Running, address: &str, to: &Running, messages: u
 fn long_limit(bench: &Bench) -> Result<f64, String> {
     let (warmup, duration) = bench.times(Role::Forwarder);
     let options =
-        ["--window", UNDER_WAY, "--credit", UNDER_WAY, "--warmup", "2s", "--duration"].map(str::to_owned);
+        ["--window", UNDER_WAY, "--credit", AMPLE_CREDIT, "--warmup", "2s", "--duration"].map(str::to_owned);
     let options: Vec<String> = options.into_iter().chain([format!("{}s", duration.as_secs())]).collect();
     bench.with(bench.server(Role::Forwarder), |running| {
         let (line, port) = long_line(bench, &bench.data, running.port)?;
         let load =
             load::run_over(&bench.programs, (running, port), &running.queue, &options, warmup + duration)?;
         drop(line);
+        if let Some(complaint) = load.complaint {
+            return Err(format!("the forwarder behind the long line: {complaint}"));
+        }
         load.number("/received_per_second").ok_or_else(|| "the forwarder has no rate".to_owned())
     })?
 }
