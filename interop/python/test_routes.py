@@ -72,6 +72,15 @@ def one_at_a_time(sender, receiver, count):
         assert message.body == str(number)
 
 
+def test_every_broker_has_a_route_over_each_link_that_leads_to_the_consumer(mesh):
+    queue = mesh.queue("priorities", "ABCDEF")
+    mesh["E"].connect().receiver(queue)
+    routes = {"B": ALL, "D": {"E": -5, "C": -7}, "F": {"E": -5, "A": -7}, "A": {"B": -6, "F": -6}, "C": {"B": -6, "D": -6}, "E": {}}
+    for broker, priorities in routes.items():
+        mesh.await_routes(broker, queue, **priorities)
+    proves("network:5.2")
+
+
 def test_light_load_takes_the_shortest_way(mesh, consumed_at_e):
     queue, sender, receiver = consumed_at_e
     # So many that no delay on a busy machine fills the link.
