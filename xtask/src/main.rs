@@ -39,6 +39,8 @@ usage: cargo xtask COMMAND
                     the broker killed again and again under load; 50 rounds by default
   soak links [--rounds N] [--seed N] [--release]
                     three linked brokers killed, and the lines between them cut; 100 rounds by default
+  soak mesh [--rounds N] [--seed N] [--release]
+                    the same for six brokers whose clients move about
   sim [--links] [--seed N] [--operations N] [--runs N]
                     the simulator: random histories with crashes, every promise checked at every step; with
                     `--links` of two linked brokers
@@ -46,7 +48,8 @@ usage: cargo xtask COMMAND
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
   instructions [--bless]
                     instructions of the hot paths against crates/bench/instructions.toml (needs valgrind)
-  ci                verify, deny, instructions, interop and short soaks
+  ci [--long]       verify, deny, instructions, interop and short soaks. With `--long` also the soaks and the
+                    simulator at full length, in a release build: about an hour
 ";
 
 fn main() -> ExitCode {
@@ -85,9 +88,12 @@ impl From<String> for Failure {
 
 /// Runs one command; true if everything in it passed.
 fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
-    if !rest.is_empty() && !matches!(command, "bench" | "instructions" | "interop" | "fuzz" | "sim" | "soak")
+    let long = command == "ci" && rest == ["--long"];
+    if !rest.is_empty()
+        && !long
+        && !matches!(command, "bench" | "instructions" | "interop" | "fuzz" | "sim" | "soak")
     {
-        return Err(Failure::Usage(format!("`{command}` takes no arguments")));
+        return Err(Failure::Usage(format!("`{command}` does not take `{}`", rest.join(" "))));
     }
     let workspace = Workspace::find()?;
     match command {
@@ -115,6 +121,10 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
             instructions::run(&workspace, &[], &mut report)?;
             interop::run(&workspace, &[], &mut report)?;
             soak::ci(&workspace, &mut report)?;
+            if long {
+                soak::long(&workspace, &mut report)?;
+                sim::long(&mut report)?;
+            }
         }
         other => return Err(Failure::Usage(format!("there is no command `{other}`"))),
     }

@@ -2,7 +2,22 @@
 
 use std::process::Command;
 
+use crate::report::{Report, Runner};
 use crate::run::status;
+
+/// What `ci --long` simulates.
+const LONG: &[&str] = &["--runs 500", "--links --runs 500", "--three --runs 500", "--topics --runs 500"];
+
+/// Many histories of every kind, and the networks of a thousand brokers, which only a release build has (5 GB of memory).
+pub(crate) fn long(report: &mut Report) -> Result<(), String> {
+    for line in LONG {
+        let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        report.step(&format!("sim {line}"), run(&arguments)?);
+    }
+    let test =
+        ["test", "--quiet", "--release", "--locked", "--package", "postroad-network", "--lib", "convergence"];
+    report.suite("a thousand brokers", Runner::Cargo, Command::new("cargo").args(test))
+}
 
 /// Runs the simulator with these arguments; true if no promise was broken.
 pub(crate) fn run(arguments: &[String]) -> Result<bool, String> {

@@ -14,6 +14,10 @@ const IN_CI: [[&str; 5]; 4] = [
     ["mesh", "--rounds", "10", "--seed", "1"],
 ];
 
+/// What `ci --long` runs, with new seeds each time. The mesh takes more than ten minutes.
+const LONG: &[[&str; 3]] =
+    &[["kill", "--rounds", "100"], ["links", "--rounds", "100"], ["mesh", "--rounds", "800"]];
+
 /// `soak kill|links|mesh [--rounds N] [--seed N] [--keep-data] [--release]`: builds the broker and the program that soaks it, and
 /// hands the arguments on to that.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Report) -> Result<(), String> {
@@ -27,6 +31,12 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Repo
 pub(crate) fn ci(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     build(workspace, false)?;
     IN_CI.into_iter().try_for_each(|arguments| soak(workspace, false, arguments.into_iter(), report))
+}
+
+/// The soaks at full length.
+pub(crate) fn long(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    build(workspace, true)?;
+    LONG.iter().try_for_each(|arguments| soak(workspace, true, arguments.iter().copied(), report))
 }
 
 fn build(workspace: &Workspace, release: bool) -> Result<(), String> {
