@@ -24,6 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Everybody who is connected.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
+    /// The latest consumers whose links the broker has ended. Their clients may not know yet, and acknowledge in a transaction.
+    pub(crate) thrown_out:
+        std::collections::VecDeque<(crate::ConsumerKey, ConnId, postroad_model::id::StoreKey)>,
     pub(crate) conns: BTreeMap<ConnId, Conn>,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,

@@ -13,6 +13,9 @@ use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Refusal;
 use postroad_record::{MadeBy, Owner};
 
+/// Consumers that are remembered after the broker has ended their links.
+const THROWN_OUT: usize = 1_024;
+
 impl Broker {
     pub(crate) fn settle(
         &mut self,
@@ -158,6 +161,8 @@ impl Broker {
         let Some(consumer) = self.clients.consumers.get(key) else { return };
         let (conn, link, store) = (consumer.conn, consumer.link, consumer.store);
         let (after, before) = (consumer.after, self.storage.work.step_done());
+        self.clients.thrown_out.truncate(THROWN_OUT - 1);
+        self.clients.thrown_out.push_front((key, conn, store));
         self.take_back(key, |_| Return::LinkEnded);
         self.link_left(store, Maker::Consumer(key));
         let after = after.max(self.storage.work.step_since(before));

@@ -82,6 +82,17 @@ impl<'a> Coordinator<'a> {
             .emit(after, Effect::Published { conn, link, first: tag, last: tag, outcome });
     }
 
+    /// The broker has ended the consumer's link, and its deliveries go to others. A commit would say that they are done.
+    fn settled_too_late(&mut self, key: ConsumerKey, txn: TxnNo) {
+        let known = self.engine.broker.clients.thrown_out.iter().find(|(consumer, ..)| *consumer == key);
+        if let Some(&(_, conn, store)) = known
+            && self.engine.state().store(store).is_some_and(|store| !store.deleted)
+        {
+            let text = "a delivery of the transaction was acknowledged on a link that the broker had ended";
+            self.spoil(conn, txn, Refusal::new(Code::TxnRolledBack, "transaction", text));
+        }
+    }
+
     /// Takes a message that is sent in a transaction.
     fn publish(&mut self, key: ProducerKey, tag: u64, message: Incoming, settled: bool, txn: TxnNo) {
         let moved = self.engine.broker.place_again(key);
@@ -199,7 +210,9 @@ impl<'a> Coordinator<'a> {
         confirm: bool,
         txn: TxnNo,
     ) {
-        let Some(consumer) = self.engine.broker.clients.consumers.get(key) else { return };
+        let Some(consumer) = self.engine.broker.clients.consumers.get(key) else {
+            return self.settled_too_late(key, txn);
+        };
         let (conn, link, store, source) = (consumer.conn, consumer.link, consumer.store, consumer.source);
         let (now, together) = (self.engine.state().now.mono, self.engine.transactions.operations);
         let transaction = match self.engine.transactions.used(conn, txn, now) {
