@@ -42,7 +42,8 @@ def test_two_links_deliver_each_event_once_also_when_one_is_gone_for_good(pair):
     assert b.depth("orders") == 1000
     proves("joins:P1")
     sender.send_all(range(1000, 1500), durable=True)
-    a.api.must("DELETE", "links", "tcp")
+    # Not before everything that it was given is confirmed.
+    eventually(lambda: a.api.call("DELETE", "links", "tcp").status < 300)
     sender.send_all(range(1500, 2000), durable=True)
     eventually(lambda: b.depth("orders"), 2000)
     assert sorted(bodies(b, "orders")) == list(range(2000))

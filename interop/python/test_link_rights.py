@@ -91,3 +91,14 @@ def test_channels_and_topics_go_only_to_neighbours_that_may_have_them(pair):
     eventually(lambda: b.api.must("GET", "channels", "rates", "interest")["neighbours"][0]["state"], "forwarding")
     client.sender("rates", capability="topic").send("allowed now", durable=True)
     assert rates.receive().body == "allowed now"
+
+
+def test_a_neighbour_needs_the_right_for_queues_further_on(pair, make_broker):
+    (a, b), c = pair, make_broker(name="C")
+    c.queues("PAY", "SECRET")
+    b.link(c)
+    b.let("pay", queue="PAY", allow=["send"])
+    for queue in ("SECRET", "PAY"):
+        eventually(lambda: a.cli("send", f"{queue}@C", queue, "--url", a.url).returncode, 0)
+    assert c.connect().receiver("PAY").accept(1) == ["PAY"]
+    assert (b.depth("DLQ", "queues"), c.depth("SECRET", "queues")) == (1, 0)

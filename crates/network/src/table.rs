@@ -15,6 +15,9 @@ pub const MAX_BROKERS: usize = 4_096;
 /// Maximum encoded size of all entries, in bytes. In memory they take about four times as much.
 pub const MAX_TABLE: usize = 64 * 1024 * 1024;
 
+/// Bytes that each neighbour may still add to a full table. So the one that has filled it loses its link, and others keep theirs.
+const RESERVE: usize = 1024 * 1024;
+
 /// Size of one message with entries, in bytes. A single large entry may exceed it.
 const PIECE: usize = 32 * 1024;
 
@@ -77,6 +80,8 @@ pub(crate) struct Table {
     neighbours: BTreeMap<BrokerId, Neighbour>,
     /// A newer incarnation of this broker that a neighbour has heard of.
     echo: Option<u64>,
+    /// How much of its reserve each neighbour has used since the table is full. A new connection gets no new one.
+    reserves: BTreeMap<BrokerId, usize>,
 }
 
 impl Table {
@@ -84,7 +89,7 @@ impl Table {
         let mut entries = Entries::default();
         entries.introduce(own, name);
         entries.begin_anew(own, incarnation, 0);
-        Self { reach, own, entries, neighbours: BTreeMap::new(), echo: None }
+        Self { reach, own, entries, neighbours: BTreeMap::new(), echo: None, reserves: BTreeMap::new() }
     }
 
     /// A neighbour is connected. Its first message is the checksum.
@@ -270,7 +275,8 @@ impl Table {
             return Err(Fault::TooManyBrokers);
         }
         let added: usize = entries.iter().map(|(_, key, value)| size(key, value.as_ref())).sum();
-        if self.entries.bytes() + added > MAX_TABLE {
+        let (held, used) = (self.entries.bytes(), self.reserves.get(&from).copied().unwrap_or(0));
+        if held + added > (held.max(MAX_TABLE) + RESERVE.saturating_sub(used)).min(2 * MAX_TABLE) {
             return Err(Fault::TableFull);
         }
         self.entries.introduce(id, &name);
@@ -286,6 +292,11 @@ impl Table {
         }
         for (number, key, value) in entries.into_iter().filter(|(number, ..)| *number > before) {
             self.entries.put(id, number, key, value, now);
+        }
+        if self.entries.bytes() > MAX_TABLE {
+            self.reserves.insert(from, (used + self.entries.bytes()).saturating_sub(held.max(MAX_TABLE)));
+        } else {
+            self.reserves.clear();
         }
         if let Some(broker) = self.entries.broker_mut(id) {
             broker.version.number = upto;
@@ -354,7 +365,10 @@ fn is_sound(changes: &Changes) -> bool {
         let is_link = matches!(key, Key::Link(_));
         rises && value.as_ref().is_none_or(|value| matches!(value, Value::Link(_)) == is_link)
     });
-    rise && last <= *upto && after < upto && upto <= newest
+    rise && last <= *upto
+        && after < upto
+        && upto <= newest
+        && changes.name.len() <= postroad_model::name::MAX_BROKER_NAME_BYTES
 }
 
 /// The share of one version in the checksum. Every broker must compute the same.

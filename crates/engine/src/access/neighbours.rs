@@ -58,6 +58,14 @@ impl State {
         }
     }
 
+    /// As [`Self::check_bringing`], for a queue at another broker. That broker asks only for the rights of this one.
+    pub(crate) fn check_passing(&self, conn: ConnId, queue: &str) -> Result<(), Refusal> {
+        if !self.knows_users() || queue.starts_with("$tmp.") {
+            return Ok(());
+        }
+        self.check_bringing(conn, &Subject::Queue(queue.to_owned()))
+    }
+
     /// Whether a neighbour may get messages of a queue, channel or topic.
     pub(crate) fn may_get(&self, link: &Link, of: &Subject) -> bool {
         self.user_of(link).is_none_or(|user| self.verdict(user, Right::Receive, of).allowed)

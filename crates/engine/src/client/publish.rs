@@ -27,6 +27,8 @@ use std::sync::Arc;
 const PRODUCER_WINDOW: u64 = 2_048;
 /// The same for a neighbour broker: what a line of 100 ms holds.
 const FLOW_WINDOW: u64 = 16_384;
+/// The same, when its flow comes again after a refusal.
+const FIRST_WINDOW: u64 = 8;
 /// The same, while consumers make up for what waits.
 const SLOW_WINDOW: u64 = 256;
 /// Ids that one durable reservation covers.
@@ -51,6 +53,8 @@ pub(crate) struct Producer {
     inflow: Option<InflowKey>,
     /// That neighbour, and how many of its messages may lie here, if it sends what consumers ask for.
     demand: Option<(BrokerId, u32)>,
+    /// Its window begins small, and grows with each message.
+    begins_slowly: bool,
 }
 
 impl Producer {
@@ -76,7 +80,30 @@ impl Producer {
         let options = address.map(|address| address.options.clone()).unwrap_or_default();
         let address = address.cloned().map(Arc::new);
         let (placed_by, received, granted, inflow, demand) = (0, 0, 0, None, None);
-        Self { key, conn, link, placed, address, placed_by, options, received, granted, inflow, demand }
+        Self {
+            key,
+            conn,
+            link,
+            placed,
+            address,
+            placed_by,
+            options,
+            received,
+            granted,
+            inflow,
+            demand,
+            begins_slowly: false,
+        }
+    }
+
+    /// For a flow that was refused: everything behind the next refused message crosses the line in vain.
+    pub(crate) fn begin_slowly(self, begins_slowly: bool) -> Self {
+        Self { begins_slowly, ..self }
+    }
+
+    /// Whether it is a neighbour's flow that sends what consumers ask for.
+    pub(crate) const fn is_on_demand(&self) -> bool {
+        self.demand.is_some()
     }
 
     /// The neighbour's flow that it belongs to.
@@ -101,7 +128,13 @@ impl Producer {
 
     /// Deliveries that may be unanswered, on a long line with much to send.
     const fn window(&self) -> u64 {
-        if self.inflow.is_some() { FLOW_WINDOW } else { PRODUCER_WINDOW }
+        match self.inflow {
+            None => PRODUCER_WINDOW,
+            Some(_) if self.begins_slowly && self.received < FLOW_WINDOW - FIRST_WINDOW => {
+                FIRST_WINDOW + self.received
+            }
+            Some(_) => FLOW_WINDOW,
+        }
     }
 
     /// Where its messages go, if not each to an address of its own, and what its address says of them.

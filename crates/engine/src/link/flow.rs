@@ -39,6 +39,8 @@ pub(crate) struct Outflow {
     pub(crate) line: Option<Outline>,
     /// Why the neighbour took no more.
     pub(crate) refused: Option<Refused>,
+    /// The last refusal that was logged, and when, in monotonic milliseconds.
+    pub(crate) logged: Option<(String, u64)>,
     /// What it takes, if it leads another way than its messages mostly go.
     pub(crate) detour: Option<Detour>,
 }
@@ -96,6 +98,7 @@ impl Outflow {
             incarnation: None,
             line: None,
             refused: None,
+            logged: None,
             detour: None,
         }
     }
@@ -222,6 +225,8 @@ pub(crate) struct Inflow {
     pub(crate) full: BTreeMap<StoreKey, EventId>,
     /// Messages that were here already, by another way or from before a copy was restored: they were not stored again.
     pub(crate) known: u64,
+    /// Its last attach was ended here because a message could not be taken.
+    pub(crate) was_full: bool,
 }
 
 impl Inflow {
@@ -238,6 +243,7 @@ impl Inflow {
             tries: (0, 0),
             full: BTreeMap::new(),
             known: 0,
+            was_full: false,
         }
     }
 }

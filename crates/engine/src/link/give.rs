@@ -100,7 +100,10 @@ impl Engine {
         let addressed = link.map_or(RETRY_MS.1, |link| link.settings.message_retry_interval.max(RETRY_MS.0));
         let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
         let before = flow.refused.take();
-        if before.as_ref().is_none_or(|before| before.reason != reason) {
+        let is_logged =
+            flow.logged.as_ref().is_some_and(|(text, at)| *text == reason && now < at + RETRY_MS.1);
+        if !is_logged && before.as_ref().is_none_or(|before| before.reason != reason) {
+            flow.logged = Some((reason.clone(), now));
             tracing::warn!(to = %flow.to, %reason, "a neighbour refuses the messages of a queue");
         }
         // For messages with an address somebody counts the attempts.

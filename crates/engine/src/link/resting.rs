@@ -1,6 +1,7 @@
 //! Messages that came here for consumers which have left since, and can't go on, because they have been where the others are. After a
 //! while they begin anew: with an empty path and an origin of their own, so that they may go back.
 
+use crate::broker::Broker;
 use crate::client::publish::Facts;
 use crate::engine::Engine;
 use crate::queue::Queue;
@@ -45,7 +46,7 @@ impl Engine {
         let queues: Vec<StoreKey> =
             self.state().queues.values().filter(|key| self.state().may_concern(**key)).copied().collect();
         for key in queues {
-            let rests = self.state().store(key).is_some_and(may_rest);
+            let rests = self.state().store(key).is_some_and(may_rest) && self.broker.are_all_selective(key);
             let queue = self.state().store(key).and_then(Store::queue);
             let first = queue.map_or(LONGEST_MS, |queue| queue.settings.forwarding.reroute_delay);
             let resting = &mut self.broker.storage.state.links.demand.resting;
@@ -106,6 +107,10 @@ impl Engine {
             {
                 continue;
             }
+            let here = &self.state().stores[key].expect_queue().rings;
+            if here.all().any(|consumer| self.broker.consumer_wants(consumer, key, event.id)) {
+                continue;
+            }
             let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_deref());
             let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
             let extra = Extra { transit: fresh, report: event.report_options(), ..Extra::default() };
@@ -116,6 +121,14 @@ impl Engine {
             self.storage().work.end_long_step();
         }
         (again, Some(at))
+    }
+}
+
+impl Broker {
+    /// Whether no consumer here takes every message of a queue.
+    fn are_all_selective(&self, key: StoreKey) -> bool {
+        let rings = &self.storage.state.stores[key].expect_queue().rings;
+        rings.all().all(|consumer| self.clients.consumers[consumer].is_selective())
     }
 }
 
@@ -145,12 +158,10 @@ fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
     (transit.destination.is_none() && !transit.path.is_empty()).then_some(transit.path.as_slice())
 }
 
-/// Whether a queue may have messages at rest: some came from elsewhere, nobody here consumes, somebody elsewhere does.
+/// Whether a queue may have messages at rest: some came from elsewhere, and somebody elsewhere consumes.
 fn may_rest(store: &Store) -> bool {
     let may_return = |queue: &Queue| {
-        queue.settings.forwarding.reroute == Reroute::Auto
-            && queue.rings.is_empty()
-            && consuming(queue).next().is_some()
+        queue.settings.forwarding.reroute == Reroute::Auto && consuming(queue).next().is_some()
     };
     !store.came_from.is_empty() && store.queue().is_some_and(may_return)
 }

@@ -21,7 +21,8 @@ use postroad_model::id::{InflowKey, StoreKey, StoreUid};
 use postroad_model::message::Incoming;
 use postroad_model::name::{check_queue_name, shorten};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::transit::{Carried, FlowAnswer, FlowRequest, Transit};
+use postroad_model::settings::PublisherDedupe;
+use postroad_model::transit::{Carried, Destination, FlowAnswer, FlowRequest, Transit};
 use postroad_record::{Extra, Feedback, MadeBy, Record, StoreDefinition, StoredEvent};
 use postroad_resolver::{Ask, Intent};
 use std::sync::Arc;
@@ -116,11 +117,13 @@ impl Engine {
         let store = target.as_ref().ok().copied().flatten();
         let peer = self.state().links.inflows.get(&key).map(|inflow| inflow.peer);
         let demand = peer.zip(request.window);
-        let producer =
-            self.broker.insert_producer(|own| Producer::of_flow(own, (conn, link), store, key, demand));
+        let was_full = self.state().links.inflows.get(&key).is_some_and(|inflow| inflow.was_full);
+        let producer = self.broker.insert_producer(|own| {
+            Producer::of_flow(own, (conn, link), store, key, demand).begin_slowly(was_full)
+        });
         let Some((producer, credit)) = producer else { return };
         let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&key) else { return };
-        inflow.producer = Some(producer);
+        (inflow.producer, inflow.was_full) = (Some(producer), false);
         let answer = FlowAnswer { seen: inflow.seen, stored: inflow.stored };
         let limit =
             store.and_then(|store| self.state().store(store)).map(|store| self.state().size_limit(store));
@@ -156,7 +159,7 @@ impl Engine {
         let Some(state) = self.broker.clients.producers.get_mut(producer) else { return };
         state.note_received();
         let (conn, link, target) = (state.conn(), state.link(), state.store());
-        let Some(key) = state.inflow() else { return };
+        let (Some(key), on_demand) = (state.inflow(), state.is_on_demand()) else { return };
         let Some(inflow) = self.state().links.inflows.get(&key) else { return };
         let last = carried.transit.as_ref().and_then(|transit| transit.path.last());
         if last != Some(&inflow.peer) {
@@ -180,10 +183,12 @@ impl Engine {
         let way = match (allowed.and_then(|()| self.storage().check_origin(conn, &arriving.carried)), target)
         {
             (Err(refusal), _) => Way::Dead(refusal),
-            (Ok(()), Some(store)) => Way::Store(store, arriving.carried.transit.clone()),
+            (Ok(()), Some(store)) if on_demand => Way::Store(store, arriving.carried.transit.clone()),
+            (Ok(()), Some(store)) => Way::Store(store, self.state().pinned(store, &arriving.carried)),
             (Ok(()), None) => self.storage().way_of(conn, &arriving.carried),
         };
         let taken = match way {
+            Way::Store(store, _) if self.state().is_sent_again(store, &arriving) => Ok(()),
             Way::Store(store, transit) => self.take_into(store, arriving, transit, key),
             Way::Dead(refusal) => self.take_dead(arriving, &refusal),
         };
@@ -215,7 +220,7 @@ impl Engine {
         transit: Option<Arc<Transit>>,
         inflow: InflowKey,
     ) -> Result<(), Refusal> {
-        let addressed = transit.as_ref().is_some_and(|transit| transit.destination.is_some());
+        let addressed = is_addressed(&arriving.carried);
         let Arriving { message, carried, conn } = arriving;
         if let Some(origin) = carried.origin {
             self.state().check_room_for_origin(store, origin.store)?;
@@ -323,7 +328,7 @@ impl Broker {
         let Some(producer) = self.close_producer_quietly(producer) else { return };
         let inflow = producer.inflow().and_then(|key| self.storage.state.links.inflows.get_mut(&key));
         if let Some(inflow) = inflow {
-            inflow.producer = None;
+            (inflow.producer, inflow.was_full) = (None, producer.received() > 0);
         }
         let (conn, link) = (producer.conn(), producer.link());
         self.storage.work.emit(self.storage.work.latest_step(), Effect::DetachLink { conn, link, refusal });
@@ -363,7 +368,15 @@ impl Storage {
             return self.make_queue_in_transit(&address.name);
         }
         let placed = self.place(&address, Intent::Arrive)?;
+        let store = &self.state.stores[placed.store];
         match placed.envelope {
+            None if store.is_transmission() || (on_demand && !store.is_queue()) => {
+                let (name, broker) = (shorten(target), &self.state.settings.name);
+                let text = format!(
+                    "'{name}' is no ordinary queue at broker '{broker}': create a queue of that name there, or rename one"
+                );
+                Err(Refusal::new(Code::NameTaken, name, text))
+            }
             None => self.state.check_bringing_to(conn, placed.store).map(|()| placed.store),
             Some(_) => {
                 let text = format!("'{}' is on another broker: name that broker", shorten(target));
@@ -411,7 +424,10 @@ impl Storage {
             intent: Intent::Arrive,
         };
         let placed = self.place_asked(&ask);
-        let allowed = |placed: Placed| self.state.check_bringing_to(conn, placed.store).map(|()| placed);
+        let allowed = |placed: Placed| match placed.envelope {
+            Some(_) => self.state.check_passing(conn, &to.store).map(|()| placed),
+            None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),
+        };
         match placed.and_then(allowed) {
             Ok(placed) => {
                 let onward = self.state.way_onward(placed.store, &to.broker, &transit.path);
@@ -430,7 +446,34 @@ impl Storage {
     }
 }
 
+fn is_addressed(carried: &Carried) -> bool {
+    carried.transit.as_ref().is_some_and(|transit| transit.destination.is_some())
+}
+
 impl State {
+    /// The transit of a message that a join brings. The join has named this broker's queue, so the message stays there.
+    fn pinned(&self, store: StoreKey, carried: &Carried) -> Option<Arc<Transit>> {
+        let (store, transit) = (&self.stores[store], carried.transit.as_ref()?);
+        if !store.is_queue() {
+            return Some(Arc::clone(transit));
+        }
+        let destination =
+            Some(Destination { store: store.name.to_string(), broker: self.settings.name.clone() });
+        Some(Arc::new(Transit { destination, ..Transit::clone(transit) }))
+    }
+
+    /// The message-id by which a store recognises a message that a client has addressed to it from another broker (DUP-11).
+    fn known_by<'m>(&self, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
+        let id = message.message_id.as_deref()?;
+        let dedupes = self.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
+        (dedupes && is_addressed(carried) && carried.path.is_empty()).then_some(id)
+    }
+
+    fn is_sent_again(&self, store: StoreKey, arriving: &Arriving) -> bool {
+        let id = self.known_by(store, &arriving.message, &arriving.carried);
+        id.is_some() && self.repeats(&self.stores[store], id).is_some()
+    }
+
     /// Refuses messages of ever new stores: a store remembers from which it took which messages.
     fn check_room_for_origin(&self, store: StoreKey, origin: StoreUid) -> Result<(), Refusal> {
         let target = self.store(store).filter(|store| !store.forgets_origins());
@@ -451,11 +494,16 @@ impl State {
         carried: Carried,
         transit: Option<Arc<Transit>>,
     ) -> StoredEvent {
+        let message_id = self.known_by(store, message, &carried).map(str::to_owned);
         let body = self.bodies.next_id();
         self.bodies.insert(body, message.message.clone());
         self.bodies.hold(body, false);
         // Clocks differ: only the life that is left counts.
-        let relative = Incoming { absolute_expiry: None, ..message.clone() };
+        let relative = match (message.ttl_ms, message.absolute_expiry) {
+            // More than the 49 days that a header can say.
+            (Some(u32::MAX), Some(_)) => Incoming { ttl_ms: None, ..message.clone() },
+            _ => Incoming { absolute_expiry: None, ..message.clone() },
+        };
         let expires =
             self.store(store).map_or(0, |store| self.facts(store, &Options::default(), &relative).expires);
         let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
@@ -468,6 +516,7 @@ impl State {
             archive_duplicate: carried.archived == Some(true),
             interest_hops: carried.interest_hops,
             report: carried.report,
+            message_id,
             topic: carried.topic.map(|name| self.topics.abroad.inward(&name)),
             transit,
             ..Extra::default()

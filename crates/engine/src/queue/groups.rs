@@ -36,6 +36,11 @@ impl Group {
     }
 }
 
+/// A number that all messages of one group have, at every broker; `None` for a message without a group.
+pub(crate) fn group_number(message: &Message) -> Option<u64> {
+    Group::of(message).map(|group| group.hash)
+}
+
 /// Which consumers have which groups.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {

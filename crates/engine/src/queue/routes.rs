@@ -11,13 +11,16 @@ use crate::command::ConsumerKey;
 use crate::link::Links;
 use crate::message::bodies::Sight;
 use crate::queue::dispatch::{Choice, Found};
+use crate::queue::groups::group_number;
 use crate::state::State;
 use crate::store::Store;
 use crate::view::View;
+use crate::work::mix;
 use postroad_model::definition::CreditMode;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Divert;
 use postroad_network::Key;
+use postroad_record::StoredEvent;
 use postroad_selector::Selector;
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -259,7 +262,9 @@ impl Broker {
                 return Ok(None);
             }
             *tries -= 1;
-            match self.storage.state.priority_of(key, consumer.conn, id) {
+            let state = &mut self.storage.state;
+            let way = state.priority_of(key, consumer.conn, id);
+            match way.and_then(|priority| state.check_one_way(key, consumer.conn, id).map(|()| priority)) {
                 Ok(priority) => return Ok(Some((level, id, priority))),
                 Err(No::Unread) => return Err(id),
                 Err(No::Never) => {}
@@ -286,6 +291,44 @@ impl Links {
 }
 
 impl State {
+    /// Refuses all ways but one for messages that must stay together: those of a group, and those of a queue that keeps its order.
+    /// Of equal ways the first name counts; groups are spread over them.
+    fn check_one_way(&mut self, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<(), No> {
+        let (queue, body) = (self.stores[key].expect_queue(), self.stores[key].log[id].event.body);
+        let group = match self.bodies.get(body) {
+            _ if queue.routes.all.len() < 2 => return Ok(()),
+            _ if queue.settings.exclusive || queue.settings.forwarding.divert != Divert::WhenFull => None,
+            None if self.bodies.sight(body) == Sight::Away => return Err(No::Unread),
+            message => match message.and_then(group_number) {
+                None => return Ok(()),
+                group => group,
+            },
+        };
+        let ways = self.links.table.values().filter_map(|link| {
+            let route = queue.routes.all.iter().find(|route| link.neighbour_name() == Some(&*route.to))?;
+            Some((Arc::clone(&route.to), link.conn?))
+        });
+        let ways: Vec<_> = ways.collect();
+        let ranks = ways.into_iter().filter_map(|(to, conn)| {
+            let spread = group.map(|group| to.bytes().fold(group, |hash, byte| mix(hash ^ u64::from(byte))));
+            Some((Reverse(self.priority_of(key, conn, id).ok()?), spread, to))
+        });
+        let best = ranks.min().map(|(.., to)| to);
+        let own = self.links.of_conn(conn).and_then(|link| link.neighbour_name());
+        if best.as_deref() == own { Ok(()) } else { Err(No::Never) }
+    }
+
+    /// Whether a join brought an event from a channel that is also joined to the queue of this name at another broker. Each broker has its
+    /// own copy then; the other one would drop this copy as known.
+    fn is_own_copy(&self, queue: &Store, event: &StoredEvent) -> bool {
+        let source = event.extra.as_ref().and_then(|extra| self.stores.of_identity(*extra.path.last()?));
+        let joins = source
+            .into_iter()
+            .flat_map(|source| source.joins_out.iter())
+            .filter_map(|join| self.joins.get(join));
+        joins.filter_map(|join| self.destination_away(&join.settings)).any(|to| *to.name == *queue.name)
+    }
+
     /// How good the way over a link is for a message: that to the best of the brokers that want it.
     fn priority_of(&mut self, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<i32, No> {
         let link = self.links.of_conn(conn).map(|link| Arc::clone(&link.name)).ok_or(No::Never)?;
@@ -312,7 +355,7 @@ impl State {
         let leads_over =
             |demand: &&RemoteConsumers| demand.always_over.as_ref().is_none_or(|over| *over == link);
         let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
-        if transit.is_some_and(|transit| transit.destination.is_some()) {
+        if transit.is_some_and(|transit| transit.destination.is_some()) || self.is_own_copy(store, event) {
             // The sender chose this broker's queue.
             return Err(No::Never);
         }
