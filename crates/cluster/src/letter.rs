@@ -1,10 +1,14 @@
 //! Letters between members, as bytes. Nothing that came over a wire reaches the parser of `raft`.
 
-use crate::group::{Fault, Kind};
+use crate::entry::{Kind, Position};
+use crate::fault::Fault;
 use crate::members::MemberId;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
 use serde::{Deserialize, Serialize};
+
+/// The version of the letters, and the first byte of each. Members of different versions don't work together.
+pub const PROTOCOL: u8 = 1;
 
 /// Bytes for another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,13 +22,36 @@ pub struct Letter {
 /// The content of a letter.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Content {
+    /// The receiver. Another member may have taken over its address.
+    pub(crate) to: MemberId,
     /// When the sender sent it, by its own clock.
     pub(crate) sent: u64,
     /// The latest such time that the sender, as a follower, has from the receiver in this term.
-    pub(crate) heard: u64,
+    pub(crate) heard: Option<u64>,
     /// The last entry that the sender has.
-    pub(crate) last: u64,
+    pub(crate) end: Position,
+    /// The last entry that the sender knows to be safe.
+    pub(crate) safe: u64,
+    /// The sender's priority; `None` while its disk is full.
+    pub(crate) priority: Option<u8>,
     pub(crate) text: Text,
+}
+
+impl Content {
+    pub(crate) fn read(from: MemberId, bytes: &[u8]) -> Result<Self, Fault> {
+        match bytes {
+            [PROTOCOL, rest @ ..] => postcard::from_bytes(rest)
+                .map_err(|error| Fault::Misbehaved(from, format!("a letter that can't be read: {error}"))),
+            [version, ..] => Err(Fault::Version(from, *version)),
+            [] => Err(Fault::Misbehaved(from, "an empty letter".to_owned())),
+        }
+    }
+
+    pub(crate) fn letter(&self) -> Letter {
+        // Invariant: only a writer that has no room fails, and a list has.
+        let bytes = postcard::to_allocvec(&(PROTOCOL, self)).expect("a list takes every letter");
+        Letter { to: self.to, bytes: bytes.into() }
+    }
 }
 
 /// The subject of a letter.
@@ -33,7 +60,14 @@ pub(crate) enum Text {
     /// A message of `raft`.
     Message(Box<Sent>),
     /// The receiver lacks more than the leader has in memory: it is to fetch the state.
-    Behind,
+    Behind {
+        /// The leader's term.
+        term: u64,
+        /// The leader has the entries behind this one.
+        kept: u64,
+    },
+    /// The receiver is a member no more.
+    Removed,
 }
 
 /// The kinds of messages that members send each other; the place in this list is the number in the letter.

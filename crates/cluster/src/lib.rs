@@ -6,9 +6,12 @@
 //! **What it must never know.** What an entry holds, files, sockets, clocks. It is driven like the journal: calls go in, and
 //! [`Group::work`] says what is to be written and applied, [`Group::take_letters`] what is to be sent.
 //!
-//! Where to look: `group` (the calls), `tail` (the latest entries, in memory), `letter` (bytes between members), `members`
+//! Where to look: `group` (the calls), `entry` and `fault` (their values),
+//! `tail` (the latest entries, in memory), `letter` (bytes between members), `members`
 //! (who they are, and how that changes).
 
+mod entry;
+mod fault;
 mod group;
 mod letter;
 mod members;
@@ -16,6 +19,8 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Deposed, Entry, Fault, Group, Kind, LEASE_MS, Position, Saved, TICK_MS, Vote, Work};
-pub use letter::Letter;
+pub use entry::{Entry, Kind, Position, Saved, Vote, Work};
+pub use fault::{Deposed, Fault, Unchanged};
+pub use group::{Group, LEASE_MS, Progress, TICK_MS};
+pub use letter::{Letter, PROTOCOL};
 pub use members::{MemberId, Members};

@@ -37,6 +37,16 @@ impl Members {
         self.next
     }
 
+    /// Whether this number was a member's, and is no more.
+    #[must_use]
+    pub fn has_left(&self, member: MemberId) -> bool {
+        member < self.next && !self.addresses.contains_key(&member)
+    }
+
+    pub(crate) fn is_joint(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
     pub(crate) fn conf_state(&self) -> ConfState {
         ConfState {
             voters: self.voters.clone(),

@@ -1,6 +1,6 @@
 //! The latest entries of the log, in memory, as `raft` reads them. Older ones are in the journal, in what was made of them.
 
-use crate::group::Position;
+use crate::entry::Position;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 use std::collections::VecDeque;

@@ -1,7 +1,9 @@
 //! Three members with crashes, cuts, pauses, and letters that are lost or late, all from one seed. Each entry says on which state
 //! it was decided: whoever applies it to another one has found a fault.
 
-use crate::{Deposed, Entry, Fault, Group, Kind, Letter, MemberId, Members, Position, Saved, TICK_MS, Vote};
+use crate::{
+    Deposed, Entry, Fault, Group, Kind, Letter, MemberId, Members, Position, Saved, TICK_MS, Unchanged, Vote,
+};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -183,8 +185,8 @@ impl World {
         let (state, at) = (leader.followed.clone(), leader.group.applied());
         let members = leader.group.members().clone();
         let Some(Some(node)) = self.nodes.get(&me) else { return };
-        if at.index <= node.group.last() {
-            // An old letter: it has everything by now.
+        if leader.leading.is_none() || leader.group.leading().is_none() || at.index <= node.group.last() {
+            // Only a leader hands out its state, and one that has all that this member has confirmed.
             return;
         }
         let vote = node.disk.saved.vote;
@@ -438,6 +440,10 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
         assert_eq!(groups[&member].members(), groups[&1].members());
     }
     // Whoever comes back to an address without its disk is another member.
+    assert_eq!(groups.get_mut(&1).unwrap().admit("c"), Err(Unchanged::AddressInUse(3)));
+    groups.remove(&3);
+    turn(&mut groups);
+    assert_eq!(groups.get_mut(&1).unwrap().remove(2), Err(Unchanged::Needed(2)));
     assert_eq!(groups.get_mut(&1).unwrap().admit("c"), Ok(4));
     turn(&mut groups);
     assert_eq!(
@@ -460,8 +466,9 @@ fn letters_that_nobody_sent_are_refused() {
     let mut random = Random(7);
     for length in 0..300 {
         let bytes: Vec<u8> = (0..length).map(|_| random.below(256).to_le_bytes()[0]).collect();
-        let received = group.receive(0, 2, &bytes);
+        let received = group.receive(0, 2, &[&[crate::PROTOCOL], &bytes[..]].concat());
         assert!(matches!(received, Ok(()) | Err(Fault::Misbehaved(2, _) | Fault::Behind)), "{received:?}");
     }
+    assert_eq!(group.receive(0, 2, &[9, 1]), Err(Fault::Version(2, 9)));
     assert_eq!(Kind::numbered(2), None);
 }

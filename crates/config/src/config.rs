@@ -39,6 +39,8 @@ pub struct Config {
     pub security: SecuritySettings,
     /// `[tls]`.
     pub tls: TlsSettings,
+    /// `[cluster]`.
+    pub cluster: crate::ClusterSettings,
     /// `[[listener]]`.
     pub listeners: Vec<Listener>,
     /// `[[queue]]`, `[[channel]]`, `[[join]]` and so on, in an order in which nothing names what comes later.
@@ -82,6 +84,7 @@ impl Config {
             log: LogSettings::default(),
             security: SecuritySettings::default(),
             tls: TlsSettings::default(),
+            cluster: crate::ClusterSettings::default(),
             listeners: Vec::new(),
             definitions: Vec::new(),
             users: Vec::new(),

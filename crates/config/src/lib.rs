@@ -15,6 +15,7 @@
 //! bounds, stands in `postroad_model::settings` alone.
 
 mod check;
+mod cluster;
 mod config;
 mod diagnostic;
 mod example;
@@ -26,6 +27,7 @@ mod source;
 mod table;
 mod value;
 
+pub use cluster::{ClusterSettings, member_url};
 pub use config::{
     Config, DEFAULT_DATA_DIR, DeadLetterCompat, DeadLetterSettings, Definition, LimitSettings, Listener,
     LogLevel, LogSettings, Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings,

@@ -231,6 +231,12 @@ impl Log {
         hold
     }
 
+    /// Whether the state is being copied to another member.
+    pub(crate) fn is_copied(&mut self) -> bool {
+        self.copies.retain(|copy| copy.strong_count() > 0);
+        !self.copies.is_empty()
+    }
+
     /// Takes the frames that were appended since the last call, for the disk.
     pub(crate) fn take_batch(&mut self) -> Option<Batch> {
         self.journal.take_batch()
@@ -351,8 +357,7 @@ impl Log {
         segment: SegmentNumber,
         needed: impl Fn(u64) -> bool,
     ) -> Result<usize, FreeError> {
-        self.copies.retain(|copy| copy.strong_count() > 0);
-        if !self.copies.is_empty() {
+        if self.is_copied() {
             return Ok(0);
         }
         let mut freed = 0;

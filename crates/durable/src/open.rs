@@ -222,8 +222,8 @@ fn replay(disk: Arc<dyn Disk>, setup: &Setup, mut see: impl FnMut(Frame<'_>)) ->
         if !read_member_frame(&mut found, frame.label.kind, used, frame.payload, place).map_err(unreadable)? {
             if used != Use::Passed {
                 engine.replay(frame.payload, place).map_err(|error| unreadable(error.to_string()))?;
+                frames += 1;
             }
-            frames += 1;
             see(Frame { lsn, used, payload: frame.payload });
         }
     }
@@ -262,6 +262,12 @@ impl Reading {
     #[must_use]
     pub const fn is_member(&self) -> bool {
         self.found.member.is_some()
+    }
+
+    /// The member whose data this is.
+    #[must_use]
+    pub fn identity(&self) -> Option<&Identity> {
+        self.found.member.as_ref().map(|frame| &frame.identity)
     }
 
     /// Whether there is nothing in the folder: no broker has begun in it.

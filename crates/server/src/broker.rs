@@ -420,7 +420,7 @@ async fn serve_http(
     sockets: mpsc::UnboundedSender<Upgraded>,
     stop: watch::Receiver<bool>,
 ) {
-    tokio::task::spawn_local(info.statistics.clone().keep(handle.clone(), stop.clone()));
+    tokio::task::spawn_local(info.statistics.clone().keep(handle.clone(), info.gate.clone(), stop.clone()));
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let routes = crate::http::remote_router(handle.clone(), info.clone());
     tokio::task::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));

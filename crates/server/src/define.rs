@@ -287,6 +287,7 @@ impl ReadFile {
             ("[broker], [auto_create] or [defaults]", broker != config.broker),
             ("data_dir", started.data_dir != config.data_dir),
             ("dlq_expose_properties or dlq_compat", started.dead_letters != config.dead_letters),
+            ("[cluster]", started.cluster != config.cluster),
             ("[storage]", started.storage != config.storage),
             ("[limits]", started.limits != config.limits),
             ("[log]", started.log != config.log),

@@ -161,7 +161,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let clock = Clock::new();
     let mut reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     let mut bound = None;
-    if !options.join.is_empty() && !reading.is_member() {
+    let places = if options.join.is_empty() { &config.cluster.join } else { &options.join };
+    if !places.is_empty() && !reading.is_member() {
         if !reading.is_empty() {
             return Err(MemberError::NotEmpty(config.data_dir.display().to_string()).into());
         }
@@ -169,7 +170,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         let sockets = bind_all(&config)?;
         let joined = runtime.block_on(async {
             tokio::select! {
-                joined = cluster::join(&config, &sockets, &options.join) => joined.map(|()| true),
+                joined = cluster::join(&config, &sockets, places) => joined.map(|()| true),
                 () = signals.stop() => Ok(false),
             }
         });
@@ -226,7 +227,9 @@ fn serve_alone(
     signals: &mut Signals,
     (reading, clock): (Reading, Clock),
 ) -> Result<End, ServeError> {
-    let (founder, mut founding) = mpsc::unbounded_channel();
+    let (found, mut founding) = mpsc::unbounded_channel();
+    let advertised = cluster::advertised(config)?.unwrap_or_default();
+    let founder = http::Founder { card: cluster::Card::new(config, advertised), found };
     let mut broker = Broker::start_on(config, options.engine_thread, reading, clock, Some(founder))?;
     if config.development {
         tracing::warn!(

@@ -1,6 +1,7 @@
 //! From TOML tables to a [`Draft`]: every value typed and in range, nothing yet compared with anything else.
 
 mod broker;
+mod cluster;
 mod listener;
 mod things;
 
@@ -22,7 +23,6 @@ pub(crate) use things::Thing;
 /// Tables of features that exist and are not part of this version.
 const LATER: &[&str] = &[
     "network",
-    "cluster",
     "mqtt",
     "stomp",
     "queued_pubsub",
@@ -106,6 +106,9 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     }
     if let Some(table) = root.table("limits", "[limits]") {
         broker::limits(table, &mut config.limits, &mut config.broker);
+    }
+    if let Some(table) = root.table("cluster", "[cluster]") {
+        config.cluster = cluster::cluster(table);
     }
     if let Some(table) = root.table("interest", "[interest]") {
         broker::interest(table, &mut config.broker);

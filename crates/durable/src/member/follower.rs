@@ -22,6 +22,11 @@ impl Follower {
         Self { engine, log, replica }
     }
 
+    /// Sets this member's priority: a leader hands over to a member with a higher one.
+    pub const fn set_priority(&mut self, priority: u8) {
+        self.replica.group.set_priority(priority);
+    }
+
     /// To be called every [`TICK_MS`](postroad_cluster::TICK_MS). Times are in milliseconds, by a clock that never goes back.
     pub fn tick(&mut self, now: u64) {
         self.replica.group.tick(now);

@@ -2,7 +2,7 @@
 
 use crate::engine::{DurableEngine, DurableError};
 use crate::member::StateCopy;
-use postroad_cluster::{Fault, Group, Letter, MemberId};
+use postroad_cluster::{Fault, Group, Letter, MemberId, Unchanged};
 
 impl<R> DurableEngine<R> {
     /// Does what the group wants, and hears from it what is safe. Does nothing for a broker of its own.
@@ -29,6 +29,9 @@ impl<R> DurableEngine<R> {
     /// For a member of a cluster: to be called every [`TICK_MS`](postroad_cluster::TICK_MS).
     pub fn tick(&mut self, now: u64) {
         if let Some(replica) = &mut self.replica {
+            if self.log.is_copied() {
+                replica.group.keep_for_copy();
+            }
             replica.group.tick(now);
         }
     }
@@ -68,29 +71,29 @@ impl<R> DurableEngine<R> {
     /// Lets somebody join the cluster who is reached at this URL; gives the number that it gets.
     ///
     /// # Errors
-    /// [`DurableError::Deposed`] if another change is under way, or this is no member that leads.
-    pub fn admit(&mut self, address: &str) -> Result<MemberId, DurableError> {
-        let replica = self.replica.as_mut().ok_or(DurableError::Deposed)?;
-        Ok(replica.group.admit(address)?)
+    /// [`Unchanged`] if another change is under way, or this is no member that leads.
+    pub fn admit(&mut self, address: &str) -> Result<MemberId, Unchanged> {
+        let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
+        replica.group.admit(address)
     }
 
     /// Ends the membership of another member.
     ///
     /// # Errors
-    /// [`DurableError::Deposed`] if that can't be done now, or there is no such member.
-    pub fn remove_member(&mut self, member: MemberId) -> Result<(), DurableError> {
-        let replica = self.replica.as_mut().ok_or(DurableError::Deposed)?;
-        Ok(replica.group.remove(member)?)
+    /// [`Unchanged`] if that can't be done now, or there is no such member.
+    pub fn remove_member(&mut self, member: MemberId) -> Result<(), Unchanged> {
+        let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
+        replica.group.remove(member)
     }
 
     /// Lets another member lead: this one, or the one that has most. Flush nothing and hand out nothing from here on, but call
     /// [`Self::attend`] until the group says that it has handed over.
     ///
     /// # Errors
-    /// [`DurableError::Deposed`] if no such member can.
-    pub fn hand_over(&mut self, to: Option<MemberId>) -> Result<MemberId, DurableError> {
-        let replica = self.replica.as_mut().ok_or(DurableError::Deposed)?;
-        Ok(replica.group.hand_over(to)?)
+    /// [`Unchanged`] if no such member can.
+    pub fn hand_over(&mut self, to: Option<MemberId>) -> Result<MemberId, Unchanged> {
+        let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
+        replica.group.hand_over(to)
     }
 
     /// Does what the group wants, while nothing is flushed any more.
@@ -101,8 +104,8 @@ impl<R> DurableEngine<R> {
         self.follow_group()
     }
 
-    /// A copy of everything that was flushed. Hand nothing of it out before its last entry is safe. `None` while the members
-    /// change, and for a broker of its own.
+    /// A copy of the state, to be made right after a flush: a later change would be in the copy and in a later entry too. Hand
+    /// nothing of it out before its last entry is safe. `None` while the members change, and for a broker of its own.
     pub fn copy_state(&mut self) -> Option<StateCopy> {
         let replica = self.replica.as_ref().filter(|replica| !replica.group.is_changing())?;
         let mut pieces = Vec::new();

@@ -18,3 +18,6 @@ mod state;
 pub use follower::Follower;
 pub use frames::Identity;
 pub use state::{StateCopy, StateError, StateWriter};
+
+/// The format of the records in the entries. All members of a cluster must have the same.
+pub use postroad_record::FORMAT;

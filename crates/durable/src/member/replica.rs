@@ -55,6 +55,7 @@ impl Replica {
         mut placed: impl FnMut(StepBytes, FramePlace),
     ) -> Result<Vec<Entry>, DurableError> {
         let mut safe = Vec::new();
+        self.group.set_full(log.is_full());
         loop {
             while let Some(work) = self.group.work() {
                 if let Some(vote) = work.vote {

@@ -31,18 +31,20 @@ enum Verb {
         /// Its number, as 'member list' shows it
         member: u64,
     },
-    /// Remove a member for good; stop its process, and empty its folder before it joins again
+    /// Remove a member for good; its broker stops. Empty its folder before it joins again
     Remove {
         /// Its number, as 'member list' shows it
         member: u64,
     },
 }
 
-const MEMBER: &[Column] = &[
+pub(super) const MEMBER: &[Column] = &[
     ("MEMBER", |m| member(m, "member")),
     ("ROLE", |m| member(m, "role")),
     ("REACHED", |m| member(m, "reached")),
     ("BEHIND", |m| member(m, "behind")),
+    ("PRIORITY", |m| member(m, "priority")),
+    ("VERSION", |m| member(m, "version")),
     ("ADDRESS", |m| member(m, "address")),
 ];
 

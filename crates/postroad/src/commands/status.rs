@@ -36,6 +36,11 @@ impl StatusCommand {
             print::line(&format!("- {}. {}", member(alarm, "what"), member(alarm, "why")))?;
         }
         print::line("")?;
+        let members = api.list(&Path::of("members"))?;
+        if !members.is_empty() {
+            print::table(super::members::MEMBER, &members, "")?;
+            print::line("")?;
+        }
         print::resource(&status, &["name", "version", "uptime_seconds", "connections"])
     }
 }

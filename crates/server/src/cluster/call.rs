@@ -19,6 +19,10 @@ const ANSWER: Duration = Duration::from_secs(30);
 pub(crate) const SECRET: HeaderName = HeaderName::from_static("postroad-cluster");
 /// Which member asks.
 pub(crate) const MEMBER: HeaderName = HeaderName::from_static("postroad-member");
+/// Its facts, as JSON.
+pub(crate) const CARD: HeaderName = HeaderName::from_static("postroad-card");
+/// Bytes of an answer at most that is no state.
+pub(super) const LONGEST_ANSWER: usize = 64 * 1024;
 /// For whom it asks.
 pub(crate) const CLIENT: HeaderName = HeaderName::from_static("postroad-client");
 /// What that client speaks.
@@ -78,11 +82,21 @@ pub(crate) async fn upgrade(
         request = request.header(name, value);
     }
     let request = request.body(Body::empty()).map_err(|error| error.to_string())?;
-    let answer = ask(url, certificates, request).await?;
+    let answer = tokio::time::timeout(2 * CONNECT, ask(url, certificates, request)).await;
+    let answer = answer.map_err(|_| "no answer in time".to_owned())??;
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return Err(format!("it answers {}", answer.status()));
+        return Err(reason(answer).await);
     }
     hyper::upgrade::on(answer).await.map(TokioIo::new).map_err(|error| error.to_string())
+}
+
+/// The reason that a refusal gives.
+pub(super) async fn reason(answer: Response<Incoming>) -> String {
+    let status = answer.status();
+    let read = tokio::time::timeout(CONNECT, axum::body::to_bytes(Body::new(answer), LONGEST_ANSWER)).await;
+    let text = read.ok().and_then(Result::ok).unwrap_or_default();
+    let refusal: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
+    refusal["message"].as_str().map_or_else(|| format!("it answers {status}"), str::to_owned)
 }
 
 /// Bytes as text, for headers.

@@ -89,13 +89,15 @@ impl Desk<'_> {
             FromMember::Letter { from, bytes } => match follower.receive(self.clock.mono(), from, &bytes) {
                 Ok(()) => {}
                 Err(Fault::Behind) => {
-                    let leader = follower.group().members().addresses.get(&from).cloned();
+                    let leader = self.post.card_of(from).map(|card| card.address);
                     return Ok(Some(Next::Fetch(leader, follower.group().vote())));
                 }
-                Err(error @ Fault::Misbehaved(..)) => tracing::warn!(from, %error, "a letter is ignored"),
+                Err(error @ (Fault::Misbehaved(..) | Fault::Version(..))) => {
+                    tracing::warn!(from, %error, "a letter is ignored");
+                }
                 Err(fault) => return Err(MemberError::from(fault).into()),
             },
-            FromMember::List(answer) => drop(answer.send(views(follower.group()))),
+            FromMember::List(answer) => drop(answer.send(views(follower.group(), self.post))),
             // Only a leader can; who asked tries again, there.
             FromMember::Admit(..) | FromMember::Lead(..) | FromMember::Remove(..) | FromMember::Copy(_) => {}
         }
@@ -110,7 +112,11 @@ impl Desk<'_> {
         self.leader.send_if_modified(|known| {
             let differs = *known != address;
             if differs {
-                tracing::info!(leader, address, "following");
+                if leader.is_some() {
+                    tracing::info!(leader, address, "following");
+                } else {
+                    tracing::warn!("the leader is silent, or has resigned: the voters elect one");
+                }
                 *known = address;
             }
             differs

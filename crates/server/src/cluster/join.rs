@@ -1,8 +1,9 @@
 //! How a member gets its state: all of it, from the leader, over a connection of its own.
 
 use crate::broker::{Bound, journal_options};
-use crate::cluster::MemberError;
 use crate::cluster::call::{self, MEMBER, SECRET};
+use crate::cluster::relay::turning_away;
+use crate::cluster::{Card, MemberError};
 use crate::http::{Joined, Joining};
 use crate::tls::Certificates;
 use crate::{ServeError, StorageError};
@@ -13,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::StreamExt;
 use postroad_cluster::{MemberId, Vote};
-use postroad_config::{Config, Protocol};
+use postroad_config::{Config, Protocol, member_url};
 use postroad_durable::member::{Identity, StateWriter};
 use postroad_journal::FileDisk;
 use std::net::UdpSocket;
@@ -28,8 +29,8 @@ const PORT: u16 = 8161;
 const REST: Duration = Duration::from_millis(300);
 /// How often a new member asks for the state before it asks to join again.
 const TRIES: u32 = 100;
-/// Bytes of an answer at most that is no state.
-const ANSWER: usize = 64 * 1024;
+/// How long a leader may send nothing of its state.
+const SILENCE: Duration = Duration::from_secs(10);
 
 /// Where somebody asks to join, and as whom.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,24 +40,31 @@ struct Door {
 }
 
 impl Door {
-    /// `HOST`, `HOST:PORT` or `http(s)://[USER:PASSWORD@]HOST[:PORT]`.
-    fn parse(text: &str) -> Self {
-        let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
+    /// `HOST`, `HOST:PORT` or `http(s)://[USER:PASSWORD@]HOST[:PORT]`. Without a scheme `tls` says which.
+    fn parse(text: &str, tls: bool) -> Result<Self, MemberError> {
+        let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
         let (login, host) = rest.rsplit_once('@').map_or((None, rest), |(login, host)| (Some(login), host));
-        let host = host.trim_end_matches('/');
-        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let url = if has_port { format!("{scheme}://{host}") } else { format!("{scheme}://{host}:{PORT}") };
+        let text = format!("{scheme}{host}");
+        let url = member_url(&text, tls, PORT).map_err(|why| MemberError::Address(text, why))?;
         let from_environment = || {
             let name = std::env::var("POSTROAD_USER").ok()?;
             Some(format!("{name}:{}", std::env::var("POSTROAD_PASSWORD").unwrap_or_default()))
         };
-        Self { url, login: login.map(str::to_owned).or_else(from_environment) }
+        Ok(Self { url, login: login.map(str::to_owned).or_else(from_environment) })
     }
 }
 
-/// The URL at which others reach this member. A listener on all addresses is reached at the one that leads to `towards`.
-pub(super) fn own_address(bound: &[Bound], towards: &str) -> Result<String, MemberError> {
-    let http = bound.iter().find(|bound| bound.protocol == Protocol::Http).ok_or(MemberError::NoListener)?;
+/// The URL that `[cluster] advertise` gives this member; the parts that it leaves out are those of the HTTP listener.
+pub(crate) fn advertised(config: &Config) -> Result<Option<String>, MemberError> {
+    let Some(text) = &config.cluster.advertise else { return Ok(None) };
+    let http = config.listeners.iter().filter(|listener| listener.protocol == Protocol::Http);
+    let http =
+        http.min_by_key(|listener| (listener.is_loopback(), !listener.tls)).ok_or(MemberError::NoListener)?;
+    member_url(text, http.tls, http.port).map(Some).map_err(|why| MemberError::Address(text.clone(), why))
+}
+
+/// The URL of a listener. One on all addresses is reached at the one that leads to `towards`.
+fn own_address(http: &Bound, towards: &str) -> String {
     let scheme = if http.tls { "https" } else { "http" };
     let mut address = http.address;
     if address.ip().is_unspecified() {
@@ -67,7 +75,7 @@ pub(super) fn own_address(bound: &[Bound], towards: &str) -> Result<String, Memb
         });
         address.set_ip(own.map_or(address.ip(), |own| own.ip()));
     }
-    Ok(format!("{scheme}://{address}"))
+    format!("{scheme}://{address}")
 }
 
 /// Joins the cluster at one of these places, and stores its state. Waits while nobody is there.
@@ -76,13 +84,28 @@ pub(super) fn own_address(bound: &[Bound], towards: &str) -> Result<String, Memb
 /// If the cluster refuses, or the state can't be stored.
 pub(crate) async fn join(config: &Config, bound: &[Bound], places: &[String]) -> Result<(), ServeError> {
     let certificates = Certificates::read(&config.tls)?;
-    let doors: Vec<Door> = places.iter().map(|place| Door::parse(place)).collect();
-    let mut told = None;
+    turning_away(bound, &certificates, ask_everywhere(config, bound, places, &certificates)).await
+}
+
+async fn ask_everywhere(
+    config: &Config,
+    bound: &[Bound],
+    places: &[String],
+    certificates: &Certificates,
+) -> Result<(), ServeError> {
+    let http = bound.iter().filter(|bound| bound.protocol == Protocol::Http);
+    let http = http.min_by_key(|bound| (bound.loopback, !bound.tls)).ok_or(MemberError::NoListener)?;
+    let doors = places.iter().map(|place| Door::parse(place, http.tls)).collect::<Result<Vec<_>, _>>()?;
+    let mut told = std::collections::BTreeMap::new();
     for door in doors.iter().cycle() {
-        let address = own_address(bound, &door.url)?;
-        let joining = Joining { address, found_at: door.url.clone() };
-        let why = match ask_to_join(door, &joining, &certificates).await {
-            Ok(joined) => match fetch_first(config, door, &certificates, joined).await? {
+        let address = advertised(config)?.unwrap_or_else(|| own_address(http, &door.url));
+        // All members may have the same list.
+        if address == door.url && doors.iter().any(|other| other.url != address) {
+            continue;
+        }
+        let joining = Joining { card: Card::new(config, address), found_at: door.url.clone() };
+        let why = match ask_to_join(door, &joining, certificates).await {
+            Ok(joined) => match fetch_first(config, door, certificates, joined).await? {
                 Ok(identity) => {
                     tracing::info!(member = identity.me, cluster = door.url, "joined the cluster");
                     return Ok(());
@@ -92,9 +115,9 @@ pub(crate) async fn join(config: &Config, bound: &[Bound], places: &[String]) ->
             Err(Refusal::Final(why)) => return Err(MemberError::Refused(door.url.clone(), why).into()),
             Err(Refusal::Later(why)) => why,
         };
-        if told.as_ref() != Some(&why) {
+        if told.get(&door.url) != Some(&why) {
             tracing::info!(cluster = door.url, why, "waiting to join the cluster");
-            told = Some(why);
+            told.insert(&door.url, why);
         }
         tokio::time::sleep(REST).await;
     }
@@ -135,16 +158,14 @@ async fn ask_to_join(door: &Door, joining: &Joining, certificates: &Certificates
     let request = request.body(Body::from(body)).map_err(|error| Refusal::Final(error.to_string()))?;
     let answer = call::ask(&door.url, certificates, request).await.map_err(|error| later(&error))?;
     let status = answer.status();
-    let text = axum::body::to_bytes(Body::new(answer), ANSWER).await.map_err(|error| later(&error))?;
     match status {
-        StatusCode::OK => serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string())),
-        status => {
-            let refusal: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
-            let message = refusal["message"].as_str().map_or_else(|| status.to_string(), str::to_owned);
-            let is_busy = status == StatusCode::SERVICE_UNAVAILABLE;
-            Err(if is_busy { Refusal::Later(message) } else { Refusal::Final(message) })
-        }
+        StatusCode::OK => {}
+        StatusCode::SERVICE_UNAVAILABLE => return Err(Refusal::Later(call::reason(answer).await)),
+        _ => return Err(Refusal::Final(call::reason(answer).await)),
     }
+    let text =
+        axum::body::to_bytes(Body::new(answer), call::LONGEST_ANSWER).await.map_err(|error| later(&error))?;
+    serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string()))
 }
 
 /// Fetches the state from a leader, and stores it. The inner error says why that leader does not give it now.
@@ -163,7 +184,7 @@ pub(super) async fn fetch(
         .map_err(|error| MemberError::Refused(leader.into(), error.to_string()))?;
     let answer = match call::ask(leader, certificates, request).await {
         Ok(answer) if answer.status() == StatusCode::OK => answer,
-        Ok(answer) => return Ok(Err(format!("the state is not to be had: {}", answer.status()))),
+        Ok(answer) => return Ok(Err(call::reason(answer).await)),
         Err(error) => return Ok(Err(error)),
     };
     let disk = FileDisk::new(&config.data_dir)
@@ -171,7 +192,7 @@ pub(super) async fn fetch(
     let (options, seed) = (journal_options(config.storage.segment_size), *uuid::Uuid::new_v4().as_bytes());
     let mut writer = StateWriter::open(Arc::new(disk), options, seed, vote).map_err(MemberError::from)?;
     let (mut body, mut buffer) = (Body::new(answer).into_data_stream(), BytesMut::new());
-    while let Some(bytes) = body.next().await {
+    while let Ok(Some(bytes)) = tokio::time::timeout(SILENCE, body.next()).await {
         match bytes {
             Ok(bytes) => buffer.extend_from_slice(&bytes),
             Err(error) => return Ok(Err(format!("the state broke off: {error}"))),
@@ -203,11 +224,11 @@ mod tests {
 
     #[test]
     fn a_place_is_a_host_or_a_url() {
-        let url = |text| Door::parse(text).url;
+        let url = |text| Door::parse(text, false).unwrap().url;
         assert_eq!(url("a.example"), "http://a.example:8161");
         assert_eq!(url("127.0.0.1:99"), "http://127.0.0.1:99");
         assert_eq!(url("https://a.example/"), "https://a.example:8161");
-        let door = Door::parse("http://jo:p@ss@a.example:80");
+        let door = Door::parse("http://jo:p@ss@a.example:80", true).unwrap();
         assert_eq!(door, Door { url: "http://a.example:80".into(), login: Some("jo:p@ss".into()) });
     }
 }

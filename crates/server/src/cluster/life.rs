@@ -6,13 +6,14 @@ use crate::cluster::call::hex;
 use crate::cluster::follow::{Desk, Next};
 use crate::cluster::part::Part;
 use crate::cluster::post::Post;
-use crate::cluster::relay::Relay;
-use crate::cluster::{MemberError, join};
+use crate::cluster::relay::{Relay, turning_away};
+use crate::cluster::{Card, MemberError, join};
 use crate::engine_loop::EngineLoopError;
 use crate::http::MemberGate;
 use crate::storage::{Storage, refused, start_writer};
 use crate::tls::Certificates;
 use crate::{End, ServeError, ServeOptions, Signals, StorageError, watch};
+use postroad_cluster::{Fault, Vote};
 use postroad_config::{Config, Protocol};
 use postroad_durable::member::Identity;
 use postroad_durable::{OpenedFollower, Reading};
@@ -29,6 +30,10 @@ const LEAVE: Duration = Duration::from_secs(10);
 const REST: Duration = Duration::from_millis(500);
 /// Messages of a cluster are no longer than this: a member that takes one in takes in nothing else meanwhile.
 const LONGEST_MESSAGE: u64 = 16 << 20;
+
+/// The file that says why the member in a data folder must not go on. Only one leader knows that a member has lost entries; under
+/// the next one that member could vote.
+const RETIRED: &str = "retired.txt";
 
 /// A member of a cluster in this process.
 pub(crate) struct Node<'n> {
@@ -47,6 +52,24 @@ impl Node<'_> {
     /// # Errors
     /// If its journal fails, or it must not go on.
     pub(crate) fn serve(mut self, first: Reading) -> Result<(), ServeError> {
+        let note = self.config.data_dir.join(RETIRED);
+        // The note names the member: `recover` may have made another broker of the folder since.
+        let who = first.identity().map(|own| format!("member {} of {}: ", own.me, hex(&own.secret[..2])));
+        let who = who.unwrap_or_default();
+        if let Some(why) = std::fs::read_to_string(&note).unwrap_or_default().strip_prefix(&who) {
+            return Err(MemberError::Retired(why.to_owned()).into());
+        }
+        let ended = self.roles(first);
+        if let Err(ServeError::Member(MemberError::Fault(fault @ (Fault::Lost { .. } | Fault::Removed)))) =
+            &ended
+            && let Err(error) = std::fs::write(&note, format!("{who}{fault}"))
+        {
+            tracing::error!(%error, "the data folder can't be marked: do not start this member again");
+        }
+        ended
+    }
+
+    fn roles(&mut self, first: Reading) -> Result<(), ServeError> {
         if !self.bound.iter().any(|bound| bound.protocol == Protocol::Http) {
             return Err(MemberError::NoListener.into());
         }
@@ -54,18 +77,42 @@ impl Node<'_> {
         let (mut reading, mut post) = (Some(first), None);
         loop {
             let read = reading.take().map_or_else(|| self.read(), Ok)?;
-            let opened =
+            let mut opened =
                 read.follow(self.clock.mono()).map_err(|error| refused(&self.config.data_dir, error))?;
             let identity = opened.follower.identity().clone();
             self.take_settings(&identity)?;
+            opened.follower.set_priority(self.config.cluster.priority);
             let post = match &post {
                 Some(post) => post,
-                None => post.insert(Post::start(identity.me, identity.secret, certificates.clone())?),
+                None => post.insert(Post::start(&identity, self.card(&opened)?, certificates.clone())?),
             };
             if !self.live(opened, &identity, post, &certificates)? {
                 return Ok(());
             }
         }
+    }
+
+    /// This member's facts. Its address is the one that the cluster knows.
+    fn card(&self, opened: &OpenedFollower) -> Result<Card, MemberError> {
+        let group = opened.follower.group();
+        let address = group.members().addresses.get(&group.me()).ok_or(Fault::Removed)?;
+        if let Some(advertise) = join::advertised(&self.config)?.filter(|advertised| advertised != address) {
+            tracing::warn!(
+                advertise,
+                address,
+                "a member keeps the address with which it joined: `advertise` is ignored"
+            );
+        }
+        let card = Card::new(&self.config, address.clone());
+        if !card.has_tls()
+            && self.bound.iter().any(|bound| bound.protocol == Protocol::Http && !bound.loopback)
+        {
+            tracing::warn!(
+                address,
+                "the members talk without TLS: anybody on their network can read all messages, and pose as a member"
+            );
+        }
+        Ok(card)
     }
 
     /// Reads the folder again. Parts of the role before may still be about to leave it.
@@ -142,16 +189,9 @@ impl Node<'_> {
                 return Ok(false);
             }
             Next::Fetch(from, vote) => {
-                drop((writer, reader));
-                let Some(from) = from else { return Ok(true) };
-                tracing::warn!(from, "this member is too far behind: it fetches the whole state");
-                let secret = hex(&identity.secret);
-                let fetching = join::fetch(&self.config, (&from, certificates), (identity.me, secret), vote);
-                if let Err(why) = self.runtime.block_on(fetching)? {
-                    tracing::warn!(from, why, "the state can't be fetched yet");
-                    std::thread::sleep(REST);
-                }
-                return Ok(true);
+                // Letters would pile up meanwhile.
+                drop((writer, reader, inbox));
+                return from.map_or(Ok(true), |from| self.fetch((&from, certificates), identity, vote));
             }
         };
         tracing::info!(member = identity.me, "leading");
@@ -161,6 +201,32 @@ impl Node<'_> {
         let bound = Some(self.sockets()?);
         let begun = Begun { storage, journal, clock: self.clock, bound, leading, founder: None };
         self.lead(begun)
+    }
+
+    /// Replaces this member's state by the leader's. `false`: it was told to stop.
+    fn fetch(
+        &mut self,
+        leader: (&str, &Certificates),
+        identity: &Identity,
+        vote: Vote,
+    ) -> Result<bool, ServeError> {
+        let from = leader.0;
+        tracing::warn!(from, "this member is too far behind: it fetches the whole state");
+        let fetching = async {
+            if let Err(why) =
+                join::fetch(&self.config, leader, (identity.me, hex(&identity.secret)), vote).await?
+            {
+                tracing::warn!(from, why, "the state can't be fetched yet");
+                tokio::time::sleep(REST).await;
+            }
+            Ok(true)
+        };
+        self.runtime.block_on(async {
+            tokio::select! {
+                fetched = turning_away(&self.bound, leader.1, fetching) => fetched,
+                () = self.signals.stop() => Ok(false),
+            }
+        })
     }
 
     fn sockets(&self) -> Result<Vec<Bound>, ServeError> {
@@ -179,13 +245,17 @@ impl Node<'_> {
         let ended = self.runtime.block_on(watch(&mut broker, self.options, self.signals));
         match ended {
             Err(ServeError::Engine(EngineLoopError::Deposed)) => {
-                tracing::warn!("another member leads now: clients are passed on to it");
+                tracing::warn!("this member leads no more: clients are passed on to the next leader");
                 broker.abandon();
                 Ok(true)
             }
             Ok(End::Stop) => {
                 tracing::info!("stopping");
-                broker.stop()?;
+                match broker.stop() {
+                    // It was to lead no more anyway.
+                    Ok(()) | Err(ServeError::Engine(EngineLoopError::Deposed)) => {}
+                    Err(error) => return Err(error),
+                }
                 tracing::info!("stopped");
                 Ok(false)
             }

@@ -5,9 +5,10 @@
 //!
 //! Where to look: `life` (the roles, one after the other), `follow` (the loop of a follower), `part` (what a leader's engine loop has to
 //! do with the others), `post` (letters between members), `relay` (clients of a follower), `join` (how a member gets its state),
-//! `call` (requests to other members).
+//! `call` (requests to other members), `card` (which machines can work together).
 
 mod call;
+mod card;
 mod follow;
 mod join;
 mod life;
@@ -15,10 +16,11 @@ mod part;
 mod post;
 mod relay;
 
-pub(crate) use call::{CLIENT, MEMBER, SECRET, SPEAKS, hex};
-pub(crate) use join::{STATE, join};
+pub(crate) use call::{CARD, CLIENT, MEMBER, SECRET, SPEAKS, hex};
+pub(crate) use card::Card;
+pub(crate) use join::{STATE, advertised, join};
 pub(crate) use life::Node;
-pub(crate) use part::{FromMember, MemberView, Part};
+pub(crate) use part::{Changed, FromMember, MemberView, Part};
 pub(crate) use post::{LETTERS, Post};
 pub(crate) use relay::RELAY;
 
@@ -41,6 +43,12 @@ pub enum MemberError {
     /// The cluster refused the request to join.
     #[error("{0} refuses the request to join: {1}")]
     Refused(String, String),
+    /// An address of a member is none.
+    #[error("'{0}' is no address of a member: {1}")]
+    Address(String, String),
+    /// An earlier start found that this member must not go on.
+    #[error("{0}")]
+    Retired(String),
     /// The state could not be stored.
     #[error("the cluster's state can't be stored: {0}")]
     State(#[from] postroad_durable::member::StateError),

@@ -4,7 +4,7 @@ use crate::clock::Clock;
 use crate::cluster::post::Post;
 use crate::engine_loop::{EffectSender, EngineLoopError};
 use bytes::Bytes;
-use postroad_cluster::{Fault, Group, MemberId, TICK_MS};
+use postroad_cluster::{Fault, Group, MemberId, Progress, TICK_MS, Unchanged};
 use postroad_durable::DurableEngine;
 use postroad_durable::member::StateCopy;
 use serde::Serialize;
@@ -25,45 +25,60 @@ pub(crate) enum FromMember {
         /// The letter.
         bytes: Bytes,
     },
-    /// Somebody wants to join who is reached at this URL. `None`: not now.
-    Admit(String, oneshot::Sender<Option<MemberId>>),
-    /// Another member is to lead. The answer says whether it was told.
-    Lead(MemberId, oneshot::Sender<bool>),
-    /// A member is to be one no more. The answer says whether that was begun.
-    Remove(MemberId, oneshot::Sender<bool>),
+    /// Somebody wants to join who is reached at this URL.
+    Admit(String, Changed),
+    /// Another member is to lead. The answer comes when it was told.
+    Lead(MemberId, Changed),
+    /// A member is to be one no more. The answer comes when a majority knows that.
+    Remove(MemberId, Changed),
     /// A member needs the whole state.
     Copy(oneshot::Sender<StateCopy>),
     /// List the members.
     List(oneshot::Sender<Vec<MemberView>>),
 }
 
+/// The way back for the member that a change was about, or for the refusal.
+pub(crate) type Changed = oneshot::Sender<Result<MemberId, Unchanged>>;
+
 /// A member, as operators see it.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct MemberView {
     /// Its number.
-    member: MemberId,
+    pub(crate) member: MemberId,
     /// Where it is reached.
-    address: String,
+    pub(crate) address: String,
     /// `leader`, `voter` or `copy`.
-    role: &'static str,
+    pub(crate) role: &'static str,
     /// Whether it answers.
-    reached: bool,
+    pub(crate) reached: bool,
+    /// Milliseconds since its last answer.
+    pub(crate) silent_ms: u64,
     /// Entries of the log that it lacks.
-    behind: u64,
+    pub(crate) behind: u64,
+    disk_full: bool,
+    priority: Option<u8>,
+    version: Option<String>,
 }
 
 /// The members as their leader sees them.
-pub(crate) fn views(group: &Group) -> Vec<MemberView> {
+pub(crate) fn views(group: &Group, post: &Post) -> Vec<MemberView> {
     let (followers, members) = (group.followers(), group.members());
     let view = |(&member, address): (&MemberId, &String)| {
-        let (has, reached) = followers.get(&member).copied().unwrap_or((group.last(), member == group.me()));
+        let is_own = member == group.me();
+        let votes = members.voters.contains(&member);
+        let own =
+            Progress { has: group.last(), votes, silent_ms: 0, reached: is_own, priority: group.priority() };
+        let Progress { has, votes, silent_ms, reached, priority } =
+            followers.get(&member).copied().unwrap_or(own);
         let role = match member {
             member if group.leader() == Some(member) => "leader",
-            member if members.voters.contains(&member) => "voter",
+            _ if votes => "voter",
             _ => "copy",
         };
-        let behind = group.last().saturating_sub(has);
-        MemberView { member, address: address.clone(), role, reached, behind }
+        let (behind, disk_full) = (group.last().saturating_sub(has), reached && priority.is_none());
+        let card = if is_own { Some(post.card().clone()) } else { post.card_of(member) };
+        let (address, version) = (address.clone(), card.map(|card| card.version));
+        MemberView { member, address, role, reached, silent_ms, behind, disk_full, priority, version }
     };
     members.addresses.iter().map(view).collect()
 }
@@ -78,13 +93,23 @@ pub(crate) struct Part {
     copies: Vec<(StateCopy, oneshot::Sender<StateCopy>)>,
     known: BTreeMap<MemberId, String>,
     /// The member that is to lead, and the channel that waits for the answer.
-    successor: Option<(MemberId, oneshot::Sender<bool>)>,
+    successor: Option<(MemberId, Changed)>,
+    /// The same for a member that joins or leaves.
+    changing: Option<(MemberId, Changed)>,
 }
 
 impl Part {
     /// Letters come from `inbox` and go to `post`.
     pub(crate) const fn new(inbox: mpsc::UnboundedReceiver<FromMember>, post: Post) -> Self {
-        Self { inbox, post, next_tick: 0, copies: Vec::new(), known: BTreeMap::new(), successor: None }
+        Self {
+            inbox,
+            post,
+            next_tick: 0,
+            copies: Vec::new(),
+            known: BTreeMap::new(),
+            successor: None,
+            changing: None,
+        }
     }
 
     /// The next thing that another member wants; never, if there is none.
@@ -124,49 +149,63 @@ impl Part {
         match message {
             FromMember::Letter { from, bytes } => match engine.receive(clock.mono(), from, &bytes) {
                 Ok(()) => {}
-                Err(error @ Fault::Misbehaved(..)) => tracing::warn!(from, %error, "a letter is ignored"),
+                Err(error @ (Fault::Misbehaved(..) | Fault::Version(..))) => {
+                    tracing::warn!(from, %error, "a letter is ignored");
+                }
                 Err(fault) => return Err(EngineLoopError::Member(fault)),
             },
-            FromMember::Admit(address, answer) => {
-                let admitted = engine.admit(&address).ok();
-                if let Some(member) = admitted {
-                    tracing::info!(member, address, "a new member joins the cluster");
-                }
-                // The asker may have gone.
-                let _ = answer.send(admitted);
+            FromMember::Admit(address, answer) => self.begun(engine.admit(&address), answer),
+            FromMember::Lead(member, answer) if engine.group().is_some_and(|group| group.me() == member) => {
+                let _ = answer.send(Ok(member));
             }
             FromMember::Lead(member, answer) => self.successor = Some((member, answer)),
             FromMember::Remove(member, answer) => {
-                let removed = engine.remove_member(member).is_ok();
-                if removed {
-                    tracing::info!(member, "a member leaves the cluster");
-                }
-                // The asker may have gone.
-                let _ = answer.send(removed);
+                self.begun(engine.remove_member(member).map(|()| member), answer);
             }
             FromMember::Copy(answer) => {
+                engine.flush()?;
                 // Without one who asked tries again.
                 self.copies.extend(engine.copy_state().map(|copy| (copy, answer)));
             }
-            FromMember::List(answer) => drop(answer.send(engine.group().map(views).unwrap_or_default())),
+            FromMember::List(answer) => {
+                drop(answer.send(engine.group().map(|group| views(group, &self.post)).unwrap_or_default()));
+            }
         }
         Ok(())
     }
 
-    /// Hands over, if an operator has asked for that; whether this member is to lead no more.
+    /// A change of the members is answered when a majority has it. Else the next leader could give the same number again.
+    fn begun(&mut self, change: Result<MemberId, Unchanged>, answer: Changed) {
+        match change {
+            Ok(member) => self.changing = Some((member, answer)),
+            Err(refusal) => drop(answer.send(Err(refusal))),
+        }
+    }
+
+    /// Hands over, if an operator has asked for that or another member is better suited; whether this one is to lead no more.
     pub(crate) async fn hand_over_if_asked(
         &mut self,
         engine: &mut DurableEngine<EffectSender>,
         clock: Clock,
     ) -> bool {
-        let Some((member, answer)) = self.successor.take() else { return false };
-        let begun = engine.hand_over(Some(member)).is_ok();
-        if begun {
+        let (asked, answer) = self.successor.take().unzip();
+        let Some(member) = asked.or_else(|| engine.group()?.successor()) else { return false };
+        let begun = engine.hand_over(Some(member));
+        if begun.is_ok() {
+            let why = match asked {
+                Some(_) => "an operator asked for it",
+                None if engine.is_full() => "the disk is full",
+                None => "that member has a higher priority",
+            };
+            tracing::info!(member, why, "handing the lead over");
             self.hand_over(engine, clock).await;
         }
-        // The asker may have gone.
-        let _ = answer.send(begun);
-        begun
+        if let Some(answer) = answer {
+            let is_told = engine.group().is_some_and(Group::has_handed_over);
+            // The asker may have gone.
+            let _ = answer.send(begun.and_then(|member| is_told.then_some(member).ok_or(Unchanged::Busy)));
+        }
+        begun.is_ok()
     }
 
     /// This member stops: another one takes over at once, if there is one.
@@ -214,7 +253,17 @@ impl Part {
             self.post.members(self.known.clone());
         }
         self.post.send(letters);
-        let is_safe = |copy: &StateCopy| copy.index() <= group.safe();
+        if let Some((member, answer)) =
+            self.changing.take_if(|_| group.leading().is_some() && !group.is_changing())
+        {
+            match group.members().addresses.get(&member) {
+                Some(address) => tracing::info!(member, address, "a new member joins the cluster"),
+                None => tracing::info!(member, "a member was removed from the cluster"),
+            }
+            let _ = answer.send(Ok(member));
+        }
+        // Under another leader that entry may be another one.
+        let is_safe = |copy: &StateCopy| group.leading().is_some() && copy.index() <= group.safe();
         for (copy, answer) in self.copies.extract_if(.., |(copy, _)| is_safe(copy)) {
             // The asker may have gone.
             let _ = answer.send(copy);

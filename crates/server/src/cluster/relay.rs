@@ -1,5 +1,6 @@
 //! Clients of a follower: each is passed on to the leader, whatever it speaks.
 
+use crate::ServeError;
 use crate::broker::Bound;
 use crate::cluster::call::{self, CLIENT, SECRET, SPEAKS};
 use crate::http::{Limits, MemberGate, Places, member_routes};
@@ -132,7 +133,7 @@ impl Relay {
             if relay.leader.borrow().is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
         };
         Router::new()
-            .route("/healthz", get(|| async { "{\"status\":\"ok\"}" }))
+            .route("/healthz", get(healthy))
             .route("/readyz", get(ready))
             .fallback(ask_leader)
             .with_state(self)
@@ -140,9 +141,46 @@ impl Relay {
     }
 }
 
+/// Turns everybody away while this member waits for its state, so that they try another member at once.
+pub(super) async fn turning_away<T>(
+    sockets: &[Bound],
+    certificates: &Certificates,
+    work: impl Future<Output = Result<T, ServeError>>,
+) -> Result<T, ServeError> {
+    let (tasks, (_stop, stopped)) = (tokio::task::LocalSet::new(), watch::channel(false));
+    for bound in sockets {
+        let listener = bound.socket.try_clone().and_then(TcpListener::from_std);
+        let listener =
+            listener.map_err(|source| ServeError::Bind { address: bound.address.to_string(), source })?;
+        if bound.protocol == Protocol::Http {
+            let refusal = || async {
+                unavailable(
+                    "UNAVAILABLE",
+                    "this member waits for the state of its cluster: ask another member",
+                )
+            };
+            let router = Router::new().route("/healthz", get(healthy)).fallback(refusal);
+            let tls = bound.tls.then(|| certificates.clone());
+            tasks.spawn_local(Places::new(Limits::default()).serve(listener, tls, router, stopped.clone()));
+        } else {
+            tasks.spawn_local(async move { while listener.accept().await.is_ok() {} });
+        }
+    }
+    tasks.run_until(work).await
+}
+
+async fn healthy() -> &'static str {
+    "{\"status\":\"ok\"}"
+}
+
 async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Response {
     let leader = relay.leader.borrow().clone();
-    let Some(leader) = leader else { return unavailable("the cluster has no leader: try again") };
+    let Some(leader) = leader else {
+        return unavailable(
+            "NO_QUORUM",
+            "this member reaches no leader: try again, or at another member. A cluster serves only while most of its voters reach each other",
+        );
+    };
     // A WebSocket goes through as bytes, too.
     let client = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
     let answered = tokio::select! {
@@ -163,12 +201,13 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
             }
             answer.map(Body::new)
         }
-        Err(error) => unavailable(&format!("the leader of the cluster can't be reached: {error}")),
+        Err(error) => {
+            unavailable("UNAVAILABLE", &format!("the leader of the cluster can't be reached: {error}"))
+        }
     }
 }
 
-fn unavailable(message: &str) -> Response {
-    let body =
-        serde_json::json!({ "code": "UNAVAILABLE", "message": message, "object": "cluster", "detail": null });
+fn unavailable(code: &str, message: &str) -> Response {
+    let body = serde_json::json!({ "code": code, "message": message, "object": "cluster", "detail": null });
     (StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response()
 }

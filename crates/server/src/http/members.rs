@@ -3,7 +3,8 @@
 use super::App;
 use super::errors::{ApiError, ApiResult};
 use crate::cluster::{
-    CLIENT, FromMember, LETTERS, MEMBER, MemberView, Post, RELAY, SECRET, SPEAKS, STATE, hex,
+    CARD, CLIENT, Card, Changed, FromMember, LETTERS, MEMBER, MemberView, Post, RELAY, SECRET, SPEAKS, STATE,
+    hex,
 };
 use crate::websocket::Upgraded;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
@@ -13,7 +14,8 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use postroad_config::Protocol;
+use postroad_cluster::Unchanged;
+use postroad_config::{Protocol, member_url};
 use postroad_durable::member::{StateCopy, StateError};
 use postroad_journal::Reader;
 use postroad_model::refusal::Code;
@@ -23,8 +25,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Where the URL goes at which a broker of its own is to be reached as the first member of a cluster.
-pub(crate) type Founder = mpsc::UnboundedSender<String>;
+/// The way to make a broker of its own the first member of a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Founder {
+    /// Its facts. Without an address it is reached where the second member found it.
+    pub(crate) card: Card,
+    /// Takes the URL at which it is to be reached.
+    pub(crate) found: mpsc::UnboundedSender<String>,
+}
 
 /// How long the engine may take for an answer.
 const ANSWER: Duration = Duration::from_secs(10);
@@ -61,6 +69,11 @@ impl MemberGate {
         answered.ok().and_then(Result::ok).ok_or_else(unavailable)
     }
 
+    /// The members; none while this one changes its role.
+    pub(crate) async fn members(&self) -> Vec<MemberView> {
+        self.ask(FromMember::List).await.unwrap_or_default()
+    }
+
     /// Whether a request shows what only members know.
     fn knows(&self, request: &Request) -> bool {
         let given = text(request, &SECRET).unwrap_or_default();
@@ -74,10 +87,9 @@ fn text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
 
 /// The member that wants to join, and the address at which it found this one.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct Joining {
-    /// The URL at which the new member is reached.
-    pub(crate) address: String,
+    /// The facts of the new member.
+    pub(crate) card: Card,
     /// The URL at which it reaches the cluster.
     pub(crate) found_at: String,
 }
@@ -102,50 +114,67 @@ pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<Value>> {
 
 /// Lets a new member join. A broker of its own becomes the first member of a cluster, for which it starts anew.
 pub(super) async fn join(State(app): State<App>, Json(joining): Json<Joining>) -> ApiResult<Json<Joined>> {
+    let Joining { card, found_at } = joining;
+    for url in [&card.address, &found_at] {
+        if member_url(url, false, 0).as_ref() != Ok(url) {
+            return Err(conflict(&format!("'{url}' is no address of a member: write http(s)://HOST:PORT")));
+        }
+    }
     let Some(gate) = &app.info.gate else {
-        let Some(founder) = &app.info.founder else {
+        let Some(Founder { card: mut own, found }) = app.info.founder.clone() else {
             return Err(ApiError::unavailable("this broker can't become a member of a cluster"));
         };
+        if own.address.is_empty() {
+            own.address = found_at;
+        }
+        own.check(&card).map_err(|mismatch| conflict(&mismatch))?;
         // A broker that stops founds nothing.
-        let _ = founder.send(joining.found_at);
+        let _ = found.send(own.address);
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
-    let member = gate.ask(|answer| FromMember::Admit(joining.address, answer)).await?;
-    let member = member.ok_or_else(|| ApiError::unavailable("another member is joining: try again"))?;
+    gate.post.card().check(&card).map_err(|mismatch| conflict(&mismatch))?;
+    let member = gate.ask(|answer| FromMember::Admit(card.address, answer)).await?;
+    // Each of these reasons may pass.
+    let member = member.map_err(|refusal| ApiError::unavailable(refusal.to_string()))?;
     Ok(Json(Joined { member, secret: hex(&gate.secret) }))
 }
 
 /// Lets another member lead. This one ends its clients' connections.
 pub(super) async fn lead(State(app): State<App>, Path(member): Path<u64>) -> ApiResult<Json<Value>> {
-    let refusal = "it must be a voter that is reached and does not lead: see the list of members";
-    tell(&app, member, FromMember::Lead, refusal).await
+    tell(&app, member, FromMember::Lead).await
 }
 
 /// Ends the membership of another member.
 pub(super) async fn remove(State(app): State<App>, Path(member): Path<u64>) -> ApiResult<Json<Value>> {
-    let refusal =
-        "the leader can't be removed, nor can a member while others join or leave: see the list of members";
-    tell(&app, member, FromMember::Remove, refusal).await
+    tell(&app, member, FromMember::Remove).await
 }
 
 async fn tell(
     app: &App,
     member: u64,
-    order: impl FnOnce(u64, oneshot::Sender<bool>) -> FromMember,
-    refusal: &str,
+    order: impl FnOnce(u64, Changed) -> FromMember,
 ) -> ApiResult<Json<Value>> {
-    let object = member.to_string();
-    let Some(gate) = &app.info.gate else {
-        return Err(ApiError::coded(
-            Code::Conflict,
-            &object,
-            "this broker is no cluster, so it has no members",
-        ));
-    };
-    if gate.ask(|answer| order(member, answer)).await? {
-        return Ok(Json(json!({ "member": member })));
+    let gate =
+        app.info.gate.as_ref().ok_or_else(|| conflict(&"this broker is no cluster, so it has no members"))?;
+    match gate.ask(|answer| order(member, answer)).await? {
+        Ok(member) => Ok(Json(json!({ "member": member }))),
+        Err(busy @ Unchanged::Busy) => Err(ApiError::unavailable(busy.to_string())),
+        Err(refusal) => Err(conflict(&refusal)),
     }
-    Err(ApiError::coded(Code::Conflict, &object, format!("member {member}: {refusal}")))
+}
+
+fn conflict(why: &dyn std::fmt::Display) -> ApiError {
+    ApiError::coded(Code::Conflict, "cluster", why.to_string())
+}
+
+/// The answer to a request without the cluster's secret.
+fn stranger() -> Response {
+    ApiError::coded(
+        Code::NotAuthorized,
+        "cluster",
+        "the broker at this address is a member of another cluster",
+    )
+    .into_response()
 }
 
 /// What members ask each other. `sockets` leads to who serves clients, at a member that leads.
@@ -165,16 +194,23 @@ pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSen
 async fn letters(State(gate): State<MemberGate>, request: Request) -> Response {
     let from = text(&request, &MEMBER).and_then(|member| member.parse().ok());
     let Some(from) = from.filter(|_| gate.knows(&request)) else {
-        return StatusCode::FORBIDDEN.into_response();
+        return stranger();
     };
-    upgrade(request, move |connection| gate.post.came(from, connection))
+    let Ok(card) = serde_json::from_str::<Card>(text(&request, &CARD).unwrap_or_default()) else {
+        return conflict(&"the member does not say its version: install the same on all members")
+            .into_response();
+    };
+    if let Err(mismatch) = gate.post.card().check(&card) {
+        return conflict(&mismatch).into_response();
+    }
+    upgrade(request, move |connection| gate.post.came(from, card, connection))
 }
 
 /// A member passes a client on.
 async fn relay(gate: MemberGate, request: Request, sockets: mpsc::UnboundedSender<Upgraded>) -> Response {
     let client = text(&request, &CLIENT).and_then(|client| client.parse::<SocketAddr>().ok());
     let Some(client) = client.filter(|_| gate.knows(&request)) else {
-        return StatusCode::FORBIDDEN.into_response();
+        return stranger();
     };
     let speaks = text(&request, &SPEAKS);
     let protocol =
@@ -203,7 +239,7 @@ fn upgrade(mut request: Request, take: impl FnOnce(Upgraded) + Send + 'static) -
 async fn state(State(gate): State<MemberGate>, request: Request) -> Response {
     let member = text(&request, &MEMBER).and_then(|member| member.parse::<u64>().ok());
     let (Some(member), Some(reader)) = (member.filter(|_| gate.knows(&request)), gate.reader.clone()) else {
-        return StatusCode::FORBIDDEN.into_response();
+        return stranger();
     };
     let copy = match gate.ask(FromMember::Copy).await {
         Ok(copy) => copy,

@@ -7,8 +7,9 @@ use postroad_model::id::WallMs;
 
 /// All codes.
 #[cfg(test)]
-pub(super) const CODES: [&str; 9] = [
+pub(super) const CODES: [&str; 10] = [
     "DISK_FULL",
+    "MEMBER_SILENT",
     "BROKER_SILENT",
     "LINK_CUT",
     "LINK_WARNED",
@@ -39,6 +40,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
         });
     }
     let now = table.at();
+    alarms.extend(table.members.iter().filter_map(|member| silent(member, now)));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(warned));
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
@@ -53,6 +55,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
     match &*alarm.code {
         "LINK_CUT" => alarm.what.replace("is cut", "runs again"),
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
+        "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
         "JOIN_WAITS" => format!("Join {object} goes on"),
         "CLIENT_STUCK" => alarm.what.replace("stands still", "goes on, or has left"),
         "MESSAGES_REFUSED" => format!("{object} takes messages again"),
@@ -61,6 +64,19 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "DISK_FULL" => "The disk has room again".to_owned(),
         _ => format!("Over: {}", alarm.what),
     }
+}
+
+fn silent(view: &crate::cluster::MemberView, now: WallMs) -> Option<Alarm> {
+    (view.silent_ms >= PATIENCE).then(|| Alarm {
+        code: "MEMBER_SILENT".into(),
+        severity: Severity::Bad,
+        noun: "member".into(),
+        object: view.member.to_string(),
+        what: format!("Member {} at {} does not answer", view.member, view.address),
+        why: "The cluster has one copy less. Start that machine, or replace it; its log and the leader's say more.".to_owned(),
+        since: now.saturating_sub(view.silent_ms),
+        ..Alarm::default()
+    })
 }
 
 fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {

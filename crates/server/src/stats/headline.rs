@@ -17,6 +17,7 @@ type Sentence = fn((usize, u64), Situation<'_>) -> String;
 /// Codes of alarms, the most urgent first, and what is said of them.
 const SENTENCES: &[(&str, Sentence)] = &[
     ("DISK_FULL", |_, _| "The disk is full: publishers are refused.".to_owned()),
+    ("MEMBER_SILENT", |(count, _), _| counted(count, "member does", "members do", "not answer.")),
     ("BROKER_SILENT", |(count, _), _| counted(count, "broker does", "brokers do", "not answer.")),
     ("LINK_CUT", |(count, _), situation| {
         let way = if situation.other_way { "cut; queues take another way." } else { "cut." };

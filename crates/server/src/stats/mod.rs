@@ -65,7 +65,12 @@ impl Statistics {
     }
 
     /// Keeps the table up to date until the broker stops.
-    pub(crate) async fn keep(self, admin: AdminHandle, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn keep(
+        self,
+        admin: AdminHandle,
+        gate: Option<crate::http::MemberGate>,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let mut ticks = tokio::time::interval(PERIOD);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut linked = BTreeSet::new();
@@ -86,6 +91,10 @@ impl Statistics {
                         tokio::task::spawn_local(compare_streams(admin, own, neighbour.clone(), notices));
                     }
                     linked = now;
+                    if let Some(gate) = &gate {
+                        let members = gate.members().await;
+                        self.table().members = members;
+                    }
                     self.table().take(round);
                 }
                 Err(AdminError::Stopped) => return,

@@ -101,6 +101,8 @@ impl LinkLine {
 /// The latest counters of everything, with what they were before.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
+    /// The members, if this broker is a cluster.
+    pub(super) members: Vec<crate::cluster::MemberView>,
     at: WallMs,
     status: Option<StatusView>,
     /// By kind, as whether it is a queue, and name.

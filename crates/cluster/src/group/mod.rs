@@ -1,12 +1,17 @@
 //! The group as its owner drives it. Five rules make it safe to hand out what it decides (docs/behaviour/clusters.md).
 
+mod changes;
+
+pub use changes::Progress;
+
+use crate::entry::{Entry, Kind, Position, Saved, Vote, Work};
+use crate::fault::{Deposed, Fault};
 use crate::letter::{Content, Letter, Sent, Text};
 use crate::members::{Change, MemberId, Members};
 use crate::tail::Tail;
 use bytes::Bytes;
-use raft::eraftpb::{Entry as RaftEntry, EntryType, HardState, Message, MessageType};
+use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
 use raft::{Config, RawNode, StateRole};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Milliseconds between two calls of [`Group::tick`].
@@ -16,7 +21,15 @@ const ELECTION: usize = 30;
 /// Ticks between two signs of life of a leader.
 const HEARTBEAT: usize = 3;
 /// Ticks that lie between the elections that two members begin, so that they do not split the votes.
-const APART: u64 = 3;
+const APART: usize = 4;
+/// Members that begin their elections at different times.
+const RANKS: usize = 9;
+/// Milliseconds for which a member votes for nobody after a letter of its leader, or its start.
+const PROMISE_MS: u64 = ELECTION as u64 * TICK_MS;
+/// A follower whose disk takes longer than this many milliseconds falls silent, so that it is sent no more.
+const SLOW_DISK_MS: u64 = 5_000;
+/// Milliseconds that a member has to store the state that it fetched, and to start.
+const CATCH_UP_MS: u64 = 60_000;
 /// Milliseconds for which nobody else can lead, after a leader has sent what a majority answered. Less than [`ELECTION`].
 pub const LEASE_MS: u64 = 900;
 /// Bytes of entries in one message, unless one entry has more.
@@ -33,144 +46,25 @@ const KEPT_BEHIND_STATE: usize = 1 << 20;
 const ENTRY: usize = 64;
 /// The mark that `raft` writes into the votes that it asks for after a leader has handed over.
 const HANDED_OVER: &[u8] = b"CampaignTransfer";
-/// A copy votes when it lacks no more entries than this.
-const NEARLY: u64 = 64;
 
-/// A place in the log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
-    /// The number of the entry, from 1.
-    pub index: u64,
-    /// The term in which it was proposed.
-    pub term: u64,
+/// The answers of another member to this leader. Times are by the leader's clock.
+#[derive(Clone, Copy, Debug, Default)]
+struct Answer {
+    /// When the latest letter was sent that it has answered.
+    heard: Option<u64>,
+    /// When its latest answer came.
+    came: u64,
+    /// Since when its answers come without a gap.
+    since: u64,
+    priority: Option<u8>,
 }
 
-/// The facts that a member must not forget: else it could vote twice.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Vote {
-    /// The latest term that it knows.
-    pub term: u64,
-    /// Whom it voted for in that term; 0 for nobody.
-    pub member: MemberId,
-}
-
-/// The use of an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
-    /// An owner's proposal, or nothing: each leader begins its term with an empty entry.
-    Turn,
-    /// A change of the members.
-    Members,
-}
-
-impl Kind {
-    pub(crate) fn of(entry: &RaftEntry) -> Self {
-        if entry.get_entry_type() == EntryType::EntryNormal { Self::Turn } else { Self::Members }
-    }
-
-    pub(crate) const fn number(self) -> u8 {
-        match self {
-            Self::Turn => 0,
-            Self::Members => 1,
-        }
-    }
-
-    pub(crate) const fn numbered(number: u8) -> Option<Self> {
-        match number {
-            0 => Some(Self::Turn),
-            1 => Some(Self::Members),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn entry(self, index: u64, term: u64, data: Bytes, context: Bytes) -> RaftEntry {
-        let mut entry = RaftEntry { index, term, data, context, ..RaftEntry::default() };
-        entry.set_entry_type(match self {
-            Self::Turn => EntryType::EntryNormal,
-            Self::Members => EntryType::EntryConfChangeV2,
-        });
-        entry
-    }
-}
-
-/// An entry of the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// Its place.
-    pub at: Position,
-    /// Its use.
-    pub kind: Kind,
-    /// The proposal.
-    pub data: Bytes,
-    /// A change of the members.
-    pub context: Bytes,
-}
-
-impl From<&RaftEntry> for Entry {
-    fn from(entry: &RaftEntry) -> Self {
-        let at = Position { index: entry.index, term: entry.term };
-        let (data, context) = (entry.data.clone(), entry.context.clone());
-        // The members' own form of a change is in the context; that of `raft` is made again from it.
-        let kind = Kind::of(entry);
-        Self { at, kind, data: if kind == Kind::Turn { data } else { Bytes::new() }, context }
-    }
-}
-
-/// The state that a member finds on its disk at a start.
-#[derive(Clone, Debug, Default)]
-pub struct Saved {
-    /// The last entry that the owner's state holds.
-    pub at: Position,
-    /// The members at that place.
-    pub members: Members,
-    /// The latest vote.
-    pub vote: Vote,
-    /// The last entry that was known to be safe.
-    pub safe: u64,
-    /// The entry before the first of `entries`: `at`, or one before that.
-    pub before: Position,
-    /// The entries behind `at`, in order, and some before it for members that lack them.
-    pub entries: Vec<Entry>,
-}
-
-/// Work for the journal and the state.
-#[derive(Debug, Default)]
-pub struct Work {
-    /// To be told to [`Group::written`] when all that was to be written is on disk.
-    pub number: u64,
-    /// To be written.
-    pub vote: Option<Vote>,
-    /// To be written behind it. An entry replaces those with its index or a higher one.
-    pub entries: Vec<Entry>,
-    /// To be applied: these are on a majority of the disks, and on this one.
-    pub safe: Vec<Entry>,
-}
-
-/// Another member leads, or may: what was decided here and is not safe may never be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("another member leads the cluster now")]
-pub struct Deposed;
-
-/// Why a letter can't be taken, or a member can't go on.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
-    /// A member sent what none sends.
-    #[error("member {0} sent {1}")]
-    Misbehaved(MemberId, String),
-    /// This member lacks more than the leader keeps: it is to fetch the state.
-    #[error("this member is too far behind to be sent what it lacks")]
-    Behind,
-    /// This member had more than it has now: it may have voted, and does not know.
-    #[error(
-        "this member has lost entries that it had confirmed (up to {confirmed}, and it has {last}): its disk is damaged or \
-         was put back. Empty its data folder and let it join again"
-    )]
-    Lost {
-        /// The last entry that it had confirmed.
-        confirmed: u64,
-        /// The last one that it has.
-        last: u64,
-    },
+/// A piece of [`Work`] that is not on disk yet, and the messages that wait for it.
+struct Held {
+    number: u64,
+    since: u64,
+    has_vote: bool,
+    messages: Vec<Message>,
 }
 
 /// A member's part in the group.
@@ -181,16 +75,25 @@ pub struct Group {
     vote: Vote,
     /// The time of the latest call, in milliseconds.
     now: u64,
-    born: u64,
+    /// Until then a leader may rely on it that this member votes for nobody.
+    promised_until: u64,
+    /// When this member last did not lead.
+    elected: u64,
+    priority: u8,
+    is_full: bool,
     /// The latest letters of leaders: when each was sent, and in which term.
     leaders: BTreeMap<MemberId, (u64, u64)>,
-    /// When this member sent the latest letter that each other one has answered in this term.
-    answered: BTreeMap<MemberId, u64>,
+    /// Answers in the term in which this member leads.
+    answers: BTreeMap<MemberId, Answer>,
     /// Messages that must wait until what they say is on disk.
-    held: VecDeque<(u64, Vec<Message>)>,
+    held: VecDeque<Held>,
     letters: Vec<Letter>,
     /// Until then entries are kept for a member that fetches the state.
     serving_until: u64,
+    /// The copies that this leader made voters last, and the entry that tells their disks so.
+    promoted: (Vec<MemberId>, Option<u64>),
+    /// This member has begun to hand over.
+    resigned: bool,
     /// Another member was told to take over.
     handed_over: bool,
 }
@@ -216,15 +119,13 @@ impl Group {
             |entry: Entry| entry.kind.entry(entry.at.index, entry.at.term, entry.data, entry.context);
         let entries: Vec<RaftEntry> = saved.entries.into_iter().map(raft_entry).collect();
         let tail = Tail::new((hard, saved.members.conf_state()), saved.before, &entries);
-        let first = ELECTION + usize::try_from(me % 8 * APART).unwrap_or(0);
         let config = Config {
             id: me,
             applied: saved.at.index,
             election_tick: ELECTION,
             heartbeat_tick: HEARTBEAT,
-            // One length only: nothing is left to the chance that `raft` draws.
-            min_election_tick: first,
-            max_election_tick: first + 1,
+            min_election_tick: ELECTION,
+            max_election_tick: ELECTION + RANKS * APART,
             check_quorum: true,
             pre_vote: true,
             max_size_per_msg: MESSAGE,
@@ -238,9 +139,14 @@ impl Group {
             me,
             vote: saved.vote,
             now,
-            born: now,
+            promised_until: now + PROMISE_MS,
+            elected: now,
+            priority: 0,
+            is_full: false,
+            resigned: false,
+            promoted: (Vec::new(), None),
             leaders: BTreeMap::new(),
-            answered: BTreeMap::new(),
+            answers: BTreeMap::new(),
             held: VecDeque::new(),
             letters: Vec::new(),
             serving_until: 0,
@@ -260,7 +166,7 @@ impl Group {
     }
 
     fn is_alone(&self) -> bool {
-        self.members.voters == [self.me] && self.members.conf_state().voters_outgoing.is_empty()
+        self.members.voters == [self.me] && !self.members.is_joint()
     }
 
     // ---- what comes in ----
@@ -268,7 +174,11 @@ impl Group {
     /// To be called every [`TICK_MS`], never more often than that in all.
     pub fn tick(&mut self, now: u64) {
         self.now = now;
+        // Voters take turns by their numbers: nothing is left to the chance that `raft` draws.
+        let rank = self.members.voters.partition_point(|voter| *voter < self.me) % RANKS;
+        self.node.raft.set_randomized_election_timeout(ELECTION + rank * APART);
         self.node.tick();
+        self.note_role();
         self.promote();
         let applied = self.node.raft.raft_log.applied;
         let most = if now < self.serving_until { KEPT_FOR_STATE } else { KEPT };
@@ -281,57 +191,96 @@ impl Group {
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
     pub fn receive(&mut self, now: u64, from: MemberId, bytes: &[u8]) -> Result<(), Fault> {
         self.now = now;
-        let content: Content = postcard::from_bytes(bytes)
-            .map_err(|error| Fault::Misbehaved(from, format!("what can't be read: {error}")))?;
-        let message = match content.text {
-            Text::Behind => return Err(Fault::Behind),
+        let Content { to, sent, heard, end, safe, priority, text } = Content::read(from, bytes)?;
+        let message = match text {
+            _ if self.members.has_left(self.me) => return Err(Fault::Removed),
+            _ if to != self.me => return Ok(()),
+            Text::Removed => return Err(Fault::Removed),
+            _ if self.members.has_left(from) => {
+                self.write(from, Text::Removed);
+                return Ok(());
+            }
+            Text::Behind { term, kept } if term == self.term() && self.safe() < kept => {
+                return Err(Fault::Behind);
+            }
+            // The state of an earlier leader may lack entries that this member has confirmed since.
+            Text::Behind { .. } => return Ok(()),
             Text::Message(message) => message.message(from, self.me)?,
         };
-        let kind = message.get_msg_type();
-        // A member that has just started may have promised a leader not to vote for anybody else. If that leader
-        // hands over, it holds nobody to this.
+        let (kind, term, last) = (message.get_msg_type(), message.term, self.last());
+        // A leader that hands over holds nobody to the promise.
         let asks = matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
             && message.context != HANDED_OVER;
-        if asks && now < self.born + ELECTION as u64 * TICK_MS {
+        if asks && now < self.promised_until {
             return Ok(());
         }
-        let last = self.last();
-        if kind == MessageType::MsgHeartbeat && message.commit > last && message.term >= self.term() {
+        if kind == MessageType::MsgHeartbeat && message.commit > last {
             // A leader names no entry that this member has not confirmed.
             return Err(Fault::Lost { confirmed: message.commit, last });
         }
-        let term = message.term;
-        let leads = matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend);
-        if self.is_leader() && term == self.term() {
-            let answered = self.answered.entry(from).or_default();
-            *answered = content.heard.max(*answered);
-            self.find_place(from, content.last);
+        let answers = matches!(kind, MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse);
+        if answers && self.leading() == Some(term) {
+            let before = self.answers.get(&from).filter(|answer| now < answer.came + PROMISE_MS);
+            let (since, known) = before.map_or((now, None), |answer| (answer.since, answer.heard));
+            self.answers.insert(from, Answer { heard: heard.max(known), came: now, since, priority });
+            self.find_place(from, end, safe);
         }
         // `raft` refuses messages that are out of date.
         let _ = self.node.step(message);
-        if leads && term == self.term() {
+        self.note_role();
+        if matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend) && term == self.term() {
+            self.promised_until = now + PROMISE_MS;
             let latest = self.leaders.entry(from).or_default();
-            *latest =
-                if latest.1 == term { (content.sent.max(latest.0), term) } else { (content.sent, term) };
+            *latest = (if latest.1 == term { sent.max(latest.0) } else { sent }, term);
         }
         Ok(())
     }
 
+    /// Answers count for one term.
+    fn note_role(&mut self) {
+        if !self.is_leader() {
+            self.answers.clear();
+            self.elected = self.now;
+        }
+    }
+
     /// A follower that lacks more than is kept here can't be sent it. It goes on behind the state that it has fetched, or is told
     /// to fetch it.
-    fn find_place(&mut self, member: MemberId, has: u64) {
+    fn find_place(&mut self, member: MemberId, end: Position, safe: u64) {
         let (kept, last) = (self.node.store().at().index, self.last());
+        // Its last entries may be those of a leader that was deposed.
+        let common = if self.node.raft.raft_log.match_term(end.index, end.term) { end.index } else { safe };
         let Some(progress) = self.node.raft.mut_prs().get_mut(member) else { return };
         if progress.next_idx > kept {
             return;
         }
-        if has >= kept && has <= last {
+        if (kept..=last).contains(&common) {
             progress.become_probe();
-            progress.next_idx = has + 1;
+            progress.next_idx = common + 1;
         } else {
-            self.serving_until = self.now + 60_000;
-            self.write(member, Text::Behind);
+            self.write(member, Text::Behind { term: self.term(), kept });
         }
+    }
+
+    /// A member is fetching the state: more entries are kept for a while, so that it can go on behind it.
+    pub const fn keep_for_copy(&mut self) {
+        self.serving_until = self.now + CATCH_UP_MS;
+    }
+
+    /// Sets this member's priority: see [`Self::successor`].
+    pub const fn set_priority(&mut self, priority: u8) {
+        self.priority = priority;
+    }
+
+    /// Says whether this member's disk is full.
+    pub const fn set_full(&mut self, is_full: bool) {
+        self.is_full = is_full;
+    }
+
+    /// This member's priority; `None` while its disk is full.
+    #[must_use]
+    pub fn priority(&self) -> Option<u8> {
+        (!self.is_full).then_some(self.priority)
     }
 
     /// Proposes an entry, in the term in which it was decided.
@@ -356,7 +305,7 @@ impl Group {
     /// Everything that this [`Work`] had to write is on disk.
     pub fn written(&mut self, number: u64) {
         self.node.on_persist_ready(number);
-        while let Some((_, messages)) = self.held.pop_front_if(|(of, _)| *of <= number) {
+        while let Some(Held { messages, .. }) = self.held.pop_front_if(|held| held.number <= number) {
             self.post(messages);
         }
     }
@@ -377,7 +326,15 @@ impl Group {
         let number = ready.number();
         let entries = ready.entries().iter().map(Entry::from).collect();
         let safe = ready.take_committed_entries();
-        self.held.push_back((number, ready.take_persisted_messages()));
+        let mut messages = ready.take_persisted_messages();
+        let is_fresh = |held: &Held| !held.has_vote && self.now < held.since + SLOW_DISK_MS;
+        if vote.is_none() && self.held.iter().all(is_fresh) {
+            // These say nothing of entries. So a slow sync, or a large checkpoint, costs the leader no lease.
+            let is_sign_of_life =
+                |message: &mut Message| message.get_msg_type() == MessageType::MsgHeartbeatResponse;
+            self.post(messages.extract_if(.., is_sign_of_life).collect());
+        }
+        self.held.push_back(Held { number, since: self.now, has_vote: vote.is_some(), messages });
         self.node.advance_append_async(ready);
         for entry in safe.iter().filter(|entry| Kind::of(entry) == Kind::Members) {
             self.change_members(entry);
@@ -390,7 +347,13 @@ impl Group {
         // An empty one ends the change before. One that can't be read was refused where it came from.
         let change: Change = postcard::from_bytes(&entry.context).unwrap_or_default();
         if let Ok(state) = self.node.apply_conf_change(&change.to_raft()) {
+            let before: Vec<MemberId> = self.members.addresses.keys().copied().collect();
             self.members.changed(&change, state);
+            for member in before {
+                if self.is_leader() && self.members.has_left(member) {
+                    self.write(member, Text::Removed);
+                }
+            }
         }
     }
 
@@ -405,106 +368,14 @@ impl Group {
     }
 
     fn write(&mut self, to: MemberId, text: Text) {
-        let heard =
-            self.leaders.get(&to).filter(|(_, term)| *term == self.term()).map_or(0, |(sent, _)| *sent);
-        let content = Content { sent: self.now, heard, last: self.last(), text };
-        // Only a writer that has no room fails, and a list has.
-        if let Ok(bytes) = postcard::to_allocvec(&content) {
-            self.letters.push(Letter { to, bytes: bytes.into() });
-        }
+        let heard = self.leaders.get(&to).filter(|(_, term)| *term == self.term()).map(|(sent, _)| *sent);
+        let (end, safe, priority) = (self.end(), self.safe(), self.priority());
+        self.letters.push(Content { to, sent: self.now, heard, end, safe, priority, text }.letter());
     }
 
     /// The letters for others. They may be lost, or come late, but not twice in another order.
     pub fn take_letters(&mut self) -> Vec<Letter> {
         std::mem::take(&mut self.letters)
-    }
-
-    // ---- members ----
-
-    /// Lets somebody join who is reached at this URL; a member that was there before is one no more. Gives its number.
-    ///
-    /// # Errors
-    /// If this member does not lead, or another change is under way.
-    pub fn admit(&mut self, address: &str) -> Result<MemberId, Deposed> {
-        let member = self.members.next();
-        let before = self.members.addresses.iter().filter(|(id, at)| *at == address && **id != self.me);
-        let leaves = before.map(|(id, _)| *id).collect();
-        let joins = Some((member, address.to_owned()));
-        self.change(&Change { joins, leaves, ..Change::default() })?;
-        Ok(member)
-    }
-
-    /// Copies that have everything vote, so many that the voters are odd: two of two would be less available than one.
-    fn promote(&mut self) {
-        if !self.is_leader() || self.members.learners.is_empty() || self.is_changing() {
-            return;
-        }
-        let enough = self.node.raft.raft_log.committed.saturating_sub(NEARLY);
-        let is_ready = |member: &&MemberId| {
-            let progress = self.node.raft.prs().get(**member);
-            // One that never answered has nothing.
-            progress.is_some_and(|at| at.recent_active && at.matched > 0 && at.matched >= enough)
-        };
-        let mut votes: Vec<_> = self.members.learners.iter().filter(is_ready).copied().collect();
-        if (self.members.voters.len() + votes.len()).is_multiple_of(2) {
-            votes.pop();
-        }
-        if !votes.is_empty() {
-            // The change is tried again with the next tick.
-            let _ = self.change(&Change { votes, ..Change::default() });
-        }
-    }
-
-    /// Ends the membership of another member.
-    ///
-    /// # Errors
-    /// If there is none of this number, this member does not lead, or another change is under way.
-    pub fn remove(&mut self, member: MemberId) -> Result<(), Deposed> {
-        if member == self.me || !self.members.addresses.contains_key(&member) {
-            return Err(Deposed);
-        }
-        self.change(&Change { leaves: vec![member], ..Change::default() })
-    }
-
-    /// Lets another voter lead: this one, or the one that has most. From here on nothing is proposed, and nothing handed out.
-    /// [`Self::has_handed_over`] says when the other one was told.
-    ///
-    /// # Errors
-    /// If there is no such voter, or this member does not lead.
-    pub fn hand_over(&mut self, to: Option<MemberId>) -> Result<MemberId, Deposed> {
-        let followers = self.followers();
-        let voters =
-            followers.iter().filter(|(id, (_, reached))| *reached && self.members.voters.contains(id));
-        let wanted = voters.filter(|(id, _)| to.is_none_or(|to| to == **id));
-        let to = wanted.max_by_key(|(_, (has, _))| *has).map(|(id, _)| *id).ok_or(Deposed)?;
-        self.node.transfer_leader(to);
-        Ok(to)
-    }
-
-    /// Whether another member was told to take over.
-    #[must_use]
-    pub const fn has_handed_over(&self) -> bool {
-        self.handed_over
-    }
-
-    fn change(&mut self, change: &Change) -> Result<(), Deposed> {
-        if !self.is_leader() || self.is_changing() {
-            return Err(Deposed);
-        }
-        let context = postcard::to_allocvec(change).map_err(|_| Deposed)?;
-        self.node.propose_conf_change(context, change.to_raft()).map_err(|_| Deposed)
-    }
-
-    /// Whether a change of the members is under way.
-    #[must_use]
-    pub fn is_changing(&self) -> bool {
-        self.node.raft.has_pending_conf() || !self.members.conf_state().voters_outgoing.is_empty()
-    }
-
-    /// The members, as of the last entry that [`Group::work`] gave out as safe.
-    #[must_use]
-    pub const fn members(&self) -> &Members {
-        &self.members
     }
 
     // ---- questions ----
@@ -597,15 +468,10 @@ impl Group {
     /// Whether nobody else can lead now, so that this leader may hand things out.
     #[must_use]
     pub fn has_lease(&self, now: u64) -> bool {
-        let answered = self.answered.iter().filter(|(_, sent)| now < **sent + LEASE_MS).map(|(id, _)| *id);
-        let heard = answered.chain([self.me]).collect();
-        self.is_leader() && self.node.raft.prs().has_quorum(&heard)
-    }
-
-    /// The progress of each other member, if this one leads: its last entry, and whether it has answered lately.
-    #[must_use]
-    pub fn followers(&self) -> BTreeMap<MemberId, (u64, bool)> {
-        let progress = self.node.raft.prs().iter().filter(|(id, _)| self.is_leader() && **id != self.me);
-        progress.map(|(id, progress)| (*id, (progress.matched, progress.recent_active))).collect()
+        let is_bound = |answer: &Answer| answer.heard.is_some_and(|sent| now < sent.saturating_add(LEASE_MS));
+        let bound = self.answers.iter().filter(|(_, answer)| is_bound(answer)).map(|(id, _)| *id);
+        self.is_leader()
+            && !self.resigned
+            && self.node.raft.prs().has_quorum(&bound.chain([self.me]).collect())
     }
 }

@@ -1,0 +1,61 @@
+//! Why a member can't do something, or can't go on.
+
+use crate::members::MemberId;
+
+/// Another member leads, or may: what was decided here and is not safe may never be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("another member leads the cluster now")]
+pub struct Deposed;
+
+/// Why a letter can't be taken, or a member can't go on.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    /// A member sent what none sends.
+    #[error("member {0} sent {1}")]
+    Misbehaved(MemberId, String),
+    /// This member lacks more than the leader keeps: it is to fetch the state.
+    #[error("this member is too far behind to be sent what it lacks")]
+    Behind,
+    /// A member is of a version that this one can't work with.
+    #[error("member {0} speaks version {1} of the cluster's protocol, and this one version {version}", version = crate::PROTOCOL)]
+    Version(MemberId, u8),
+    /// This member is one no more.
+    #[error("this member was removed from its cluster. Empty its data folder before it joins again")]
+    Removed,
+    /// This member had more than it has now: it may have voted, and does not know.
+    #[error(
+        "this member has lost entries that it had confirmed (up to {confirmed}, and it has {last}): its disk is damaged or \
+         was put back. Empty its data folder and let it join again"
+    )]
+    Lost {
+        /// The last entry that it had confirmed.
+        confirmed: u64,
+        /// The last one that it has.
+        last: u64,
+    },
+}
+
+/// Why the members or their leader are not changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unchanged {
+    /// Another change is under way, or this member does not lead.
+    #[error("the members of the cluster change, or elect a leader: try again")]
+    Busy,
+    /// No member has this number.
+    #[error("the cluster has no member {0}: see 'postroad member list'")]
+    Unknown(MemberId),
+    /// The member is the leader.
+    #[error("member {0} leads the cluster: let another member lead first")]
+    Leads(MemberId),
+    /// A member that answers has the address of a new one.
+    #[error("member {0} is running at this address: stop it, or give the new member another `advertise`")]
+    AddressInUse(MemberId),
+    /// The others would be no majority.
+    #[error(
+        "without member {0} no majority of the voters would answer: start or remove the silent ones first"
+    )]
+    Needed(MemberId),
+    /// The member can't be elected.
+    #[error("only a voter that answers can lead: see 'postroad member list'")]
+    NoCandidate,
+}

@@ -1,0 +1,167 @@
+//! The leader's view of the other members, and its changes: who is a member, who votes, who leads next.
+
+use super::{Group, PROMISE_MS};
+use crate::fault::Unchanged;
+use crate::members::{Change, MemberId, Members};
+use std::collections::BTreeMap;
+
+/// A member is up to date when it lacks no more entries than this.
+const NEARLY: u64 = 64;
+/// Milliseconds for which a member must have answered without a gap before it is handed the lead for its priority.
+const STEADY_MS: u64 = 3_000;
+
+/// Another member, as the leader sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The last entry on its disk.
+    pub has: u64,
+    /// Milliseconds since its last answer to this leader, or since the election.
+    pub silent_ms: u64,
+    /// Whether it has answered lately.
+    pub reached: bool,
+    /// Whether it could elect another leader: it is a voter, and its disk says so.
+    pub votes: bool,
+    /// Its priority; `None` while its disk is full, and before its first answer.
+    pub priority: Option<u8>,
+}
+
+impl Group {
+    /// Lets somebody join who is reached at this URL; a member that was there before is one no more. Gives its number.
+    ///
+    /// # Errors
+    /// If that member still answers, or the members can't be changed now.
+    pub fn admit(&mut self, address: &str) -> Result<MemberId, Unchanged> {
+        let member = self.members.next();
+        let before = self.members.addresses.iter().filter(|(_, at)| *at == address);
+        let leaves: Vec<MemberId> = before.map(|(id, _)| *id).collect();
+        for &known in &leaves {
+            if self.is_reached(known) {
+                return Err(Unchanged::AddressInUse(known));
+            }
+            self.check_leaving(known)?;
+        }
+        let joins = Some((member, address.to_owned()));
+        self.change(&Change { joins, leaves, ..Change::default() })?;
+        Ok(member)
+    }
+
+    /// Ends the membership of another member.
+    ///
+    /// # Errors
+    /// If the cluster would stand still without it, or the members can't be changed now.
+    pub fn remove(&mut self, member: MemberId) -> Result<(), Unchanged> {
+        self.check_leaving(member)?;
+        self.change(&Change { leaves: vec![member], ..Change::default() })
+    }
+
+    fn check_leaving(&self, member: MemberId) -> Result<(), Unchanged> {
+        let others = self.members.voters.iter().filter(|voter| **voter != member);
+        if member == self.me {
+            Err(Unchanged::Leads(member))
+        } else if !self.members.addresses.contains_key(&member) {
+            Err(Unchanged::Unknown(member))
+        } else if 2 * others.clone().filter(|voter| self.is_reached(**voter)).count() <= others.count() {
+            Err(Unchanged::Needed(member))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Copies that have everything vote, so many that the voters are odd: two of two would be less available than one.
+    pub(super) fn promote(&mut self) {
+        if !self.promoted.0.is_empty() && self.promoted.1.is_none() && !self.is_changing() {
+            // A disk learns that an entry is safe only with the next entry, and an idle cluster writes none.
+            self.promoted.1 = self.propose(self.term(), bytes::Bytes::new()).ok();
+        }
+        let ready = self.members.learners.iter().filter(|member| self.is_up_to_date(**member));
+        let mut votes: Vec<_> = ready.copied().collect();
+        if (self.members.voters.len() + votes.len()).is_multiple_of(2) {
+            votes.pop();
+        }
+        let change = Change { votes, ..Change::default() };
+        // A change that is refused is tried again with the next tick.
+        if !change.votes.is_empty() && self.change(&change).is_ok() {
+            self.promoted = (change.votes, None);
+        }
+    }
+
+    fn change(&mut self, change: &Change) -> Result<(), Unchanged> {
+        if !self.is_leader() || self.is_changing() {
+            return Err(Unchanged::Busy);
+        }
+        let context = postcard::to_allocvec(change).map_err(|_| Unchanged::Busy)?;
+        self.node.propose_conf_change(context, change.to_raft()).map_err(|_| Unchanged::Busy)
+    }
+
+    /// Lets another voter lead: this one, or the best one. From here on nothing is proposed, and nothing handed out.
+    /// [`Self::has_handed_over`] says when the other one was told.
+    ///
+    /// # Errors
+    /// If there is no such voter, or this member does not lead.
+    pub fn hand_over(&mut self, to: Option<MemberId>) -> Result<MemberId, Unchanged> {
+        let voters =
+            self.followers().into_iter().filter(|(id, at)| at.reached && self.members.voters.contains(id));
+        let wanted = voters.filter(|(id, _)| to.is_none_or(|to| to == *id));
+        let best = wanted.max_by_key(|(id, at)| (self.is_up_to_date(*id), at.priority, at.has));
+        let (to, _) = best.ok_or(Unchanged::NoCandidate)?;
+        self.resigned = true;
+        self.node.transfer_leader(to);
+        Ok(to)
+    }
+
+    /// Whether another member was told to take over.
+    #[must_use]
+    pub const fn has_handed_over(&self) -> bool {
+        self.handed_over
+    }
+
+    /// A voter that should lead instead of this member: it has a higher priority, or room where this disk is full.
+    #[must_use]
+    pub fn successor(&self) -> Option<MemberId> {
+        let better = self.answers.iter().filter(|(id, answer)| {
+            answer.priority > self.priority()
+                && self.now >= answer.since + STEADY_MS
+                && self.members.voters.contains(id)
+                && self.is_up_to_date(**id)
+        });
+        better.max_by_key(|(_, answer)| answer.priority).map(|(id, _)| *id)
+    }
+
+    fn is_reached(&self, member: MemberId) -> bool {
+        member == self.me
+            || self.answers.get(&member).is_some_and(|answer| self.now < answer.came + PROMISE_MS)
+    }
+
+    fn is_up_to_date(&self, member: MemberId) -> bool {
+        let has = self.node.raft.prs().get(member).map_or(0, |progress| progress.matched);
+        self.is_reached(member) && has > 0 && has + NEARLY >= self.safe()
+    }
+
+    /// The progress of each other member, if this one leads.
+    #[must_use]
+    pub fn followers(&self) -> BTreeMap<MemberId, Progress> {
+        let others = self.node.raft.prs().iter().filter(|(id, _)| self.is_leader() && **id != self.me);
+        let progress = others.map(|(&id, progress)| {
+            let answer = self.answers.get(&id);
+            let silent_ms = self.now.saturating_sub(answer.map_or(self.elected, |answer| answer.came));
+            let priority = answer.and_then(|answer| answer.priority);
+            let knows = !self.promoted.0.contains(&id)
+                || self.promoted.1.is_some_and(|entry| progress.matched >= entry);
+            let votes = knows && self.members.voters.contains(&id);
+            (id, Progress { has: progress.matched, votes, silent_ms, reached: self.is_reached(id), priority })
+        });
+        progress.collect()
+    }
+
+    /// Whether a change of the members is under way.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        self.node.raft.has_pending_conf() || self.members.is_joint()
+    }
+
+    /// The members, as of the last entry that [`Group::work`] gave out as safe.
+    #[must_use]
+    pub const fn members(&self) -> &Members {
+        &self.members
+    }
+}

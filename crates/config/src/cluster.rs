@@ -1,0 +1,51 @@
+//! `[cluster]`: the settings of one machine of a cluster.
+
+use crate::config::{Listener, Protocol};
+use serde::Serialize;
+
+/// `[cluster]`. A cluster needs none of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ClusterSettings {
+    /// Members of the cluster that a broker with an empty data folder joins.
+    pub join: Vec<String>,
+    /// Where the other members reach the HTTP listener of this one.
+    pub advertise: Option<String>,
+    /// The voter with the highest priority leads.
+    pub priority: u8,
+}
+
+/// The whole URL of a member that is written as `HOST`, `HOST:PORT` or `http(s)://HOST[:PORT]`. `tls` and `port` stand for the
+/// parts that are left out.
+///
+/// # Errors
+/// One sentence that says what is wrong.
+pub fn member_url(text: &str, tls: bool, port: u16) -> Result<String, String> {
+    let (scheme, address) = text.split_once("://").unwrap_or((if tls { "https" } else { "http" }, text));
+    if !matches!(scheme, "http" | "https") {
+        return Err("members reach each other at their HTTP listeners: write http:// or https://".to_owned());
+    }
+    if address.contains('@') {
+        return Err("a login does not belong here: set POSTROAD_USER and POSTROAD_PASSWORD".to_owned());
+    }
+    let address = address.trim_end_matches('/');
+    let mut listener = Listener::parse(Protocol::Http, tls, address)?;
+    if !address.ends_with(&format!(":{}", listener.port)) {
+        listener.port = port;
+    }
+    Ok(format!("{scheme}://{}", listener.address()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_url_that_are_left_out_are_filled_in() {
+        let url = |text| member_url(text, true, 7).ok();
+        assert_eq!(url("a.example").as_deref(), Some("https://a.example:7"));
+        assert_eq!(url("http://[::1]:99/").as_deref(), Some("http://[::1]:99"));
+        for bad in ["", "amqp://a", "a:70000", "jo:secret@a"] {
+            assert_eq!(url(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The facts that a member tells of itself when it joins or connects, and whether two members can work together.
+
+use postroad_cluster::PROTOCOL;
+use postroad_config::{Config, SecurityMode};
+use postroad_durable::member::FORMAT;
+use serde::{Deserialize, Serialize};
+
+/// A member's facts. Later versions may add some.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Card {
+    /// The URL at which it is reached.
+    pub(crate) address: String,
+    /// The program's version, for operators.
+    pub(crate) version: String,
+    /// The versions of its letters and its records.
+    formats: (u8, u8),
+    /// Whether it asks clients for a login.
+    secure: bool,
+}
+
+/// Why another machine can't be a member beside this one.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Mismatch {
+    #[error(
+        "Postroad {} (formats {:?}) can't be in one cluster with Postroad {} (formats {:?}): install the same version",
+        .0[0].version, .0[0].formats, .0[1].version, .0[1].formats
+    )]
+    Version(Box<[Card; 2]>),
+    #[error(
+        "the member at {0} would let everybody in when it leads: give all members the same [security] and users"
+    )]
+    Open(String),
+    #[error(
+        "the member at {0} would get the cluster's messages without TLS: give its HTTP listener `tls = true`"
+    )]
+    Plain(String),
+}
+
+impl Card {
+    /// The card of this process.
+    pub(crate) fn new(config: &Config, address: String) -> Self {
+        let secure = config.security.mode != SecurityMode::Open;
+        Self { address, version: env!("CARGO_PKG_VERSION").to_owned(), formats: (PROTOCOL, FORMAT), secure }
+    }
+
+    /// Whether the others reach it with TLS.
+    pub(crate) fn has_tls(&self) -> bool {
+        self.address.starts_with("https://")
+    }
+
+    /// Checks that both can be members of one cluster.
+    pub(crate) fn check(&self, other: &Self) -> Result<(), Mismatch> {
+        let weaker = |is_strong: bool| if is_strong { other } else { self }.address.clone();
+        if self.formats != other.formats {
+            Err(Mismatch::Version(Box::new([other.clone(), self.clone()])))
+        } else if self.secure != other.secure {
+            Err(Mismatch::Open(weaker(self.secure)))
+        } else if self.has_tls() != other.has_tls() {
+            Err(Mismatch::Plain(weaker(self.has_tls())))
+        } else {
+            Ok(())
+        }
+    }
+}
