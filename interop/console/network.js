@@ -246,3 +246,20 @@ export async function startNetwork() {
   }
   return { sites, line, stop };
 }
+
+/** Starts the three members of one broker. They end with the test. */
+export async function startCluster(test) {
+  const members = [];
+  test.after(async () => {
+    members.forEach((member) => member.process?.kill('SIGKILL'));
+    await Promise.all(members.map((member) => member.ended));
+    members.forEach((member) => rmSync(member.folder, { recursive: true, force: true }));
+  });
+  while (members.length < 3) {
+    const member = new Site('lyon', await freePorts(2));
+    if (members.length) member.define(`[cluster]\njoin = ["${members[0].url}"]\n`);
+    members.push(member);
+    await member.start();
+  }
+  return members;
+}

@@ -1,6 +1,7 @@
 // Broker: what does this site do? And the list of queues and channels, which is the same for one broker and for all.
 import { askAll, query, useLive, usePath } from './api.js';
 import { age, bytes, clock, count, Fault, Head, html, Nothing, Panel, plural, Spark, State, to, tone } from './parts.js';
+import { Members } from './members.js';
 import { Alarms, linkState } from './network.js';
 import { useState } from './preact.js';
 
@@ -61,7 +62,7 @@ export function Broker({ name, network }) {
     <div class="figures"><${Figure} label="Taken in" value=${count(b.in_rate)} unit="/s" samples=${b.stored}/><${Figure} label="Given out" value=${count(b.out_rate)} unit="/s" samples=${b.delivered}/>
       <${Figure} label="Wait" value=${count(b.waits)} unit=${b.waits ? `oldest ${age(b.oldest_ms)}` : ''} samples=${b.waiting}/><${Figure} label="Dead letters" value=${count(b.dead_letters)} state=${b.dead_letters ? 'warn' : ''}/>
       <${Figure} label="Messages held" value=${count(b.messages)} unit=${bytes(b.message_bytes)}/></div>
-    <div class="cols wide"><div class="stack"><${Stores} brokers=${[name]}/>
+    <div class="cols wide"><div class="stack"><${Members} at=${name}/><${Stores} brokers=${[name]}/>
         <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>taken in</span><span class="state dim"><i class="stroke ink"></i>given out</span><span class="grow"></span><span class="faint">messages a second</span>`}><${Minutes} b=${b}/></${Panel}></div>
       <div class="stack"><${Alarms} alarms=${b.alarms} limit=${5}/>
         <${Panel} title="Links"><table><tbody>${b.links.map(l => { const bad = l.state !== 'running'; return html`<tr key=${l.name}><td><${State} state=${bad ? 'bad' : 'info'}><a href=${to.broker(l.to)}>${l.to}</a></${State}></td>

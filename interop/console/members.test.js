@@ -1,0 +1,25 @@
+// The members of a cluster in the console.
+
+import { test } from 'node:test';
+import { findChromium, openPage } from './browser.js';
+import { eventually, startCluster } from './network.js';
+
+const chromium = findChromium();
+const options = { skip: chromium ? false : 'this machine has no Chromium: install it, or name one in CHROMIUM' };
+
+test('the members are shown, a click hands over, and a silent one is an alarm', options, async (t) => {
+  const { browser, page } = await openPage(chromium);
+  t.after(() => browser.close());
+  const members = await startCluster(t);
+  const row = (member) => page.locator('section:has(h2:text("Members")) tr', { hasText: member.url });
+  const shows = (part, text) => eventually(text, async () => (await part.innerText()).includes(text));
+  await page.goto(`${members[2].url}/#/broker/lyon`);
+  await shows(page.locator('main'), '1 machine may fail');
+  const next = (await row(members[1]).innerText()).includes('leads') ? members[0] : members[1];
+  await row(next).getByRole('button', { name: 'Let it lead' }).click();
+  await row(next).getByRole('button', { name: 'Hand over' }).click();
+  await shows(row(next), 'leads');
+  next.process.kill('SIGKILL');
+  await shows(row(next), 'silent');
+  await shows(page.locator('main h1'), 'One member does not answer');
+});
