@@ -1,10 +1,13 @@
 """Fixtures: brokers of its own for each test, or for all tests of a file."""
 
 import contextlib
+import os
+import warnings
 
 import pytest
 
 from harness import Broker, Cluster
+from harness.machines import Machines
 from harness.network import Network
 
 
@@ -23,13 +26,13 @@ def brokers_in(folder, node):
     """Make and start brokers with chosen configurations; all are ended afterwards."""
     node.brokers = brokers = []
 
-    def make(config="", arguments=(), **options):
+    def make(config="", arguments=(), start=True, **options):
         own = folder / f"broker-{len(brokers)}"
         own.mkdir()
         broker = Broker(own, config, **options)
         broker.arguments += arguments
         brokers.append(broker)
-        return broker.start()
+        return broker.start() if start else broker
 
     yield make
     for broker in reversed(brokers):
@@ -84,6 +87,22 @@ def open_broker(make_broker):
 
 
 @pytest.fixture
-def make_cluster(make_broker):
-    """Make clusters of three members each."""
-    return lambda name="A", **options: Cluster(make_broker, name, **options)
+def machines(monkeypatch):
+    """Network namespaces, where this computer allows them."""
+    # No proxy leads there.
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    made = Machines()
+    if made.missing:
+        warnings.warn(f"all members run on 127.0.0.1: {made.missing}")
+    yield made
+    made.end()
+
+
+@pytest.fixture
+def make_cluster(machines, make_broker):
+    """Make clusters of three members, each on a machine of its own."""
+    def make(name="A", members=None, **options):
+        return Cluster(lambda words: make_broker(name=name, arguments=words, machine=machines.add(), **options), members)
+
+    return make

@@ -1,6 +1,5 @@
 """Clusters: one broker on three machines, whose leader is killed, as real clients see it."""
 
-import shutil
 import signal
 
 import pytest
@@ -98,6 +97,53 @@ def test_a_minority_hands_out_nothing(c):
     proves("CL-3")
 
 
+def test_a_leader_that_is_cut_off_with_its_clients_confirms_and_delivers_nothing(c, machines):
+    old, (one, other) = c.leader(), c.followers()
+    old.queues("q")
+    publish(old, "q", [1, 2], capability="queue")
+    sender, receiver = old.connect().sender("q"), old.connect().receiver("q")
+    for member in (one, other):
+        member.kill() if machines.missing else old.machine.cut(member.machine)
+    with pytest.raises((ConnectionError, Refused)):
+        sender.send("to the minority", durable=True)
+    with pytest.raises((ConnectionError, Refused)):
+        receiver.take(1)
+    eventually(lambda: "leads no more" in old.tail() and not old.ready() and old.api.call("GET", "queues").code, "NO_QUORUM")
+    if machines.missing:
+        # No line can be cut, so the two sides run one after the other.
+        old.kill()
+        one.launch()
+        other.start()
+    eventually(lambda: c.leader() is not old, True, 30)
+    publish(c.leader(), "q", [3], capability="queue")
+    if machines.missing:
+        old.start()
+    else:
+        for member in c.members:
+            member.machine.mend()
+    c.await_whole()
+    assert old.depth("q", "queues") == 3
+    assert old.connect().receiver("q").accept(3) == [1, 2, 3]
+
+
+def test_events_go_to_subscribers_in_a_cluster_and_come_from_one(c, machines, make_broker):
+    single, (one, other) = make_broker(name="S", machine=machines.add()), c.followers()
+    single.link(one, address=[member.url for member in c.members])
+    ways = (("inward", single, other), ("outward", other, single))
+    for channel, source, target in ways:
+        source.channels(channel, can_send=True)
+        target.channels(channel, can_receive=True)
+        target.object(channel, "desk")
+        eventually(lambda: [n["state"] for n in source.api.must("GET", "channels", channel, "interest")["neighbours"]], ["forwarding"])
+        publish(source, channel, range(100))
+    c.kill_leader()
+    for channel, source, target in ways:
+        publish(source, channel, range(100, 200))
+        assert target.connect().receiver(f"{channel}::desk").accept(200) == list(range(200))
+        assert target.depth(channel) == 200
+    proves("joins:I20")
+
+
 def test_clusters_are_joined_as_brokers_are(make_cluster):
     x, y = make_cluster("X"), make_cluster("Y")
     at_x, at_y = x.followers()[0], y.followers()[0]
@@ -110,6 +156,8 @@ def test_clusters_are_joined_as_brokers_are(make_cluster):
     at_x.api.must("PUT", "links", "Y", body=body)
     at_y.api.must("PUT", "links", "X", body={"to": "X", "initiate": "never"})
     eventually(lambda: at_x.link_state("Y"), "running", 30)
+    at_y.channels("theirs")
+    assert at_x.api.call("POST", "joins", body={"source": "theirs", "destination": "orders@Y"}).code == "JOIN_SOURCE_NOT_FOUND"
     join = at_x.join("orders", "orders@Y")
     publish(at_x, "orders", range(1, 201))
     x.kill_leader()
@@ -126,21 +174,19 @@ def test_clusters_are_joined_as_brokers_are(make_cluster):
     proves("joins:C1", "joins:C3", "joins:C4", "ICJ-1", "ICJ-2", "ICJ-5")
 
 
-def test_machines_come_and_go_under_load(c):
+def test_machines_come_and_go(c):
     one, other = c.followers()
     one.queues("q", publisher_dedupe="message-id")
     publish(one, "q", range(100), capability="queue")
     # Handed over on purpose: nobody waits for an election.
-    number = next(m["member"] for m in c.listed() if str(other.http_port) in m["address"])
+    number = c.shown(other)["member"]
     assert one.cli("member", "lead", str(number)).returncode == 0
     eventually(lambda: c.leader() is other)
+    c.await_whole()
     publish(one, "q", range(100, 200), capability="queue")
     # A disk is lost: the machine joins anew at its address, as another member.
     one.kill()
-    shutil.rmtree(one.data)
-    one.arguments = ["--join", f"127.0.0.1:{other.http_port}"]
-    one.start()
-    eventually(lambda: sorted(m["role"] for m in c.listed()), ["leader", "voter", "voter"], 30)
+    c.replace(one)
     assert len(c.listed()) == 3 and number in [m["member"] for m in c.listed()]
     publish(one, "q", range(200, 300), capability="queue")
     c.kill_leader()

@@ -10,6 +10,7 @@ import time
 import urllib.error
 
 from harness.client import Client
+from harness.machines import Machine
 from harness.rest import Rest
 from harness.waiting import eventually
 
@@ -23,14 +24,15 @@ SEGMENT_SIZE = "8MiB"
 class Broker:
     """Started with `start`, used through `api` (REST), `connect` (AMQP) and the short names below."""
 
-    def __init__(self, folder, config="", auto_create=False, broker="", name="A"):
+    def __init__(self, folder, config="", auto_create=False, broker="", name="A", machine=Machine()):
+        self.machine = machine
         self.folder = pathlib.Path(folder)
         self.name = name
         self.data = self.folder / "data"
         self.log = self.folder / "broker.log"
         self.config = self.folder / "broker.toml"
         self.amqp_port, self.http_port, self.mqtt_port, self.stomp_port = free_ports(4)
-        self.api = Rest(self.http_port)
+        self.api = Rest(self.http_port, machine.host)
         self.process = None
         self.clients = []
         self.looks = 0
@@ -42,10 +44,10 @@ class Broker:
         creating = "[auto_create]\nenabled = true\n" if auto_create else ""
         self.config.write_text(
             f'[broker]\nname = "{self.name}"\n{broker}\n{creating}[storage]\nsegment_size = "{SEGMENT_SIZE}"\n'
-            f'\n[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{self.amqp_port}"\n'
-            f'\n[[listener]]\nprotocol = "mqtt"\naddress = "127.0.0.1:{self.mqtt_port}"\n'
-            f'\n[[listener]]\nprotocol = "stomp"\naddress = "127.0.0.1:{self.stomp_port}"\n'
-            f'\n[[listener]]\nprotocol = "http"\naddress = "127.0.0.1:{self.http_port}"\n\n{config}\n'
+            f'\n[[listener]]\nprotocol = "amqp"\naddress = "{self.machine.host}:{self.amqp_port}"\n'
+            f'\n[[listener]]\nprotocol = "mqtt"\naddress = "{self.machine.host}:{self.mqtt_port}"\n'
+            f'\n[[listener]]\nprotocol = "stomp"\naddress = "{self.machine.host}:{self.stomp_port}"\n'
+            f'\n[[listener]]\nprotocol = "http"\naddress = "{self.machine.host}:{self.http_port}"\n\n{config}\n'
         )
 
     # The process.
@@ -57,9 +59,10 @@ class Broker:
 
     def launch(self):
         """Start it."""
+        serve = [*self.machine.prefix, BINARY, "serve", *(["--allow-open-remote"] if self.machine.prefix else [])]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                [BINARY, "serve", "--config", str(self.config), "--data-dir", str(self.data), *self.arguments],
+                [*serve, "--config", str(self.config), "--data-dir", str(self.data), *self.arguments],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder,
             )
 
@@ -114,7 +117,7 @@ class Broker:
 
     def connect(self, container=None, **options):
         """An AMQP connection; it is dropped when the test ends."""
-        client = Client(self.amqp_port, container, **options)
+        client = Client(self.amqp_port, container, host=self.machine.host, **options)
         self.clients.append(client)
         return client
 
@@ -126,7 +129,7 @@ class Broker:
 
     def cli(self, *arguments):
         """Run the command line against this broker."""
-        environment = {**os.environ, "POSTROAD_URL": f"http://127.0.0.1:{self.http_port}"}
+        environment = {**os.environ, "POSTROAD_URL": f"http://{self.machine.host}:{self.http_port}"}
         return subprocess.run(
             [BINARY, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, env=environment
         )
@@ -166,7 +169,7 @@ class Broker:
     @property
     def url(self):
         """Where it listens for clients and brokers."""
-        return f"amqp://127.0.0.1:{self.amqp_port}"
+        return f"amqp://{self.machine.host}:{self.amqp_port}"
 
     def join(self, source, destination, name=None, **settings):
         """Define a join; its name."""
@@ -209,7 +212,7 @@ class Broker:
         self.looks += 1
         name = f"look-{self.looks}"
         self.object(channel, name, start_event_id=0, persistent=False)
-        with Client(self.amqp_port) as client:
+        with Client(self.amqp_port, host=self.machine.host) as client:
             messages = client.receiver(f"{channel}::{name}").drain(5000)
             client.close()
         self.api.must("DELETE", "channels", channel, "named-objects", name, query="?force=true")

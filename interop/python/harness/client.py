@@ -35,8 +35,8 @@ class Client:
     """One connection with one session."""
 
     def __init__(self, port, container=None, user=None, password=None, desired=(), max_frame=None, idle_s=None,
-                 channel_max=None, properties=None, open_now=True, tls=None):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
+                 channel_max=None, properties=None, open_now=True, tls=None, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=PATIENCE_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")

@@ -1,5 +1,6 @@
 """A cluster: one broker on three members, each a process with a folder and ports of its own."""
 
+import shutil
 import urllib.error
 
 from harness.waiting import eventually
@@ -10,13 +11,28 @@ FAILOVER_S = 30.0
 class Cluster:
     """The first member is a broker of its own that the two others join."""
 
-    def __init__(self, make_broker, name="A", **options):
-        first = make_broker(name=name, **options)
-        self.members = [first]
-        for _ in range(2):
-            joining = [f"127.0.0.1:{first.http_port}"]
-            self.members.append(make_broker(name=name, arguments=["--join", *joining], **options))
-        eventually(lambda: sorted(m["role"] for m in self.listed()), ["leader", "voter", "voter"], FAILOVER_S)
+    def __init__(self, make_member, members=None):
+        self.members = members or [make_member([])]
+        while len(self.members) < 3:
+            self.members.append(make_member(["--join", self.members[0].api.root]))
+        self.await_whole()
+
+    def await_whole(self):
+        """Waits until all three vote and have everything."""
+        def roles():
+            return sorted(m["role"] for m in self.listed() if m["reached"] and m["behind"] == 0)
+
+        eventually(roles, ["leader", "voter", "voter"], FAILOVER_S)
+
+    def shown(self, member):
+        """A member's line in the list."""
+        return next((m for m in self.listed() if m["address"] == member.api.root), {})
+
+    def replace(self, member):
+        """A member that does not run loses its disk, and joins anew."""
+        shutil.rmtree(member.data)
+        member.arguments = ["--join", self.leader().api.root]
+        self.come_back(member)
 
     def listed(self):
         """The members, as the first that answers lists them."""
@@ -33,7 +49,7 @@ class Cluster:
         """The member that leads."""
         def look():
             urls = [m["address"] for m in self.listed() if m["role"] == "leader" and m["reached"]]
-            found.extend(m for m in self.members if f"http://127.0.0.1:{m.http_port}" in urls)
+            found.extend(m for m in self.members if m.api.root in urls)
             return bool(found)
 
         found = []
@@ -50,10 +66,10 @@ class Cluster:
         killed = self.leader()
         killed.kill()
         eventually(lambda: self.leader() is not killed and self.leader().ready(), True, FAILOVER_S)
+        eventually(lambda: all(m.api.raw("GET", "/api/v1/members").status == 200 for m in self.members if m.process.poll() is None))
         return killed
 
     def come_back(self, member):
         """Starts a member again, and waits until it has everything."""
         member.start()
-        address = f"http://127.0.0.1:{member.http_port}"
-        eventually(lambda: [m["behind"] for m in self.listed() if m["reached"] and m["address"] == address], [0], FAILOVER_S)
+        self.await_whole()

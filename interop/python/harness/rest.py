@@ -36,8 +36,9 @@ class RestRefused(AssertionError):
 class Rest:
     """Calls below `/api/v1`; paths are given as segments, which are percent-encoded here. `login` is name and password."""
 
-    def __init__(self, port):
-        self.root = f"http://127.0.0.1:{port}"
+    def __init__(self, port, host="127.0.0.1"):
+        self.root = f"http://{host}:{port}"
+        self.tls = None
         self.login = None
 
     def call(self, method, *segments, body=None, query=""):
@@ -55,7 +56,7 @@ class Rest:
             user = base64.b64encode(":".join(self.login).encode()).decode()
             request.add_header("Authorization", f"Basic {user}")
         try:
-            with urllib.request.urlopen(request, timeout=30) as response:
+            with urllib.request.urlopen(request, timeout=30, context=self.tls) as response:
                 return Answer(response.status, response.headers, _decode(response.read()))
         except urllib.error.HTTPError as error:
             with error:
