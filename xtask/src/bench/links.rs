@@ -232,7 +232,7 @@ fn link(bench: &Bench, from: &Running, port: u16, name: &str) -> Result<(), Stri
 }
 
 /// An operator's command at a broker; what it prints.
-fn operate(bench: &Bench, broker: &Running, words: &[&str]) -> Result<String, String> {
+pub(super) fn operate(bench: &Bench, broker: &Running, words: &[&str]) -> Result<String, String> {
     let http = broker.http.ok_or("the broker has no address for operators")?;
     let mut command = Command::new(&bench.programs.postroad);
     run::output(command.args(words).args(["--url", &format!("http://127.0.0.1:{http}")]))

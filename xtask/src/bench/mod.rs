@@ -5,6 +5,7 @@
 //! before the next one starts.
 
 mod artemis;
+mod cluster;
 mod disk;
 mod joins;
 mod lines;
@@ -33,7 +34,7 @@ use table::Row;
 const USAGE: &str = "say `cargo xtask bench [compare] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 3] = ["joins", "links", "store"];
+const OTHER_LINES: [&str; 4] = ["cluster", "joins", "links", "store"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -113,7 +114,11 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     );
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
-    let peers = if options.compare { peers::install(workspace, only_links)? } else { Vec::new() };
+    let peers = if options.compare && options.only != ["cluster"] {
+        peers::install(workspace, only_links)?
+    } else {
+        Vec::new()
+    };
     let bench = Bench {
         forwarder: Limit { programs: programs.clone(), joined: false },
         joined: Limit { programs: programs.clone(), joined: true },
@@ -201,6 +206,9 @@ impl Bench {
         }
         if options.wants("links") {
             rows.extend(links::measure(self)?);
+        }
+        if options.wants("cluster") {
+            rows.extend(cluster::measure(self, options.compare)?);
         }
         if options.wants("store") {
             rows.extend(stores::measure(self)?);

@@ -132,6 +132,11 @@ pub(crate) struct Postroad {
 impl Postroad {
     /// Starts it as the broker of this name.
     pub(crate) fn start_named(&self, data: &Path, name: &str) -> Result<Running, String> {
+        self.start_with(data, name, &[])
+    }
+
+    /// The same with further options of `postroad serve`.
+    pub(crate) fn start_with(&self, data: &Path, name: &str, options: &[String]) -> Result<Running, String> {
         let (amqp, http) = (free_port()?, free_port()?);
         let template = self.programs.settings.join("postroad.toml");
         let text = std::fs::read_to_string(&template).map_err(|e| format!("{}: {e}", template.display()))?;
@@ -143,7 +148,7 @@ impl Postroad {
         let config = data.join("postroad.toml");
         std::fs::write(&config, text).map_err(|e| format!("{}: {e}", config.display()))?;
         let mut command = Command::new(&self.programs.postroad);
-        command.args(["serve", "--config"]).arg(&config).env_remove("POSTROAD_LOG");
+        command.args(["serve", "--config"]).arg(&config).args(options).env_remove("POSTROAD_LOG");
         let mut running = Running::plain(Process::start("postroad", &mut command, data)?, amqp)?;
         running.http = Some(http);
         Ok(running)
