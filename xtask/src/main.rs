@@ -41,9 +41,11 @@ usage: cargo xtask COMMAND
                     three linked brokers killed, and the lines between them cut; 100 rounds by default
   soak mesh [--rounds N] [--seed N] [--release]
                     the same for six brokers whose clients move about
-  sim [--links] [--seed N] [--operations N] [--runs N]
+  soak cluster [--rounds N] [--seed N] [--release]
+                    three members killed, paused, cut off, restarted and replaced; 300 rounds by default
+  sim [--links|--cluster] [--seed N] [--operations N] [--runs N]
                     the simulator: random histories with crashes, every promise checked at every step; with
-                    `--links` of two linked brokers
+                    `--links` of two linked brokers, with `--cluster` of three members
   bench [compare] [--quick] [--data-dir DIR] [--only LINE]…
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
   instructions [--bless]

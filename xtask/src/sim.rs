@@ -6,7 +6,13 @@ use crate::report::{Report, Runner};
 use crate::run::status;
 
 /// What `ci --long` simulates.
-const LONG: &[&str] = &["--runs 500", "--links --runs 500", "--three --runs 500", "--topics --runs 500"];
+const LONG: &[&str] = &[
+    "--runs 500",
+    "--links --runs 500",
+    "--three --runs 500",
+    "--topics --runs 500",
+    "--cluster --runs 500",
+];
 
 /// Many histories of every kind, and the networks of a thousand brokers, which only a release build has (5 GB of memory).
 pub(crate) fn long(report: &mut Report) -> Result<(), String> {

@@ -7,18 +7,23 @@ use crate::run;
 use crate::workspace::Workspace;
 
 /// What `ci` runs: few rounds, and always the same seeds.
-const IN_CI: [[&str; 5]; 4] = [
+const IN_CI: [[&str; 5]; 5] = [
     ["kill", "--rounds", "5", "--seed", "1"],
     ["kill", "--rounds", "5", "--seed", "2"],
     ["links", "--rounds", "20", "--seed", "1"],
     ["mesh", "--rounds", "10", "--seed", "1"],
+    ["cluster", "--rounds", "10", "--seed", "1"],
 ];
 
 /// What `ci --long` runs, with new seeds each time. The mesh takes more than ten minutes.
-const LONG: &[[&str; 3]] =
-    &[["kill", "--rounds", "100"], ["links", "--rounds", "100"], ["mesh", "--rounds", "800"]];
+const LONG: &[[&str; 3]] = &[
+    ["kill", "--rounds", "100"],
+    ["links", "--rounds", "100"],
+    ["mesh", "--rounds", "800"],
+    ["cluster", "--rounds", "300"],
+];
 
-/// `soak kill|links|mesh [--rounds N] [--seed N] [--keep-data] [--release]`: builds the broker and the program that soaks it, and
+/// `soak kill|links|mesh|cluster [--rounds N] [--seed N] [--keep-data] [--release]`: builds the broker and the program that soaks it, and
 /// hands the arguments on to that.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Report) -> Result<(), String> {
     let release = arguments.iter().any(|argument| argument == "--release");

@@ -1,6 +1,12 @@
 //! One life of the broker: the durable engine, driven as the server's engine loop drives it, but stepwise: every
 //! turn, write, sync and segment made ready is a call of its own, in an order that the seed chooses.
 
+mod leader;
+mod sabotage;
+
+pub(crate) use leader::Term;
+pub use sabotage::Sabotage;
+
 use crate::check::recovery::hash;
 use crate::random::Random;
 use bytes::Bytes;
@@ -8,12 +14,12 @@ use postroad_durable::{
     Dial, DurableEngine, DurableError, OpenError, Opened, Setup, StopMark, Use, read_messages,
 };
 use postroad_engine::admin::{Request, Response};
-use postroad_engine::{Command, ConnId, Effect, Engine, Loaded, Now, Settlement, Step, StepBytes, Wanted};
+use postroad_engine::{Command, ConnId, Effect, Engine, Loaded, Now, Step, StepBytes, Wanted};
 use postroad_journal::{Batch, BatchWriter, Error, Keeper, Lsn, MemDisk, Options, Reader, Stop, Work};
-use postroad_model::definition::Definition;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
-use postroad_record::{Record, Removal};
+use postroad_record::Record;
+use sabotage::{sabotage_command, sabotage_step};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -41,34 +47,6 @@ pub struct Start {
     pub stop: Stop,
 }
 
-/// Bugs that can be put back on purpose, to see that they are found.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Sabotage {
-    /// None.
-    #[default]
-    None,
-    /// What is written counts as durable before it is synced.
-    EarlyEffects,
-    /// Sent marks are left out of the journal.
-    NoSentMark,
-    /// Messages that were given to a neighbour are free as soon as the connection is cut.
-    FreedAtCut,
-    /// Messages on an old connection of a link are taken although there is a new one.
-    OldLineKept,
-    /// A flow reserves a block of numbers, and takes them all for given after a start.
-    NumbersInBlocks,
-    /// What a commit takes from queues is recorded a step after what it puts there.
-    SplitCommit,
-    /// The position of a shared object is recorded without the event that it passed.
-    NoCopies,
-    /// What is accepted in a transaction is free for others.
-    FreeEnlisted,
-    /// What is sent in a transaction is stored at once, and a refusal does not spoil the commit.
-    EarlySends,
-    /// Authority entries are left out of the journal.
-    ForgottenRights,
-}
-
 /// How a broker is set up.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -80,6 +58,20 @@ pub struct Config {
     pub sabotage: Sabotage,
     /// The time of the start, in wall-clock milliseconds.
     pub started: u64,
+}
+
+impl Config {
+    pub(crate) fn setup(&self, seed: u64) -> Setup {
+        Setup {
+            broker: self.settings.clone(),
+            // A piece of a checkpoint may be larger than a megabyte by one message.
+            journal: Options { max_payload: 2 << 20, ..Options::small() },
+            checkpoint_every: self.checkpoint_every,
+            seed: entropy(seed),
+            started: self.started,
+            twin: Some(seed),
+        }
+    }
 }
 
 /// A running broker.
@@ -120,6 +112,10 @@ pub struct Broker {
     sabotage: Sabotage,
     /// Records that sabotage keeps for the next step.
     late: Vec<Record>,
+    /// Present if it leads a cluster.
+    pub(crate) term: Option<Term>,
+    /// Steps of this life before the last checkpoint, and the bytes of all messages then.
+    pub(crate) held_at_checkpoint: Option<(u64, u64)>,
 }
 
 /// A checkpoint that was made.
@@ -137,20 +133,21 @@ impl Broker {
     /// # Errors
     /// What the journal says, or that a step can't be read.
     pub fn start(disk: &MemDisk, config: &Config, seed: u64) -> Result<(Self, Start), StartError> {
-        let setup = Setup {
-            broker: config.settings.clone(),
-            // A piece of a checkpoint may be larger than a megabyte by one message.
-            journal: Options { max_payload: 2 << 20, ..Options::small() },
-            checkpoint_every: config.checkpoint_every,
-            seed: entropy(seed),
-            started: config.started,
-            twin: Some(seed),
-        };
         let mut frames = Vec::new();
         let see = |frame: postroad_durable::Frame<'_>| frames.push((frame.used, frame.payload.to_vec()));
-        let opened = postroad_durable::open(Arc::new(disk.clone()), setup, see)?;
+        let opened = postroad_durable::open(Arc::new(disk.clone()), config.setup(seed), see)?;
         let Opened { engine, writer, keeper, reader, recovered } = opened;
-        let mut broker = Self {
+        let mut broker = Self::over(engine, (writer, keeper, reader), config.sabotage);
+        broker.flush()?;
+        Ok((broker, Start { frames, stop: recovered.stop }))
+    }
+
+    fn over(
+        engine: DurableEngine<()>,
+        (writer, keeper, reader): (BatchWriter, Keeper, Reader),
+        sabotage: Sabotage,
+    ) -> Self {
+        Self {
             engine,
             writer,
             keeper,
@@ -170,11 +167,11 @@ impl Broker {
             checkpoint: None,
             no_space: false,
             steps: 0,
-            sabotage: config.sabotage,
+            sabotage,
+            term: None,
+            held_at_checkpoint: None,
             late: Vec::new(),
-        };
-        broker.flush()?;
-        Ok((broker, Start { frames, stop: recovered.stop }))
+        }
     }
 
     /// The engine, to look at.
@@ -268,6 +265,7 @@ impl Broker {
         if self.engine.checkpoints() > before {
             let mut bytes = Vec::new();
             self.engine.engine().snapshot(&mut |piece| bytes.extend_from_slice(piece));
+            self.held_at_checkpoint = Some((self.steps, self.engine().message_bytes()));
             self.checkpoint = Some(Made { hash: hash(&bytes), steps: self.steps });
         }
     }
@@ -276,6 +274,10 @@ impl Broker {
     fn pass_on(&mut self) {
         self.batches.extend(self.engine.take_batch());
         self.loads.extend(self.engine.take_loads());
+        self.note_entries();
+        if !self.may_tell() {
+            return;
+        }
         self.dials.extend(self.engine.take_dials());
         let ready = &mut self.ready;
         self.engine.send_ready(|conn, (), effects| ready.push((conn, effects)));
@@ -408,14 +410,18 @@ impl Broker {
 
     /// Steps of this life that are durable.
     #[must_use]
-    pub const fn durable(&self) -> u64 {
-        self.durable.0
+    pub fn durable(&self) -> u64 {
+        self.term.as_ref().map_or(self.durable.0, |term| term.safe)
     }
 
     /// Whether nothing waits: no input, no frame, no effect.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.inbox.is_empty() && self.loads.is_empty() && self.engine.is_idle()
+        self.inbox.is_empty()
+            && self.loads.is_empty()
+            && self.engine.is_idle()
+            && self.engine.is_safe()
+            && self.may_tell()
     }
 
     /// Makes the checkpoint that an orderly end makes, if it is worth it.
@@ -484,69 +490,6 @@ impl From<OpenError> for StartError {
 impl From<DurableError> for StartError {
     fn from(error: DurableError) -> Self {
         Self::DurableEngine(error)
-    }
-}
-
-/// Does to a command what a bug would do.
-fn sabotage_command(sabotage: Sabotage, command: &mut Command) {
-    match (sabotage, command) {
-        (Sabotage::FreeEnlisted, Command::Settle { outcome, txn: txn @ Some(_), .. }) => {
-            *txn = None;
-            *outcome = Settlement::Released;
-        }
-        (Sabotage::EarlySends, Command::Publish { txn, .. }) => *txn = None,
-        _ => {}
-    }
-}
-
-/// Does to the records of a step what a bug would do. `late` are those that were kept for it.
-fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mut Vec<Record>) {
-    let is_of_records = matches!(
-        sabotage,
-        Sabotage::NoSentMark
-            | Sabotage::SplitCommit
-            | Sabotage::NoCopies
-            | Sabotage::ForgottenRights
-            | Sabotage::NumbersInBlocks
-    );
-    if !is_of_records {
-        return;
-    }
-    let mut records = postroad_record::decode_step(payload).unwrap_or_default();
-    match sabotage {
-        Sabotage::NoSentMark => records.retain(|record| !matches!(record, Record::Sent { .. })),
-        Sabotage::ForgottenRights => records
-            .retain(|record| !matches!(record, Record::Defined { definition: Definition::Authority(_), .. })),
-        Sabotage::NumbersInBlocks => {
-            for record in &mut records {
-                if let Record::FlowMade { sent, .. } = record {
-                    *sent += 100;
-                }
-            }
-        }
-        Sabotage::SplitCommit => {
-            let puts = records.iter().any(|record| matches!(record, Record::Stored { .. }));
-            let is_take = |record: &Record| matches!(record, Record::Removed { why: Removal::Consumed, .. });
-            let (now, later) = records.into_iter().partition(|record| !(puts && is_take(record)));
-            records = now;
-            records.extend(std::mem::replace(late, later));
-        }
-        _ => {
-            let moved: Vec<u64> = records.iter().filter_map(passed).collect();
-            let is_copy =
-                |record: &Record| matches!(record, Record::Stored { event, .. } if moved.contains(&event.id));
-            records.retain(|record| !is_copy(record));
-        }
-    }
-    payload.clear();
-    records.iter().for_each(|record| postroad_record::append(record, payload));
-}
-
-/// The event behind which a named object stands now.
-fn passed(record: &Record) -> Option<u64> {
-    match record {
-        Record::ObjectMoved { low, .. } => low.checked_sub(1),
-        _ => None,
     }
 }
 

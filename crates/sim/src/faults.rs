@@ -10,6 +10,9 @@ use postroad_journal::{Disk, MemFault};
 /// # Errors
 /// A broken promise.
 pub fn strike(world: &mut World) -> Result<(), Violation> {
+    if world.cluster.is_some() {
+        return crate::cluster::faults::strike(world);
+    }
     match world.random.below(16) {
         0 => world.crash(),
         1 => world.stop(),
@@ -64,7 +67,7 @@ fn fill(world: &mut World) {
 }
 
 /// The wall clock jumps, back or ahead; the other one goes on.
-fn jump(world: &mut World) {
+pub(crate) fn jump(world: &mut World) {
     let by = world.random.range(1, 20_000);
     let back = world.random.one_in(2);
     world.now.wall = if back { world.now.wall.saturating_sub(by) } else { world.now.wall + by };

@@ -12,6 +12,7 @@
 //!   promise; `run` is a run from a seed.
 //!
 //! `network` is a world of its own: two such brokers with links between them, whose lines are cut, stall and bring old bytes.
+//! `cluster` puts three members in the place of the one broker.
 //! `topics` is another one: users publish to topics and subscribe to filters, while their rights change.
 //!
 //! Beside the engine runs a twin whose hash tables get other seeds again and again, and whose output is taken in other
@@ -26,6 +27,7 @@ pub mod broker;
 pub mod catalogue;
 pub mod check;
 pub mod client;
+mod cluster;
 pub mod end;
 pub mod engine_time;
 pub mod faults;

@@ -28,6 +28,9 @@ pub struct Folder {
 impl World {
     /// Starts the broker on what is on the disk, and checks what came back.
     pub(crate) fn start(&mut self) -> Result<(), Violation> {
+        if self.cluster.is_some() {
+            return crate::cluster::failover::restart(self);
+        }
         self.start_on(false)
     }
 
@@ -57,6 +60,14 @@ impl World {
 
     pub(crate) fn resume(&mut self, broker: Broker, start: &Start) -> Result<(), Violation> {
         let steps = recovery::check_start(&self.written, self.before, &self.checkpoints, &start.frames)?;
+        self.last_stop = Some(start.stop);
+        self.tally.checkpoints += u64::from(start.frames.iter().any(|(used, _)| *used == Use::Checkpoint));
+        self.note(|| format!("the broker starts ({:?}, {steps} steps)", start.stop));
+        self.go_on(broker, steps)
+    }
+
+    /// Goes on with a broker that has the first steps of all that were written.
+    pub(crate) fn go_on(&mut self, broker: Broker, steps: usize) -> Result<(), Violation> {
         if steps < self.written.len() || self.ledger.steps != steps as u64 || self.lives == 1 {
             self.written.truncate(steps);
             self.checkpoints.retain(|(_, before)| *before <= steps as u64);
@@ -71,10 +82,7 @@ impl World {
             self.ledger = ledger;
         }
         self.order.forget();
-        self.last_stop = Some(start.stop);
         self.before = self.written.len() as u64;
-        self.tally.checkpoints += u64::from(start.frames.iter().any(|(used, _)| *used == Use::Checkpoint));
-        self.note(|| format!("the broker starts ({:?}, {steps} steps)", start.stop));
         self.broker = Some(broker);
         let now = self.now;
         // Before its first own step, it is exactly what was read back.

@@ -4,7 +4,7 @@ use crate::broker::{Input, Sabotage};
 use crate::catalogue::Catalogue;
 use crate::check::Violation;
 use crate::world::{Tally, World};
-use crate::{faults, healing, workload};
+use crate::{cluster, faults, healing, workload};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Clients of a run.
@@ -44,14 +44,27 @@ pub struct Outcome {
 /// Runs a plan. A run that breaks a promise is run again with a trace.
 #[must_use]
 pub fn run(plan: &Plan) -> Outcome {
-    let outcome = guarded(plan, 0);
-    if outcome.violation.is_none() { outcome } else { guarded(plan, plan.trace) }
+    traced(plan, alone)
+}
+
+/// Runs a plan on a cluster of three members.
+#[must_use]
+pub fn run_cluster(plan: &Plan) -> Outcome {
+    traced(plan, clustered)
+}
+
+/// What happens in a world whose first definitions are made.
+type History = fn(&Plan, &mut World, &mut Catalogue) -> Result<(), Violation>;
+
+fn traced(plan: &Plan, history: History) -> Outcome {
+    let outcome = guarded(plan, history, 0);
+    if outcome.violation.is_none() || plan.trace == 0 { outcome } else { guarded(plan, history, plan.trace) }
 }
 
 /// A run in which a panic is a broken promise as well.
-fn guarded(plan: &Plan, trace: usize) -> Outcome {
+fn guarded(plan: &Plan, history: History, trace: usize) -> Outcome {
     let mut world = None;
-    let result = caught(|| attempt(plan, trace, &mut world));
+    let result = caught(|| attempt(plan, history, trace, &mut world));
     let (mut tally, mut digest, mut lines) = (Tally::default(), 0, Vec::new());
     if let Some(world) = &world {
         (tally, digest, lines) = (world.tally, world.digest, world.trace());
@@ -70,17 +83,32 @@ pub(crate) fn caught(attempt: impl FnOnce() -> Result<(), Violation>) -> Result<
     })
 }
 
-fn attempt(plan: &Plan, trace: usize, place: &mut Option<World>) -> Result<(), Violation> {
+fn attempt(plan: &Plan, history: History, trace: usize, place: &mut Option<World>) -> Result<(), Violation> {
     let world = place.insert(World::new(plan.seed, SEATS, plan.sabotage, trace)?);
     world.transactions = plan.transactions;
     let mut names = Catalogue::default();
     names.has_shared = plan.transactions;
-    chaos(plan, world, &mut names)?;
+    define(world, &mut names);
+    history(plan, world, &mut names)
+}
+
+fn alone(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<(), Violation> {
+    chaos(plan, world, names)?;
     healing::heal(world)
 }
 
+/// A cluster grows out of a broker that has messages.
+fn clustered(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<(), Violation> {
+    chaos(&Plan { calm: true, operations: plan.operations / 10, ..*plan }, world, names)?;
+    cluster::failover::found(world)?;
+    chaos(plan, world, names)?;
+    cluster::same::check(world)?;
+    cluster::faults::end_all(world)?;
+    healing::heal(world)?;
+    cluster::same::check(world)
+}
+
 fn chaos(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<(), Violation> {
-    define(world, names);
     while world.tally.operations < plan.operations {
         match world.random.below(100) {
             0..=34 => workload::operate(world, names),
@@ -101,7 +129,9 @@ fn chaos(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<(), Vi
                 world.now.mono += ms;
                 world.now.wall += ms;
             }
-            _ if !plan.calm && world.random.one_in(4) => faults::strike(world)?,
+            _ if !plan.calm && world.random.one_in(if world.cluster.is_some() { 2 } else { 4 }) => {
+                faults::strike(world)?;
+            }
             _ => {}
         }
     }

@@ -164,6 +164,33 @@ fn the_same_seed_gives_linked_brokers_the_same_history() {
 }
 
 #[test]
+fn a_cluster_keeps_the_promises_of_one_broker() {
+    let mut confirmed = 0;
+    for seed in 1..=6 {
+        let outcome = crate::run::run_cluster(&Plan { seed, operations: 800, ..SHARING });
+        if let Some((violation, trace)) = outcome.violation {
+            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
+        }
+        confirmed += outcome.tally.confirmed;
+    }
+    assert!(confirmed > 200, "only {confirmed} messages were confirmed");
+}
+
+#[test]
+fn each_rule_of_clusters_that_is_taken_away_is_found() {
+    use Sabotage::{
+        EarlyLeader, ForgetfulMember, HastyFollower, NoLease, NoSwept, OwnDisk, UnsafeCheckpoint,
+    };
+    for sabotage in [EarlyLeader, OwnDisk, UnsafeCheckpoint, NoLease, ForgetfulMember, HastyFollower, NoSwept]
+    {
+        let run = |seed, sabotage| {
+            crate::run::run_cluster(&Plan { seed, sabotage, operations: 1_000, trace: 0, ..SHARING })
+        };
+        assert!((1..=60).any(|seed| run(seed, sabotage).violation.is_some()), "{sabotage:?} is never found");
+    }
+}
+
+#[test]
 fn listeners_get_what_they_may_have_and_nothing_else() {
     let mut delivered = 0;
     for seed in 1..=12 {

@@ -7,6 +7,7 @@ use crate::check::order::Order;
 use crate::check::recovery::Checkpoints;
 use crate::check::{View, Violation, check_record, recovery};
 use crate::client::Client;
+use crate::cluster::{Cluster, failover};
 use crate::engine_time::EngineTime;
 use crate::ledger::Ledger;
 use crate::life::Folder;
@@ -80,7 +81,9 @@ pub struct World {
     /// Clients use transactions, and share named objects.
     pub transactions: bool,
     pub(crate) order: Order,
-    identities: Identities,
+    pub(crate) identities: Identities,
+    /// The other machines, if the broker is a cluster.
+    pub(crate) cluster: Option<Box<Cluster>>,
     /// Folders that are not in use: backups, and what a backup was put in place of.
     pub(crate) shelf: Vec<Folder>,
     /// The time inside the engine.
@@ -140,6 +143,7 @@ impl World {
             transactions: false,
             order: Order::default(),
             identities: Identities::default(),
+            cluster: None,
             shelf: Vec::new(),
             latest: EngineTime::default(),
             written: Vec::new(),
@@ -204,6 +208,7 @@ impl World {
     /// # Errors
     /// A broken promise.
     pub fn disk_work(&mut self) -> Result<bool, Violation> {
+        failover::stir(self)?;
         let Some(broker) = &mut self.broker else { return Ok(false) };
         match broker.disk_work(&mut self.random) {
             Ok(worked) => self.after_turn().map(|()| worked),
@@ -216,6 +221,7 @@ impl World {
     /// # Errors
     /// A broken promise.
     pub fn disk_idle(&mut self) -> Result<(), Violation> {
+        failover::stir(self)?;
         let Some(broker) = &mut self.broker else { return Ok(()) };
         match broker.disk_idle() {
             Ok(()) => self.after_turn(),
@@ -225,6 +231,7 @@ impl World {
 
     /// Checks the steps that were made, and hands out the effects that may be performed.
     pub(crate) fn after_turn(&mut self) -> Result<(), Violation> {
+        failover::watch(self);
         let Some(broker) = &mut self.broker else { return Ok(()) };
         if let Some(text) = broker.difference() {
             return Err(Violation::new("twin run", text));

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use postroad_client::{ConnectOptions, Url};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::books::Violation;
 
@@ -118,12 +119,53 @@ address = "{http}"
     /// # Errors
     /// [`Violation`] if it had ended before by itself.
     pub(crate) fn kill(&mut self) -> Result<(), Violation> {
-        if let Some(status) = self.exit_status() {
-            return Err(self.failed(&format!("ended by itself ({status})")));
-        }
+        self.check_running()?;
         let Some(mut child) = self.child.take() else { return Ok(()) };
         let killed = child.kill().and_then(|()| child.wait());
         killed.map(drop).map_err(|e| self.failed(&format!("could not be killed: {e}")))
+    }
+
+    /// Checks that it has not ended by itself.
+    pub(crate) fn check_running(&mut self) -> Result<(), Violation> {
+        self.exit_status().map_or(Ok(()), |status| Err(self.failed(&format!("ended by itself ({status})"))))
+    }
+
+    /// Sends it a signal.
+    pub(crate) fn signal(&mut self, signal: Signal) -> Result<(), Violation> {
+        self.check_running()?;
+        let sent = self.child.as_ref().map_or(Ok(()), |child| kill_process(Pid::from_child(child), signal));
+        sent.map_err(|e| self.failed(&format!("got no signal: {e}")))
+    }
+
+    /// Stops it in order, and waits for its end.
+    pub(crate) fn stop(&mut self) -> Result<(), Violation> {
+        self.signal(Signal::TERM)?;
+        let began = Instant::now();
+        while self.exit_status().is_none() && began.elapsed() < START {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        match self.exit_status() {
+            Some(status) if status.success() => Ok(()),
+            status => Err(self.failed(&format!("did not stop in order ({status:?})"))),
+        }
+    }
+
+    /// Deletes the folder `data` of a broker that does not run.
+    pub(crate) fn lose_data(&self) -> Result<(), Violation> {
+        std::fs::remove_dir_all(self.folder.join("data"))
+            .map_err(|e| self.failed(&format!("has no data: {e}")))
+    }
+
+    /// Where it serves HTTP.
+    pub(crate) const fn http(&self) -> SocketAddr {
+        self.http
+    }
+
+    /// Asks REST to do something, at a path below `/api/v1`.
+    pub(crate) fn post(&self, path: &str) -> Result<(), Violation> {
+        let url = format!("http://{}/api/v1/{path}", self.http);
+        let asked = ureq::post(&url).config().timeout_global(Some(START)).build().send_empty();
+        asked.map(drop).map_err(|e| self.failed(&format!("refused {url}: {e}")))
     }
 
     /// Waits until one of its threads has been waiting for the disk for a while; at most so long in all.
@@ -172,7 +214,12 @@ address = "{http}"
     /// [`Violation`] if it does not answer.
     pub(crate) fn ask(&self, path: &str) -> Result<serde_json::Value, Violation> {
         let url = format!("http://{}/api/v1/{path}", self.http);
-        let asked = ureq::get(&url).call().and_then(|mut answer| answer.body_mut().read_to_string());
+        let asked = ureq::get(&url)
+            .config()
+            .timeout_global(Some(START))
+            .build()
+            .call()
+            .and_then(|mut answer| answer.body_mut().read_to_string());
         let text = asked.map_err(|e| self.failed(&format!("did not answer {url}: {e}")))?;
         serde_json::from_str(&text).map_err(|e| self.failed(&format!("answered no JSON at {url}: {e}")))
     }

@@ -6,7 +6,7 @@
 //! The seed decides what clients do and when the broker is killed; what that meets inside differs from run to run.
 //!
 //! `postroad-soak links` does the like to three brokers in a row and the lines between them (`links`), and `postroad-soak mesh`
-//! to a network of six, whose clients move about (`mesh`).
+//! to a network of six, whose clients move about (`mesh`). `postroad-soak cluster` does it to the members of a cluster (`cluster`).
 //!
 //! - `kill`: the rounds; `setup`: what the broker has; `audit`: what must be left at the end; `backlog`: a long one that lies there meanwhile;
 //! - `producer`, `consumer`, `follower`: the clients; `clients`: what they share; `control`: in step with the kills;
@@ -23,6 +23,7 @@ mod backlog;
 mod books;
 mod broker;
 mod clients;
+mod cluster;
 mod consumer;
 mod control;
 mod follower;
@@ -52,6 +53,9 @@ const PROVED_BY_LINKS: &[&str] = &["NET-1001"];
 /// What a run of `mesh` proves.
 const PROVED_BY_MESH: &[&str] = &["NET-201", "NET-202", "NET-1005"];
 
+/// What a run of `cluster` proves.
+const PROVED_BY_CLUSTER: &[&str] = &["MEM-6"];
+
 #[derive(Parser)]
 #[command(about = "Puts built brokers under load and under stress")]
 struct Arguments {
@@ -74,6 +78,11 @@ enum Command {
         #[command(flatten)]
         rounds: Rounds,
     },
+    /// Three members of a cluster: they are killed, paused, cut off, restarted one by one, and lose their disks
+    Cluster {
+        #[command(flatten)]
+        rounds: Rounds,
+    },
     /// Six brokers whose clients move about: brokers are killed, and lines cut, again and again
     Mesh {
         #[command(flatten)]
@@ -89,7 +98,7 @@ struct Rounds {
     /// Where the brokers' data goes; a real disk, or nothing is proved
     #[arg(long, value_name = "FOLDER", default_value = "target/soak")]
     dir: PathBuf,
-    /// How often something is killed or cut [default: 50; links and mesh: 100]
+    /// How often something is killed or cut [default: 50; links and mesh: 100; cluster: 300]
     #[arg(long, value_name = "N")]
     rounds: Option<u32>,
     /// What decides chance; taken from the clock if not given
@@ -123,6 +132,11 @@ fn main() -> ExitCode {
             let plan = rounds.plan("links", 100, 0);
             let outcome = links::run(&plan).map(|summary| println!("{summary}"));
             (rounds, plan, PROVED_BY_LINKS, outcome)
+        }
+        Command::Cluster { rounds } => {
+            let plan = rounds.plan("cluster", 300, 0);
+            let outcome = cluster::run(&plan).map(|summary| println!("{summary}"));
+            (rounds, plan, PROVED_BY_CLUSTER, outcome)
         }
         Command::Mesh { rounds } => {
             let plan = rounds.plan("mesh", 100, 0);

@@ -2,32 +2,33 @@
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
 use postroad_sim::broker::Sabotage;
-use postroad_sim::run::{Outcome, Plan, run};
+use postroad_sim::run::{Outcome, Plan, run, run_cluster};
 use postroad_sim::{network, topics};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [--topics] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [--topics] [--cluster] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
   --runs N         runs (default 1)
   --links          two brokers with links between them; --three: three in a row
   --topics         users who publish to topics and subscribe to filters, while their rights change
+  --cluster        three members in the place of the one broker
   --plain          without transactions and shared objects: the histories that seeds gave before there were any
   --twin           every run twice: both must see the same
   --keep-going     go on after a violation
   --trace N        lines of the trace to show for a violation (default 60)
   --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends; with --links
-                   early, freed, line, blocks; with --topics early, copies, rights
+                   early, freed, line, blocks; with --topics early, copies, rights; with --cluster leader, disk,
+                   checkpoint, lease, forgetful, hasty, swept
 ";
 
 struct Arguments {
     seed: u64,
     operations: u64,
     runs: u64,
-    links: bool,
-    topics: bool,
+    run: fn(&Plan) -> Outcome,
     brokers: usize,
     plain: bool,
     twin: bool,
@@ -44,11 +45,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let run = match (arguments.links, arguments.topics) {
-        (true, _) => network::run,
-        (_, true) => topics::run,
-        _ => run,
-    };
+    let run = arguments.run;
     let mut total = [0_u64; 9];
     let mut broken = 0_u64;
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.runs) {
@@ -113,8 +110,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         seed: 1,
         operations: 2_000,
         runs: 1,
-        links: false,
-        topics: false,
+        run,
         brokers: 2,
         plain: false,
         twin: false,
@@ -132,9 +128,13 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--operations" => arguments.operations = number()?,
             "--runs" => arguments.runs = number()?,
             "--trace" => arguments.trace = usize::try_from(number()?).unwrap_or(60),
-            "--links" => arguments.links = true,
-            "--topics" => arguments.topics = true,
-            "--three" => (arguments.links, arguments.brokers) = (true, 3),
+            "--links" => arguments.run = network::run,
+            "--topics" => arguments.run = topics::run,
+            "--cluster" => arguments.run = run_cluster,
+            "--three" => {
+                arguments.run = network::run;
+                arguments.brokers = 3;
+            }
             "--plain" => arguments.plain = true,
             "--twin" => arguments.twin = true,
             "--keep-going" => arguments.keep_going = true,
@@ -145,6 +145,13 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                     Some("freed") => Sabotage::FreedAtCut,
                     Some("line") => Sabotage::OldLineKept,
                     Some("blocks") => Sabotage::NumbersInBlocks,
+                    Some("leader") => Sabotage::EarlyLeader,
+                    Some("disk") => Sabotage::OwnDisk,
+                    Some("checkpoint") => Sabotage::UnsafeCheckpoint,
+                    Some("lease") => Sabotage::NoLease,
+                    Some("forgetful") => Sabotage::ForgetfulMember,
+                    Some("hasty") => Sabotage::HastyFollower,
+                    Some("swept") => Sabotage::NoSwept,
                     Some("split") => Sabotage::SplitCommit,
                     Some("copies") => Sabotage::NoCopies,
                     Some("free") => Sabotage::FreeEnlisted,

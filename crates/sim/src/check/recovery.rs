@@ -223,7 +223,7 @@ pub fn check_replay(
     let steps: Vec<&[u8]> = written.iter().chain(&broker.fresh).map(Vec::as_slice).collect();
     if !reused {
         let engine = replayed(settings, &steps, now)?;
-        if digest_of(&engine, &steps, broker) != live {
+        if digest_of(&engine, &steps, &|wanted| broker.read(wanted)) != live {
             let text = "replaying all steps does not give the state that made them";
             let found = difference(broker.engine(), &engine);
             return Err(Violation::new("replay digest", format!("{text}: {found}")));
@@ -233,12 +233,32 @@ pub fn check_replay(
     broker.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
     let pieces: Vec<&[u8]> = pieces.iter().map(Vec::as_slice).collect();
     let engine = replayed(settings, &pieces, now)?;
-    if digest_of(&engine, &pieces, broker) != live {
+    if digest_of(&engine, &pieces, &|wanted| broker.read(wanted)) != live {
         let text = "replaying a snapshot does not give the state that it was made of";
         let found = difference(broker.engine(), &engine);
         return Err(Violation::new("snapshot digest", format!("{text}: {found}")));
     }
     Ok(())
+}
+
+/// Reads a message from a journal.
+type Read<'a> = &'a dyn Fn(&postroad_engine::Wanted) -> Option<Bytes>;
+
+/// How the state of a follower differs from that of its leader, if it does.
+pub(crate) fn differs(
+    leader: &Broker,
+    (follower, read): (&Engine, Read<'_>),
+    settings: &BrokerSettings,
+    now: Now,
+) -> Result<Option<String>, Violation> {
+    let digest = |engine: &Engine, read: Read<'_>| {
+        let mut pieces: Vec<Vec<u8>> = Vec::new();
+        engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
+        let pieces: Vec<&[u8]> = pieces.iter().map(Vec::as_slice).collect();
+        replayed(settings, &pieces, now).map(|engine| digest_of(&engine, &pieces, read))
+    };
+    let is_same = digest(leader.engine(), &|wanted| leader.read(wanted))? == digest(follower, read)?;
+    Ok((!is_same).then(|| difference(leader.engine(), follower)))
 }
 
 /// What the records of two states have not in common, but for where messages lie: the first few of each.
@@ -276,13 +296,13 @@ fn replayed(settings: &BrokerSettings, frames: &[&[u8]], now: Now) -> Result<Eng
     Ok(engine)
 }
 
-fn digest_of(engine: &Engine, frames: &[&[u8]], broker: &Broker) -> u64 {
+fn digest_of(engine: &Engine, frames: &[&[u8]], read: Read<'_>) -> u64 {
     engine.digest(&mut |wanted| match wanted.place.frame.segment {
         REPLAYED => {
             let frame = frames.get(wanted.place.frame.offset as usize)?;
             let bytes = frame.get(wanted.place.at as usize..)?.get(..wanted.length as usize)?;
             Some(Bytes::copy_from_slice(bytes))
         }
-        _ => broker.read(wanted),
+        _ => read(wanted),
     })
 }

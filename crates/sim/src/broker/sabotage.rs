@@ -1,0 +1,112 @@
+//! Bugs that are put back on purpose, to see that the checkers find them.
+
+use postroad_engine::{Command, Settlement};
+use postroad_model::definition::Definition;
+use postroad_record::{Record, Removal};
+
+/// Bugs that can be put back on purpose, to see that they are found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Sabotage {
+    /// None.
+    #[default]
+    None,
+    /// What is written counts as durable before it is synced.
+    EarlyEffects,
+    /// Sent marks are left out of the journal.
+    NoSentMark,
+    /// Messages that were given to a neighbour are free as soon as the connection is cut.
+    FreedAtCut,
+    /// Messages on an old connection of a link are taken although there is a new one.
+    OldLineKept,
+    /// A flow reserves a block of numbers, and takes them all for given after a start.
+    NumbersInBlocks,
+    /// What a commit takes from queues is recorded a step after what it puts there.
+    SplitCommit,
+    /// The position of a shared object is recorded without the event that it passed.
+    NoCopies,
+    /// What is accepted in a transaction is free for others.
+    FreeEnlisted,
+    /// What is sent in a transaction is stored at once, and a refusal does not spoil the commit.
+    EarlySends,
+    /// Authority entries are left out of the journal.
+    ForgottenRights,
+    /// A leader decides before it has applied all of its log.
+    EarlyLeader,
+    /// A leader tells what is on its own disk only.
+    OwnDisk,
+    /// A leader's checkpoint counts before its entries are safe.
+    UnsafeCheckpoint,
+    /// A leader hands things out until it hears that it is deposed.
+    NoLease,
+    /// A member that has lost entries votes as before.
+    ForgetfulMember,
+    /// A follower answers before its sync.
+    HastyFollower,
+    /// Followers are not told which messages are gone.
+    NoSwept,
+}
+
+/// Does to a command what a bug would do.
+pub(super) fn sabotage_command(sabotage: Sabotage, command: &mut Command) {
+    match (sabotage, command) {
+        (Sabotage::FreeEnlisted, Command::Settle { outcome, txn: txn @ Some(_), .. }) => {
+            *txn = None;
+            *outcome = Settlement::Released;
+        }
+        (Sabotage::EarlySends, Command::Publish { txn, .. }) => *txn = None,
+        _ => {}
+    }
+}
+
+/// Does to the records of a step what a bug would do. `late` are those that were kept for it.
+pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mut Vec<Record>) {
+    let is_of_records = matches!(
+        sabotage,
+        Sabotage::NoSentMark
+            | Sabotage::SplitCommit
+            | Sabotage::NoCopies
+            | Sabotage::ForgottenRights
+            | Sabotage::NumbersInBlocks
+            | Sabotage::NoSwept
+    );
+    if !is_of_records {
+        return;
+    }
+    let mut records = postroad_record::decode_step(payload).unwrap_or_default();
+    match sabotage {
+        Sabotage::NoSentMark => records.retain(|record| !matches!(record, Record::Sent { .. })),
+        Sabotage::ForgottenRights => records
+            .retain(|record| !matches!(record, Record::Defined { definition: Definition::Authority(_), .. })),
+        Sabotage::NoSwept => records.retain(|record| !matches!(record, Record::Swept { .. })),
+        Sabotage::NumbersInBlocks => {
+            for record in &mut records {
+                if let Record::FlowMade { sent, .. } = record {
+                    *sent += 100;
+                }
+            }
+        }
+        Sabotage::SplitCommit => {
+            let puts = records.iter().any(|record| matches!(record, Record::Stored { .. }));
+            let is_take = |record: &Record| matches!(record, Record::Removed { why: Removal::Consumed, .. });
+            let (now, later) = records.into_iter().partition(|record| !(puts && is_take(record)));
+            records = now;
+            records.extend(std::mem::replace(late, later));
+        }
+        _ => {
+            let moved: Vec<u64> = records.iter().filter_map(passed).collect();
+            let is_copy =
+                |record: &Record| matches!(record, Record::Stored { event, .. } if moved.contains(&event.id));
+            records.retain(|record| !is_copy(record));
+        }
+    }
+    payload.clear();
+    records.iter().for_each(|record| postroad_record::append(record, payload));
+}
+
+/// The event behind which a named object stands now.
+fn passed(record: &Record) -> Option<u64> {
+    match record {
+        Record::ObjectMoved { low, .. } => low.checked_sub(1),
+        _ => None,
+    }
+}
