@@ -15,6 +15,7 @@
 //! bounds, stands in `postroad_model::settings` alone.
 
 mod check;
+mod cluster;
 mod config;
 mod diagnostic;
 mod example;
@@ -27,6 +28,7 @@ mod table;
 mod telemetry;
 mod value;
 
+pub use cluster::{ClusterSettings, member_url};
 pub use config::{
     Config, DEFAULT_DATA_DIR, DeadLetterCompat, DeadLetterSettings, Definition, LimitSettings, Listener,
     Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,

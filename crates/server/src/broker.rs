@@ -427,6 +427,7 @@ async fn serve_http(
     tokio::task::spawn_local(info.statistics.clone().keep(
         handle.clone(),
         certificates.clone(),
+        info.gate.clone(),
         stop.clone(),
     ));
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));

@@ -144,10 +144,16 @@ fn linked_brokers_lose_and_double_nothing() {
 
 #[test]
 fn bugs_of_links_are_found() {
-    for sabotage in [Sabotage::EarlyEffects, Sabotage::FreedAtCut, Sabotage::OldLineKept] {
+    let bugs = [
+        (Sabotage::EarlyEffects, "numbers"),
+        (Sabotage::FreedAtCut, "holder"),
+        (Sabotage::OldLineKept, ""),
+        (Sabotage::NumbersInBlocks, "numbers"),
+    ];
+    for (sabotage, rule) in bugs {
         let plans = (1..=400).map(|seed| Plan { seed, sabotage, operations: 600, ..PLAN });
-        let mut outcomes = plans.map(|plan| network::run(&plan));
-        assert!(outcomes.any(|outcome| outcome.violation.is_some()), "{sabotage:?} is never found");
+        let mut found = plans.filter_map(|plan| network::run(&plan).violation);
+        assert!(found.any(|(found, _)| found.rule.contains(rule)), "{sabotage:?} is never found");
     }
 }
 
@@ -155,6 +161,33 @@ fn bugs_of_links_are_found() {
 fn the_same_seed_gives_linked_brokers_the_same_history() {
     let plan = Plan { seed: 99, ..PLAN };
     assert_eq!(network::run(&plan).digest, network::run(&plan).digest);
+}
+
+#[test]
+fn a_cluster_keeps_the_promises_of_one_broker() {
+    let mut confirmed = 0;
+    for seed in 1..=6 {
+        let outcome = crate::run::run_cluster(&Plan { seed, operations: 800, ..SHARING });
+        if let Some((violation, trace)) = outcome.violation {
+            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
+        }
+        confirmed += outcome.tally.confirmed;
+    }
+    assert!(confirmed > 200, "only {confirmed} messages were confirmed");
+}
+
+#[test]
+fn each_rule_of_clusters_that_is_taken_away_is_found() {
+    use Sabotage::{
+        EarlyLeader, ForgetfulMember, HastyFollower, NoLease, NoSwept, OwnDisk, UnsafeCheckpoint,
+    };
+    for sabotage in [EarlyLeader, OwnDisk, UnsafeCheckpoint, NoLease, ForgetfulMember, HastyFollower, NoSwept]
+    {
+        let run = |seed, sabotage| {
+            crate::run::run_cluster(&Plan { seed, sabotage, operations: 1_000, trace: 0, ..SHARING })
+        };
+        assert!((1..=60).any(|seed| run(seed, sabotage).violation.is_some()), "{sabotage:?} is never found");
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! before the next one starts.
 
 mod artemis;
+mod cluster;
 mod disk;
 mod joins;
 mod lines;
@@ -19,9 +20,9 @@ mod rabbitmq;
 mod servers;
 mod stores;
 mod table;
+mod topics;
 mod turns;
 mod watching;
-mod topics;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -39,7 +40,7 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 5] = ["joins", "links", "mqtt", "store", "topics"];
+const OTHER_LINES: [&str; 6] = ["cluster", "joins", "links", "mqtt", "store", "topics"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -127,7 +128,7 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
     );
     raise_open_files();
     let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
-    let peers = if options.compare && options.only != ["mqtt"] {
+    let peers = if options.compare && options.only != ["mqtt"] && options.only != ["cluster"] {
         peers::install(workspace, only_links)?
     } else {
         Vec::new()
@@ -232,12 +233,15 @@ impl Bench {
         if options.wants("links") {
             rows.extend(links::measure(self)?);
         }
+        if options.wants("cluster") {
+            rows.extend(cluster::measure(self, options.compare)?);
+        }
         if options.wants("store") {
             rows.extend(stores::measure(self)?);
         }
         if options.wants("watching") {
             rows.push(watching::measure(self)?);
-}
+        }
         if options.wants("topics") {
             rows.extend(topics::measure(self)?);
         }

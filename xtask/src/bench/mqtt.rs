@@ -115,7 +115,7 @@ fn figure(bench: &Bench, peer: Option<&Peer>, folder: &Path, shape: Shape) -> Re
     let listener = format!("[[listener]]\nprotocol = \"mqtt\"\naddress = \"127.0.0.1:{port}\"\n");
     let process = match peer {
         Some(peer) => peer.start(bench, folder, port)?,
-        None => bench.postroad.start_with(folder, "bench", &listener)?.process,
+        None => bench.postroad.start_with(folder, "bench", &listener, &[])?.process,
     };
     let began = Instant::now();
     while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {

@@ -29,6 +29,8 @@ const PRODUCER_WINDOW: u64 = 2_048;
 const MEMORY_WINDOW: u64 = 512;
 /// The same for a neighbour broker: what a line of 100 ms holds.
 const FLOW_WINDOW: u64 = 16_384;
+/// The same, when its flow comes again after a refusal.
+const FIRST_WINDOW: u64 = 8;
 /// The same, while consumers make up for what waits.
 const SLOW_WINDOW: u64 = 256;
 /// Ids that one durable reservation covers.
@@ -55,6 +57,8 @@ pub(crate) struct Producer {
     inflow: Option<InflowKey>,
     /// That neighbour, and how many of its messages may lie here, if it sends what consumers ask for.
     demand: Option<(BrokerId, u32)>,
+    /// Its window begins small, and grows with each message.
+    begins_slowly: bool,
 }
 
 impl Producer {
@@ -93,7 +97,18 @@ impl Producer {
             needs_disk: true,
             inflow,
             demand,
+            begins_slowly: false,
         }
+    }
+
+    /// For a flow that was refused: everything behind the next refused message crosses the line in vain.
+    pub(crate) fn begin_slowly(self, begins_slowly: bool) -> Self {
+        Self { begins_slowly, ..self }
+    }
+
+    /// Whether it is a neighbour's flow that sends what consumers ask for.
+    pub(crate) const fn is_on_demand(&self) -> bool {
+        self.demand.is_some()
     }
 
     /// The neighbour's flow that it belongs to.
@@ -119,9 +134,12 @@ impl Producer {
     /// Deliveries that may be unanswered, on a long line with much to send.
     const fn window(&self) -> u64 {
         match self.inflow {
-            Some(_) => FLOW_WINDOW,
             None if self.needs_disk => PRODUCER_WINDOW,
             None => MEMORY_WINDOW,
+            Some(_) if self.begins_slowly && self.received < FLOW_WINDOW - FIRST_WINDOW => {
+                FIRST_WINDOW + self.received
+            }
+            Some(_) => FLOW_WINDOW,
         }
     }
 

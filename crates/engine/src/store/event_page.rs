@@ -56,7 +56,7 @@ impl EventPage {
         } else if at < self.base {
             self.begin_at(at);
         }
-let at = at - self.base;
+        let at = at - self.base;
         if self.slots.len() == at {
             self.slots.push(Some(entry));
             self.live += 1;

@@ -73,6 +73,7 @@ impl Statistics {
         self,
         admin: AdminHandle,
         certificates: Certificates,
+        gate: Option<crate::http::MemberGate>,
         mut stop: watch::Receiver<bool>,
     ) {
         let mut ticks = tokio::time::interval(PERIOD);
@@ -96,6 +97,10 @@ impl Statistics {
                     }
                     linked = now;
                     self.table().certificates = certificates.health();
+                    if let Some(gate) = &gate {
+                        let members = gate.members().await;
+                        self.table().members = members;
+                    }
                     self.table().take(round);
                 }
                 Err(AdminError::Stopped) => return,
