@@ -40,7 +40,7 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 6] = ["cluster", "joins", "links", "mqtt", "store", "topics"];
+const OTHER_LINES: [&str; 7] = ["cluster", "joins", "links", "mqtt", "store", "topics", "watching"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -193,7 +193,6 @@ impl Options {
             .map(|line| line.id)
             .chain(pairs::PAIRS.iter().map(|pair| pair.id))
             .chain(OTHER_LINES)
-            .chain(["watching"])
             .collect();
         match options.only.iter().find(|id| !known.contains(&id.as_str())) {
             Some(unknown) => Err(format!("there is no line `{unknown}`; there are {}", known.join(", "))),

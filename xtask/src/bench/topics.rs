@@ -49,7 +49,7 @@ fn run(bench: &Bench, (tables, login): (&str, Option<&'static str>), more: &str)
     let options: Vec<String> =
         format!("--topic --non-persistent {times} {more}").split_whitespace().map(str::to_owned).collect();
     let folder = bench.folder(&bench.postroad)?;
-    let mut running = bench.postroad.start_with(&folder, "bench", tables)?;
+    let mut running = bench.postroad.start_with(&folder, "bench", tables, &[])?;
     running.login = login;
     let load = load::run(&bench.programs, &running, &running.topic, &options, warmup + duration);
     running.kill();

@@ -36,48 +36,48 @@ fn an_empty_file_means_the_defaults() {
     assert!(!config.development);
 }
 
+const EVERY_KEY: &str = r#"
+    [broker]
+    name = "eu/1"
+    data_dir = "/var/lib/postroad"
+    dead_letter_queue = "DEAD"
+    unknown_kind = "topic"
+    max_message_size = "4MiB"
+    max_window = 100
+    spool_max_events = 10
+    spool_max_bytes = "1_000B"
+    transaction_timeout = "2m"
+    max_scheduled = 11
+    max_topic_bytes = 512
+    max_levels = 16
+    dlq_expose_properties = true
+    dlq_compat = "artemis"
+    [auto_create]
+    enabled = true
+    match = ["temp.>"]
+    [storage]
+    segment_size = "16MiB"
+    checkpoint_every = "32MiB"
+    [limits]
+    max_connections = 1
+    max_sessions = 2
+    max_links = 3
+    max_frame_size = "512B"
+    idle_timeout = "4s"
+    login_timeout = "5ms"
+    memory = "6MiB"
+    client_memory = "5MiB"
+    cache = "7MiB"
+    [interest]
+    linger = "8s"
+    grace = "9ms"
+    [log]
+    level = "debug"
+"#;
+
 #[test]
 fn every_key_of_the_broker_arrives() {
-    let config = sound(
-        r#"
-        [broker]
-        name = "eu/1"
-        data_dir = "/var/lib/postroad"
-        dead_letter_queue = "DEAD"
-        unknown_kind = "topic"
-        max_message_size = "4MiB"
-        max_window = 100
-        spool_max_events = 10
-        spool_max_bytes = "1_000B"
-        transaction_timeout = "2m"
-        max_scheduled = 11
-        max_topic_bytes = 512
-        max_levels = 16
-        dlq_expose_properties = true
-        dlq_compat = "artemis"
-        [auto_create]
-        enabled = true
-        match = ["temp.>"]
-        [storage]
-        segment_size = "16MiB"
-        checkpoint_every = "32MiB"
-        [limits]
-        max_connections = 1
-        max_sessions = 2
-        max_links = 3
-        max_frame_size = "512B"
-        idle_timeout = "4s"
-        login_timeout = "5ms"
-        memory = "6MiB"
-        client_memory = "5MiB"
-        cache = "7MiB"
-        [interest]
-        linger = "8s"
-        grace = "9ms"
-        [log]
-        level = "debug"
-    "#,
-    );
+    let config = sound(EVERY_KEY);
     let dead_letters = DeadLetterSettings { expose_properties: true, compat: DeadLetterCompat::Artemis };
     assert_eq!(config.dead_letters, dead_letters);
     // How much a piece of a job does is no setting, and [defaults] have a test of their own.

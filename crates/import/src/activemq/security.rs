@@ -183,6 +183,7 @@ impl Importer<'_> {
                 who,
                 allow,
                 deny: Vec::new(),
+                own: false,
             })
         })
     }

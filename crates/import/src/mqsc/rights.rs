@@ -136,7 +136,14 @@ impl Importer {
                 }
                 let (topic, queue) =
                     if is_topic { (place.clone(), String::new()) } else { (String::new(), place.clone()) };
-                let entry = AuthoritySettings { topic, queue, who: who.clone(), allow: allow.clone(), deny };
+                let entry = AuthoritySettings {
+                    topic,
+                    queue,
+                    who: who.clone(),
+                    allow: allow.clone(),
+                    deny,
+                    own: false,
+                };
                 if let Err(why) = self.out.authority(&entry) {
                     whole(&mut self.accountant, command, Fate::Missing, &why);
                 }

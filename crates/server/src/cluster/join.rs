@@ -34,12 +34,12 @@ const SILENCE: Duration = Duration::from_secs(10);
 
 /// Where somebody asks to join, and as whom.
 #[derive(Debug, PartialEq, Eq)]
-struct Door {
+struct Contact {
     url: String,
     login: Option<String>,
 }
 
-impl Door {
+impl Contact {
     /// `HOST`, `HOST:PORT` or `http(s)://[USER:PASSWORD@]HOST[:PORT]`. Without a scheme `tls` says which.
     fn parse(text: &str, tls: bool) -> Result<Self, MemberError> {
         let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
@@ -95,29 +95,30 @@ async fn ask_everywhere(
 ) -> Result<(), ServeError> {
     let http = bound.iter().filter(|bound| bound.protocol == Protocol::Http);
     let http = http.min_by_key(|bound| (bound.loopback, !bound.tls)).ok_or(MemberError::NoListener)?;
-    let doors = places.iter().map(|place| Door::parse(place, http.tls)).collect::<Result<Vec<_>, _>>()?;
+    let contacts =
+        places.iter().map(|place| Contact::parse(place, http.tls)).collect::<Result<Vec<_>, _>>()?;
     let mut told = std::collections::BTreeMap::new();
-    for door in doors.iter().cycle() {
-        let address = advertised(config)?.unwrap_or_else(|| own_address(http, &door.url));
+    for contact in contacts.iter().cycle() {
+        let address = advertised(config)?.unwrap_or_else(|| own_address(http, &contact.url));
         // All members may have the same list.
-        if address == door.url && doors.iter().any(|other| other.url != address) {
+        if address == contact.url && contacts.iter().any(|other| other.url != address) {
             continue;
         }
-        let joining = Joining { card: Card::new(config, address), found_at: door.url.clone() };
-        let why = match ask_to_join(door, &joining, certificates).await {
-            Ok(joined) => match fetch_first(config, door, certificates, joined).await? {
+        let joining = Joining { card: Card::new(config, address), found_at: contact.url.clone() };
+        let why = match ask_to_join(contact, &joining, certificates).await {
+            Ok(joined) => match fetch_first(config, contact, certificates, joined).await? {
                 Ok(identity) => {
-                    tracing::info!(member = identity.me, cluster = door.url, "joined the cluster");
+                    tracing::info!(member = identity.me, cluster = contact.url, "joined the cluster");
                     return Ok(());
                 }
                 Err(why) => why,
             },
-            Err(Refusal::Final(why)) => return Err(MemberError::Refused(door.url.clone(), why).into()),
+            Err(Refusal::Final(why)) => return Err(MemberError::Refused(contact.url.clone(), why).into()),
             Err(Refusal::Later(why)) => why,
         };
-        if told.get(&door.url) != Some(&why) {
-            tracing::info!(cluster = door.url, why, "waiting to join the cluster");
-            told.insert(&door.url, why);
+        if told.get(&contact.url) != Some(&why) {
+            tracing::info!(cluster = contact.url, why, "waiting to join the cluster");
+            told.insert(&contact.url, why);
         }
         tokio::time::sleep(REST).await;
     }
@@ -127,11 +128,11 @@ async fn ask_everywhere(
 /// Fetches the state as a new member. While its own entry is not on a majority of the disks there is none to be had.
 async fn fetch_first(
     config: &Config,
-    door: &Door,
+    contact: &Contact,
     certificates: &Certificates,
     Joined { member, secret }: Joined,
 ) -> Result<Result<Identity, String>, ServeError> {
-    let leader = (door.url.as_str(), certificates);
+    let leader = (contact.url.as_str(), certificates);
     let mut tries = 0;
     loop {
         tries += 1;
@@ -148,15 +149,19 @@ enum Refusal {
     Final(String),
 }
 
-async fn ask_to_join(door: &Door, joining: &Joining, certificates: &Certificates) -> Result<Joined, Refusal> {
+async fn ask_to_join(
+    contact: &Contact,
+    joining: &Joining,
+    certificates: &Certificates,
+) -> Result<Joined, Refusal> {
     let later = |error: &dyn std::fmt::Display| Refusal::Later(error.to_string());
     let body = serde_json::to_vec(joining).map_err(|error| Refusal::Final(error.to_string()))?;
     let mut request = Request::post("/api/v1/members").header(header::CONTENT_TYPE, "application/json");
-    if let Some(login) = &door.login {
+    if let Some(login) = &contact.login {
         request = request.header(header::AUTHORIZATION, format!("Basic {}", STANDARD.encode(login)));
     }
     let request = request.body(Body::from(body)).map_err(|error| Refusal::Final(error.to_string()))?;
-    let answer = call::ask(&door.url, certificates, request).await.map_err(|error| later(&error))?;
+    let answer = call::ask(&contact.url, certificates, request).await.map_err(|error| later(&error))?;
     let status = answer.status();
     match status {
         StatusCode::OK => {}
@@ -224,11 +229,11 @@ mod tests {
 
     #[test]
     fn a_place_is_a_host_or_a_url() {
-        let url = |text| Door::parse(text, false).unwrap().url;
+        let url = |text| Contact::parse(text, false).unwrap().url;
         assert_eq!(url("a.example"), "http://a.example:8161");
         assert_eq!(url("127.0.0.1:99"), "http://127.0.0.1:99");
         assert_eq!(url("https://a.example/"), "https://a.example:8161");
-        let door = Door::parse("http://jo:p@ss@a.example:80", true).unwrap();
-        assert_eq!(door, Door { url: "http://a.example:80".into(), login: Some("jo:p@ss".into()) });
+        let contact = Contact::parse("http://jo:p@ss@a.example:80", true).unwrap();
+        assert_eq!(contact, Contact { url: "http://a.example:80".into(), login: Some("jo:p@ss".into()) });
     }
 }
