@@ -124,6 +124,24 @@ def test_a_commit_to_a_deleted_queue_is_rolled_back(queues):
     proves("TX-3")
 
 
+def test_an_acknowledgement_that_crosses_the_end_of_its_link_spoils_the_commit(queues):
+    queues.channels("c")
+    queues.object("c", "d", consumer_takeover="steal")
+    put(queues, "c", 1)
+    client = queues.connect()
+    transaction = Coordinator(client).begin()
+    taken = client.receiver("c::d").take(1)
+    transaction.send(client.sender("out"), "done", durable=True)
+    # The first client reads nothing meanwhile, so it does not know that its link has ended.
+    assert queues.connect().receiver("c::d").receive().body == 1
+    transaction.accept(*taken)
+    with pytest.raises(Refused) as refused:
+        transaction.commit()
+    assert refused.value.reason == "TXN_ROLLED_BACK"
+    assert everything(queues, "out") == []
+    proves("TX-1")
+
+
 def move(broker, count):
     """Move messages from `in` to `out`, so many in a transaction, until the broker dies."""
     try:

@@ -196,7 +196,7 @@ impl Adapter {
     /// A message of a transaction came on a link that had ended: without it the transaction can't be committed.
     pub(crate) fn spoil_dropped(&self, state: &DeliveryState, commands: &mut Vec<Command>) {
         if let Some(txn) = transaction_of(Some(state)) {
-            let text = "a message of the transaction was sent over a link that the broker had ended";
+            let text = "a message of the transaction was sent or acknowledged over a link that had ended";
             let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
             commands.push(Command::Spoil { conn: self.conn, txn, refusal });
         }

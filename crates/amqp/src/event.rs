@@ -160,12 +160,10 @@ pub enum Event {
         /// Why, if by an error.
         error: Option<AmqpError>,
     },
-    /// A transfer that belongs to a transaction came on a link which has ended here: the peer sent it before it knew. Its message
-    /// is dropped. The link may be unknown by now.
+    /// A transfer or an outcome that belongs to a transaction came for a link which has ended here: the peer sent it before it
+    /// knew. It is dropped.
     TransactedDropped {
-        /// The link.
-        link: LinkId,
-        /// The state of the transfer, which names the transaction.
+        /// Its state, which names the transaction.
         state: Box<DeliveryState>,
     },
     /// The peer broke a rule on a link, and has been told by a closing `detach`. There is nothing to answer.

@@ -64,6 +64,8 @@ pub(crate) struct Session {
 
     /// Our next delivery id.
     pub(crate) next_delivery: u64,
+    /// The lowest and highest id of our deliveries that had no outcome when their links ended.
+    pub(crate) cut_off: Option<(u64, u64)>,
     /// Our unsettled deliveries: id to link.
     pub(crate) outgoing: Ledger<LinkId>,
     /// The peer's latest delivery id.
@@ -102,6 +104,7 @@ impl Session {
             input: NumberMap::new(),
             handles_seen: 0,
             output: NumberMap::new(),
+            cut_off: None,
             next_delivery: FIRST_DELIVERY + u64::from(first_id),
             outgoing: Ledger::new(),
             last_incoming: None,

@@ -157,6 +157,11 @@ impl Connection {
         }
         let mut runs = std::mem::take(&mut self.runs);
         if let Some(session) = self.sessions.get_mut(id.0) {
+            if let Some(state @ DeliveryState::Transactional { .. }) = &frame.state
+                && comes_too_late(session, &frame)
+            {
+                self.events.push_back(Event::TransactedDropped { state: Box::new(state.clone()) });
+            }
             collect_runs(session, &frame, &mut runs)?;
         }
         let state = frame.state.map(|state| self.states.share(state));
@@ -255,6 +260,18 @@ fn collect_runs(session: &mut Session, frame: &Disposition, runs: &mut Vec<Run>)
         ledger.visit(first, last, add);
     }
     Ok(())
+}
+
+/// Whether an outcome begins or ends at a delivery that was forgotten with its link. Ids between these may have been settled
+/// long ago.
+fn comes_too_late(session: &mut Session, frame: &Disposition) -> bool {
+    let Some((low, high)) = session.cut_off.filter(|_| frame.role == Role::Receiver) else { return false };
+    [Some(frame.first), frame.last].into_iter().flatten().any(|id| {
+        let id = Serial::new(id).nearest(session.next_delivery);
+        let mut is_known = false;
+        session.outgoing.visit(id, id, |_, _| is_known = true);
+        !is_known && (low..=high).contains(&id)
+    })
 }
 
 /// The mark of a delivery whose user knows this state, though it is not settled. An outcome is final, so that a second

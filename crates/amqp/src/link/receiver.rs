@@ -289,7 +289,7 @@ impl Connection {
         let Some(session) = sessions.get_mut(session_id.0) else { return Ok(()) };
         let Some(link) = links.get_mut(id.0).filter(|link| link.local != Half::Detached) else {
             let state = transfer.state.filter(|state| matches!(state, DeliveryState::Transactional { .. }));
-            let dropped = state.map(|state| Event::TransactedDropped { link: id, state: Box::new(state) });
+            let dropped = state.map(|state| Event::TransactedDropped { state: Box::new(state) });
             events.extend(dropped);
             return Ok(());
         };

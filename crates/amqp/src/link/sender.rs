@@ -151,7 +151,11 @@ impl SenderLink {
         if std::mem::take(&mut self.waiting) {
             session.ring.retain(|link| *link != id);
         }
-        self.unsettled.clear(|_, id| session.outgoing.settle(id, id, |_, _| {}));
+        self.unsettled.clear(|_, id| {
+            session.outgoing.settle(id, id, |_, _| {});
+            session.cut_off =
+                Some(session.cut_off.map_or((id, id), |(low, high)| (low.min(id), high.max(id))));
+        });
         waited
     }
 
