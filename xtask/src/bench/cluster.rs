@@ -14,7 +14,7 @@ use super::{Bench, load};
 use crate::run;
 
 /// How long a program may take to do what it was asked.
-const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 /// The most CPU time of three members, as a multiple of that of one broker.
 const MOST_CPU: f64 = 2.5;
 /// How JetStream is run: in words, its setting, the part of the messages that it is sent, and the least multiple of our CPU time.
@@ -24,15 +24,15 @@ const JETSTREAM: [(&str, &str, u64, f64); 2] = [
 ];
 
 #[derive(Clone, Copy, Debug)]
-struct Cost {
-    per_second: f64,
+pub(super) struct Cost {
+    pub(super) per_second: f64,
     /// CPU time of all servers for each message.
     cpu_us: f64,
 }
 
 impl Cost {
     /// Lets `work` send and receive some messages to warm up, and then so many.
-    fn of(
+    pub(super) fn of(
         servers: &[u32],
         messages: u64,
         work: impl Fn(String) -> Result<(), String>,
@@ -49,7 +49,7 @@ impl Cost {
         })
     }
 
-    fn shown(self) -> String {
+    pub(super) fn shown(self) -> String {
         format!("{}/s, {:.1} us", count(self.per_second), self.cpu_us)
     }
 }

@@ -13,6 +13,7 @@ mod links;
 mod load;
 mod mqtt;
 mod mqtt_load;
+mod nats;
 mod pairs;
 mod peers;
 mod process;
@@ -40,7 +41,7 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 7] = ["cluster", "joins", "links", "mqtt", "store", "topics", "watching"];
+const OTHER_LINES: [&str; 8] = ["cluster", "joins", "links", "mqtt", "nats", "store", "topics", "watching"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -127,9 +128,9 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
         table::count(disk.messages_per_second)
     );
     raise_open_files();
-    let only_links = !options.only.is_empty() && options.only.iter().all(|line| line == "links");
+    let only_artemis = !options.wants("store") && !lines::LINES.iter().any(|line| options.wants(line.id));
     let peers = if options.compare && options.only != ["mqtt"] && options.only != ["cluster"] {
-        peers::install(workspace, only_links)?
+        peers::install(workspace, only_artemis)?
     } else {
         Vec::new()
     };
@@ -222,6 +223,9 @@ impl Bench {
         let mut rows = Vec::new();
         for line in lines::LINES.iter().filter(|line| options.wants(line.id)) {
             rows.push(line.measure(self, disk)?);
+        }
+        if options.wants("nats") {
+            rows.extend(nats::measure(self)?);
         }
         for pair in pairs::PAIRS.iter().filter(|pair| options.wants(pair.id)) {
             rows.push(pair.measure(self)?);

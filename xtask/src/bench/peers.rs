@@ -28,14 +28,14 @@ impl Settings {
     }
 }
 
-/// All peers that can be had; of one that can't be, why. Artemis alone forwards from one broker to another.
-pub(crate) fn install(workspace: &Workspace, only_forwarding: bool) -> Result<Vec<Box<dyn Server>>, String> {
+/// All peers that can be had; of one that can't be, why. Links, transactions and subscriptions are compared with Artemis alone.
+pub(crate) fn install(workspace: &Workspace, only_artemis: bool) -> Result<Vec<Box<dyn Server>>, String> {
     let mut peers: Vec<Box<dyn Server>> = Vec::new();
     match artemis(workspace) {
         Ok(artemis) => peers.push(Box::new(artemis)),
         Err(error) => println!("Artemis is left out: {error}"),
     }
-    if only_forwarding {
+    if only_artemis {
         return Ok(peers);
     }
     match RabbitMq::install(settings(workspace, "rabbitmq.toml")?, &folder(workspace)?) {
