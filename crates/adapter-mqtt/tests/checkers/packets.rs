@@ -81,7 +81,7 @@ fn aliases_stand_for_topics_in_both_directions() {
 fn a_client_beyond_the_receive_maximum_of_the_broker_is_told() {
     let (mut world, hall) = subscriber(Properties::default(), &[]);
     (1..=2_049).for_each(|id| {
-        world.send(hall, &Packet::Publish(Publish { id, ..publish("a", "", QoS::ExactlyOnce) }))
+        world.send(hall, &Packet::Publish(Publish { id, ..publish("a", "", QoS::ExactlyOnce) }));
     });
     assert_eq!(
         world.received(hall).pop(),
