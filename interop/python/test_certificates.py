@@ -172,7 +172,7 @@ def test_other_certificates_log_nobody_in(make_secure, keys):
 
 def test_a_follower_passes_the_certificate_on(make_secure, keys):
     leader = make_secure()
-    follower = make_secure("--join", f"http://admin:secret@127.0.0.1:{leader.http_port}")
+    follower = make_secure("--join", f"https://admin:secret@127.0.0.1:{leader.tls['http']}")
     eventually(lambda: user_over_https(follower, showing(keys, "shop")), "shop", 60)
     follower.connect(external=proton_as_shop(keys)).sender("orders").send("through the follower")
     assert user_over_https(follower, showing(keys), {"postroad-certified": "c2hvcA== AAAA"}) is None

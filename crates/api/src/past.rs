@@ -44,6 +44,8 @@ pub struct DeletedView {
 /// The brokers and clients that have or had a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Custody {
+    /// It lies in a transmission queue: its destination is another broker.
+    pub is_leaving: bool,
     /// The brokers that it has passed on its way here, in order.
     pub passed: Vec<String>,
     /// The clients that hold it now, without an answer.

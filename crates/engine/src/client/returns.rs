@@ -74,6 +74,6 @@ impl Clients {
         let path = transit.into_iter().flat_map(|transit| &transit.path);
         let passed =
             path.map(|&id| name(id).unwrap_or_else(|| "a broker that has left".to_owned())).collect();
-        Custody { passed, held_by, returns }
+        Custody { is_leaving: state.stores[store].is_transmission(), passed, held_by, returns }
     }
 }

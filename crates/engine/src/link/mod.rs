@@ -177,6 +177,11 @@ impl Links {
         self.table.values().any(|link| link.neighbour_name() == Some(broker) || *link.name == *broker)
     }
 
+    /// The same, or a link has not learned its neighbour's name since the start.
+    pub(crate) fn may_lead_to(&self, broker: &str) -> bool {
+        self.lead_to(broker) || self.table.values().any(|link| link.neighbour_name().is_none())
+    }
+
     /// The flow from a queue to a neighbour.
     pub(crate) fn flow_of(&self, queue: StoreKey, to: &str) -> Option<FlowKey> {
         self.outflows.of_queue(queue).find(|flow| &*flow.to == to).map(|flow| flow.key)

@@ -128,7 +128,7 @@ impl Engine {
             let Some(to) = self.state().joins.get(&key).and_then(|join| join.interested.as_ref()) else {
                 continue;
             };
-            if self.state().links.lead_to(to) {
+            if self.state().links.may_lead_to(to) {
                 // It may have waited for its neighbour to log in.
                 self.storage().work.schedule(Task::Join(key));
             } else {
@@ -193,7 +193,7 @@ impl Follower<'_> {
     fn fate(&mut self, way @ (broker, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
         let links = &mut self.storage.state.links;
         match heard {
-            _ if !links.lead_to(via) => Fate::Ends,
+            _ if !links.may_lead_to(via) => Fate::Ends,
             Some(heard) if heard.durable != durable => Fate::Ends,
             Some(heard) if heard.via.as_ref() == Some(via) => Fate::Stays,
             _ if !durable => Fate::Ends,
@@ -220,8 +220,12 @@ impl Follower<'_> {
         let next =
             state.join_names.get(&join_name(&way.1)).map_or(EventId::MAX, |join| state.join_position(*join));
         let Some(used) = self.use_of(way) else { return Fate::Stays };
-        let (since, last) = *used.replaced.get_or_insert((now, last));
-        if now >= since.saturating_add(OVERLAP_MS) && next > last { Fate::Ends } else { Fate::Undecided }
+        let (since, up_to) = used.replaced.get_or_insert((now, last));
+        if now < since.saturating_add(OVERLAP_MS) {
+            *up_to = last;
+            return Fate::Undecided;
+        }
+        if next > *up_to { Fate::Ends } else { Fate::Undecided }
     }
 
     fn make_join(&mut self, to: &str) {

@@ -238,6 +238,15 @@ impl Node<'_> {
     }
 
     fn lead(&mut self, begun: Begun) -> Result<bool, ServeError> {
+        // Users who were taken out of the file since the start must not come back with an election.
+        match crate::configuration(self.options)
+            .and_then(|now| crate::login::Users::read(&now).map(|_| now.users))
+        {
+            Ok(users) => self.config.users = users,
+            Err(error) => {
+                tracing::error!(%error, "the configuration can't be read again: this member leads with the users that it had")
+            }
+        }
         let mut broker = match Broker::run(&self.config, self.options.engine_thread, begun) {
             Err(ServeError::DurableEngine(postroad_durable::DurableError::Deposed)) => return Ok(true),
             started => started?,

@@ -112,13 +112,10 @@ fn subject(path: &str) -> RightOn {
         (parts.next().unwrap_or_default(), parts.next().map(percent_decoded).unwrap_or_default());
     match noun {
         _ if name.is_empty() => RightOn::Broker,
-        "queues" | "streams" => RightOn::Queue(name),
+        "queues" => RightOn::Queue(name),
         "channels" => RightOn::Topic(normalise_channel_name(&name)),
-        // A filter is checked at the levels before its first wildcard.
-        "topic-strings" => {
-            let levels = name.split('/').take_while(|level| !matches!(*level, "+" | "#"));
-            RightOn::Topic(levels.collect::<Vec<_>>().join("/"))
-        }
+        "topic-strings" if !name.split('/').any(|level| matches!(level, "+" | "#")) => RightOn::Topic(name),
+        // Filters and streams reach topics of others, too.
         _ => RightOn::Broker,
     }
 }

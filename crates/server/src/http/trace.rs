@@ -149,17 +149,17 @@ async fn search(
 
 /// One place where the message is, in words and for programs.
 async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiResult<Value> {
-    let mut text = vec![format!(
-        "{} '{name}' has it as event {}: {}. It first came to {}",
-        kind.noun().as_str(),
-        event.id,
-        state(event),
-        event.origin
-    )];
     let request = ConsoleRequest::Custody { kind: *kind, name: name.clone(), event: event.id };
     let Response::Custody(custody) = app.admin.request(Request::Console(request)).await? else {
         return Err(ApiError::odd_answer());
     };
+    let mut text = vec![format!(
+        "{} '{name}' has it as event {}: {}. It first came to {}",
+        kind.noun().as_str(),
+        event.id,
+        state(event, custody.is_leaving),
+        event.origin
+    )];
     if !custody.passed.is_empty() {
         text.push(format!("  it came from {}", custody.passed.join(" over ")));
     }
@@ -183,14 +183,14 @@ async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiRes
     }
     Ok(json!({
         "kind": kind, "name": name, "event": event.id, "arrived": event.arrived, "origin": event.origin,
-        "state": state(event), "passed": custody.passed,
+        "state": state(event, custody.is_leaving), "passed": custody.passed,
         "held_by": custody.held_by, "returns": custody.returns, "joins": joins, "text": text,
     }))
 }
 
 /// What is being done with it there.
-fn state(event: &EventView) -> String {
-    let mut text = match (&event.dead_letter, &event.destination) {
+fn state(event: &EventView, is_leaving: bool) -> String {
+    let mut text = match (&event.dead_letter, event.destination.as_ref().filter(|_| is_leaving)) {
         (Some(dead), _) => format!("a dead letter, {}: {}", dead.reason, dead.text),
         (None, Some(destination)) if event.in_delivery => {
             format!("on its way to {destination}, and not confirmed yet")
