@@ -244,7 +244,7 @@ impl Node<'_> {
         {
             Ok(users) => self.config.users = users,
             Err(error) => {
-                tracing::error!(%error, "the configuration can't be read again: this member leads with the users that it had")
+                tracing::error!(%error, "the configuration can't be read again: this member leads with the users that it had");
             }
         }
         let mut broker = match Broker::run(&self.config, self.options.engine_thread, begun) {
