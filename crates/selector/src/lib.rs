@@ -18,7 +18,7 @@
 //! | the same on a property that turns out not to be a number | the comparison is FALSE |
 //! | a calculation compared with a text or boolean literal | refused: it is a name with a hyphen, most likely |
 //! | a property that is no boolean, where a condition is expected | UNKNOWN, also behind NOT |
-//! | `a NOT IN (...)`, `a` not a text | TRUE, because it stands for `NOT (a = ... OR ...)` |
+//! | `a NOT IN (...)`, `a` not a text | FALSE, as the compatibility kit of JMS expects |
 //! | `a [NOT] LIKE ...`, `a` not a text | FALSE |
 //! | division by zero | UNKNOWN between exact numbers; as IEEE 754 has it between approximate ones |
 //! | overflow of exact numbers | wraps, as in Java |

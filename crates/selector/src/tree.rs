@@ -289,7 +289,7 @@ impl Condition {
                 Value::Text(value) => {
                     Some(texts.binary_search_by(|text| (**text).cmp(value)).is_ok() != *negated)
                 }
-                _ => Some(*negated),
+                _ => Some(false),
             },
             Condition::Like { name, negated, pattern } => match properties.property(name) {
                 Value::Null => None,

@@ -150,7 +150,7 @@ fn between_in_like_and_null() {
         ("color not in ('red')", TRUE),
         ("missing IN ('a') OR missing NOT IN ('a')", UNKNOWN),
         ("weight IN ('a')", FALSE),
-        ("weight NOT IN ('a')", TRUE),
+        ("weight NOT IN ('a')", FALSE),
         ("color LIKE 'b_u%'", TRUE),
         ("color NOT LIKE 'b_u%'", FALSE),
         ("color LIKE 'B%'", FALSE),

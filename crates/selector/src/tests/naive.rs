@@ -121,10 +121,14 @@ impl Expr {
             Expr::In(negated, name, texts) => {
                 let equals = |text: &String| Expr::Literal(Owned::Text(text.clone()));
                 let one = |text| {
-                    compare("=", &Expr::Name(name.clone()).value(message), &equals(text).value(message))
+                    compare(
+                        if *negated { "<>" } else { "=" },
+                        &Expr::Name(name.clone()).value(message),
+                        &equals(text).value(message),
+                    )
                 };
-                let any = texts.iter().map(one).max().unwrap();
-                if *negated { any.not() } else { any }
+                let each = texts.iter().map(one);
+                if *negated { each.min().unwrap() } else { each.max().unwrap() }
             }
             Expr::Like(negated, name, pattern, escape) => match Expr::Name(name.clone()).value(message) {
                 Owned::Null => Unknown,
