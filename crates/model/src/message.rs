@@ -480,9 +480,11 @@ fn store_form(
 ) -> Result<Message, DecodeError> {
     let bare = sections.bare_message().start;
     let bare_at = bare as usize;
-    if let Some(own) = own.filter(|_| !is_forged) {
-        // The annotations stand right before the bare message.
-        let kept = own.slice(bare_at.saturating_sub(annotations.len()).min(own.len())..);
+    // The annotations stand right before the bare message.
+    let cut_off = bare_at.saturating_sub(annotations.len());
+    // A slice keeps the whole buffer, and no budget counts the part that is cut off.
+    if let Some(own) = own.filter(|own| !is_forged && cut_off <= 64 + own.len() / 16) {
+        let kept = own.slice(cut_off.min(own.len())..);
         return Ok(Message::laid_out(kept, annotations.len(), sections, bare));
     }
     let behind = sent.get(bare_at..).unwrap_or_default();
@@ -699,6 +701,16 @@ mod tests {
         assert!(refusal(&[annotations, annotations]).contains("does not belong after"));
         assert!(refusal(&[header, b"\x00\x53\x69\x45"]).contains("a message section"));
         assert!(refusal(&[b"\x00\x53\x77\x40"]).contains("does not belong after"));
+    }
+
+    #[test]
+    fn long_delivery_annotations_are_not_kept_in_memory() {
+        let mut sent = Vec::new();
+        postroad_amqp_codec::message::write_delivery_annotations(&mut sent, [("x-opt-a", "a".repeat(9_000))]);
+        sent.extend_from_slice(b"\x00\x53\x77\x40");
+        let own = Bytes::from(sent);
+        let incoming = Incoming::parse_owned(&own).unwrap();
+        assert!(own.is_unique() && incoming.message.len() == 4);
     }
 
     #[test]

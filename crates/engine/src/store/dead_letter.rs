@@ -17,9 +17,14 @@ use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use postroad_record::{DeadLetter, Extra, MadeBy, Record, Removal, StoreDefinition, StoredEvent};
+use postroad_resolver::{Ask, Intent, resolve};
 
 /// Milliseconds after which a blocked dead letter is tried again, should nothing make room before.
 const RETRY_MS: u64 = 30_000;
+/// Characters of a dead letter's reason. A client may choose it, and it stays in memory.
+const MAX_TEXT: usize = 500;
+/// Bytes of an address that a dead letter keeps.
+const MAX_ADDRESS: usize = 1_024;
 /// Text of a dead letter that was blocked before.
 const RETRIED: &str = "dead-lettered after room was made";
 
@@ -291,7 +296,7 @@ impl Broker {
         message: &Incoming,
         refusal: &Refusal,
     ) -> bool {
-        if ends_the_link(refusal.code) {
+        if ends_the_link(refusal.code) || address.len() > MAX_ADDRESS {
             return false;
         }
         let (dead_store, size) = (self.storage.dead_letter_queue(), message.message.len() as u64);
@@ -316,7 +321,7 @@ impl Broker {
             component: format!("client:{client}"),
             time: self.storage.state.now.wall,
             count: 1,
-            text: refusal.message.clone(),
+            text: cut_short(&refusal.message),
             expires: std::mem::take(&mut facts.expires),
         };
         let extra = Extra { dead: Some(Box::new(dead)), ..Extra::default() };
@@ -334,7 +339,22 @@ impl Storage {
         if let Some(&key) = self.state.queues.get(name) {
             return key;
         }
-        self.create_store(name, StoreDefinition::Queue(QueueSettings::default()), MadeBy::Broker, true)
+        if self.state.is_name_free(name) {
+            let definition = StoreDefinition::Queue(QueueSettings::default());
+            return self.create_store(name, definition, MadeBy::Broker, true);
+        }
+        // A new queue would hide the alias, channel or remote queue of that name from its senders.
+        let ask = Ask { queue: name, broker: None, kind: None, named_object: false, intent: Intent::Put };
+        if let Ok(postroad_resolver::Place::Queue(target)) = resolve(&self.state, &ask, &mut ())
+            && let Some(&key) = self.state.queues.get(target.as_str())
+        {
+            return key;
+        }
+        tracing::warn!(
+            name,
+            "this dead-letter queue is no queue here: a message goes to the broker's instead"
+        );
+        self.dead_letter_queue()
     }
 
     /// A message that can't be dead-lettered stays, and is not delivered (AK-8).
@@ -432,7 +452,7 @@ impl State {
             component: cause.component.clone(),
             time: self.now.wall,
             count: before.map_or(0, |dead| dead.count) + 1,
-            text: cause.text.clone(),
+            text: cut_short(&cause.text),
             expires: event.expires,
         }
     }
@@ -463,5 +483,23 @@ impl State {
     /// The queue of this name, else the channel (ADR-6).
     pub(crate) fn named_store(&self, name: &str) -> Option<StoreKey> {
         self.queues.get(name).or_else(|| self.channels.get(name)).copied()
+    }
+}
+
+fn cut_short(text: &str) -> String {
+    let mut rest = text.chars();
+    let kept: String = rest.by_ref().take(MAX_TEXT).collect();
+    if rest.next().is_some() { kept + "..." } else { kept }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_reason_is_cut_between_characters() {
+        let most = "ä".repeat(MAX_TEXT);
+        assert_eq!(cut_short(&most), most);
+        assert_eq!(cut_short(&most.repeat(100)), most + "...");
     }
 }

@@ -329,6 +329,24 @@ fn a_store_that_holds_messages_is_deleted_only_with_them() {
 }
 
 #[test]
+fn a_dead_letter_queue_hides_nothing_of_its_name() {
+    for (noun, settings, dead_in, sent_to) in [
+        (Noun::Alias, json!({ "target": "real" }), "real", "real = 1 2"),
+        (Noun::Channel, json!({}), "DLQ", "ERR = 2"),
+    ] {
+        let mut broker = Broker::with(Broker::settings());
+        let file = File::from([
+            ((Noun::Queue, "real"), Members::new()),
+            ((Noun::Queue, "q"), members(json!({ "dead_letter_queue": "ERR" }))),
+            ((noun, "ERR"), members(settings)),
+        ]);
+        read_file(&mut broker, &file);
+        continue_with(&mut broker, "publish q 1\nconsume A q credit=1\nreject A 1");
+        continue_with(&mut broker, &format!("stored {dead_in} = 1\npublish ERR 2\nstored {sent_to}"));
+    }
+}
+
+#[test]
 fn aliases_of_the_file_lead_to_queues_and_go_with_it() {
     let mut broker = Broker::with(Broker::settings());
     let alias = (Noun::Alias, "AL");

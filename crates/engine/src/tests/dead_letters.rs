@@ -253,6 +253,13 @@ fn a_settled_message_whose_address_does_not_resolve_is_dead_lettered() {
 }
 
 #[test]
+fn a_very_long_address_ends_the_link_and_is_not_kept() {
+    let mut broker = check("queue q");
+    let producer = send_settled(&mut broker, &[to(&"x".repeat(100_000))]);
+    assert!(broker.producers[&producer].ended.is_some());
+}
+
+#[test]
 fn a_settled_message_is_refused_for_space_by_the_end_of_its_link() {
     let mut broker = check("queue q capacity=1\npublish q 1");
     let producer = send_settled(&mut broker, &[to("q")]);
