@@ -65,6 +65,7 @@ impl Admitted {
         let envelope = self.envelope.as_ref().and_then(|envelope| envelope.destination.as_ref());
         self.message_id.as_ref().map_or(0, String::len)
             + envelope.map_or(0, |to| to.store.len() + to.broker.len())
+            + self.topic.as_ref().map_or(0, |topic| topic.name.len())
     }
 }
 

@@ -1,12 +1,28 @@
 //! Transactions: sends and outcomes that become true together or not at all (TX).
 
-use super::broker::Broker;
+use super::Draft;
+use super::broker::{Broker, Fate};
 use super::network::Network;
 use super::script::{check, check_with, continue_with};
 use crate::transaction::MAX_TOGETHER;
+use crate::{ProducerTarget, TxnEnd};
+use postroad_model::address::Address;
 use postroad_model::definition::LinkSettings;
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
+
+#[test]
+fn a_commit_that_repeats_a_message_waits_until_that_is_durable() {
+    let mut broker = check("queue q publisher_dedupe=message-id\nbegin T by=A\npublish q 1{id=X} txn=T");
+    let other = broker.producer("B", ProducerTarget::Address(Address::parse("q", None).unwrap())).unwrap();
+    broker.auto_sync = false;
+    broker.publish(&other, Draft { id: Some("X".into()), ..Draft::new("1") }.incoming());
+    assert_eq!(broker.discharge("T", TxnEnd::Commit), Fate::Waiting);
+    broker.auto_sync = true;
+    broker.run();
+    assert_eq!(broker.txns["T"].fate, Fate::Accepted);
+    continue_with(&mut broker, "stored q = 1");
+}
 
 #[test]
 fn a_commit_is_one_step_over_several_stores() {

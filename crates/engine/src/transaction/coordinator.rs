@@ -295,16 +295,17 @@ impl<'a> Coordinator<'a> {
             Ok(transaction) if end == TxnEnd::Commit => self.commit(transaction),
             Ok(transaction) => {
                 self.undo(transaction, Return::Failed);
-                Ok(())
+                Ok(Step(0))
             }
             Err(refusal) => Err(refusal),
         };
         let after = self.engine.storage().work.step_since(before);
-        self.answer(after, conn, link, tag, result.map(|()| Publication::Accepted));
+        let after = result.as_ref().map_or(after, |earlier| after.max(*earlier));
+        self.answer(after, conn, link, tag, result.map(|_| Publication::Accepted));
     }
 
-    /// Makes all of a transaction true, in one step; or none of it.
-    fn commit(&mut self, transaction: Transaction) -> Result<(), Refusal> {
+    /// Makes all of a transaction true, in one step; or none of it. Gives the step that stored the messages which it repeats.
+    fn commit(&mut self, transaction: Transaction) -> Result<Step, Refusal> {
         if let Err(reason) = self.check(&transaction) {
             self.undo(transaction, Return::Failed);
             return Err(rolled_back(&reason));
@@ -315,15 +316,16 @@ impl<'a> Coordinator<'a> {
             let consumer = enlisted.consumer;
             refused.extend(self.make_final(enlisted).err().map(|refusal| (consumer, refusal)));
         }
+        let mut earlier = Step(0);
         for put in transaction.puts {
-            self.let_in(transaction.conn, put);
+            earlier = earlier.max(self.let_in(transaction.conn, put));
         }
         self.engine.storage().work.end_whole_step();
         // As without a transaction: outcomes hold, and who adds annotations that can't be kept is told.
         for (consumer, refusal) in refused {
             self.engine.broker.throw_out(consumer, refusal);
         }
-        Ok(())
+        Ok(earlier)
     }
 
     /// Whether all of a transaction can become true (TX-3). An event that is gone needs no outcome any more.
@@ -348,7 +350,7 @@ impl<'a> Coordinator<'a> {
         self.engine.broker.apply_outcome_at((store, source.into()), consumer, &closed, &outcome)
     }
 
-    fn let_in(&mut self, conn: ConnId, put: Put) {
+    fn let_in(&mut self, conn: ConnId, put: Put) -> Step {
         let Put { mut admitted, body, message, in_memory, has_room, .. } = put;
         let key = admitted.store;
         self.engine.transactions.in_memory -= in_memory;
@@ -360,13 +362,14 @@ impl<'a> Coordinator<'a> {
             self.engine.broker.storage.state.bodies.loaded(body, Some(message), false);
         }
         self.engine.state().admit_again(&mut admitted);
-        self.engine.broker.let_in(conn, admitted, Sent::Held(body));
+        let earlier = self.engine.broker.let_in(conn, admitted, Sent::Held(body));
         self.engine.broker.storage.state.bodies.release(body, false);
         self.engine.broker.storage.state.note_arrival(key);
         // The oldest events make room in steps of their own.
         if self.engine.state().store(key).is_some_and(|store| !store.honour_capacity()) {
             self.engine.storage().work.schedule(Task::Evict(key));
         }
+        earlier
     }
 }
 
