@@ -1,6 +1,7 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
 use crate::config::{AdapterConfig, SOLE_CONNECTION};
+use crate::deliver::LatestSection;
 use crate::links::Links;
 use crate::peer::{LINK, Peer, refused};
 use crate::producer::AcceptedRun;
@@ -78,6 +79,7 @@ pub struct Adapter {
     pub(crate) sends_large: bool,
     /// Where the heads of deliveries are written.
     pub(crate) scratch: Vec<u8>,
+    pub(crate) latest_section: LatestSection,
     pub(crate) stage: Stage,
     pub(crate) peer_address: String,
     pub(crate) user: String,
@@ -120,6 +122,7 @@ impl Adapter {
             config,
             sends_large: false,
             scratch: Vec::new(),
+            latest_section: LatestSection::default(),
             stage: Stage::Fresh,
             peer_address,
             user: String::from(ANONYMOUS),

@@ -210,7 +210,7 @@ impl Adapter {
         let id = link.id;
         let Some((consumer, _)) = link.consumer_mut() else { return };
         self.scratch.clear();
-        let from = deliver::write_front(delivery, &self.config, &mut self.scratch);
+        let from = deliver::write_front(delivery, &self.config, &mut self.latest_section, &mut self.scratch);
         let head = Sent {
             tag: DeliveryTag::from_number(delivery.tag),
             settled: delivery.settled,

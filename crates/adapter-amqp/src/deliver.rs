@@ -41,11 +41,80 @@ impl Encode for Note<'_> {
     }
 }
 
+/// The annotations of a connection's latest delivery, as bytes. Those of the next one mostly differ in their ids alone.
+#[derive(Debug, Default)]
+pub(crate) struct LatestSection {
+    /// The sender's section.
+    sent: Vec<u8>,
+    /// The broker's annotations, with the highest id in place of each id.
+    added: Annotations,
+    bytes: Vec<u8>,
+    /// Where the ids stand in the bytes, the last one first.
+    ids_at: Vec<usize>,
+}
+
+impl LatestSection {
+    /// Longer sections of senders are not kept.
+    const MAX_SENT: usize = 256;
+    /// The encoding of the highest id. No name contains these bytes, as they are not UTF-8.
+    const HIGHEST_ID: [u8; 9] = *b"\x80\xff\xff\xff\xff\xff\xff\xff\xff";
+
+    /// Writes the section of a delivery that has only the usual annotations; whether it did.
+    fn write(&mut self, added: &Annotations, sent: Option<&[u8]>, out: &mut Vec<u8>) -> bool {
+        let ids =
+            [added.origin.as_ref().map(|origin| origin.2), added.channel.as_ref().map(|channel| channel.1)];
+        if ids == [None; 2] || has_rare_notes(added) || sent.is_some_and(|sent| sent.len() > Self::MAX_SENT) {
+            return false;
+        }
+        let is_same = names(added) == names(&self.added)
+            && sent == Some(&self.sent[..]).filter(|sent| !sent.is_empty());
+        if !is_same {
+            self.encode(added, sent);
+        }
+        for (id, at) in ids.into_iter().flatten().zip(&self.ids_at) {
+            if let Some(place) = self.bytes.get_mut(*at..at + 8) {
+                place.copy_from_slice(&id.to_be_bytes());
+            }
+        }
+        out.extend_from_slice(&self.bytes);
+        !self.bytes.is_empty()
+    }
+
+    fn encode(&mut self, added: &Annotations, sent: Option<&[u8]>) {
+        sent.unwrap_or_default().clone_into(&mut self.sent);
+        self.added.channel = added.channel.clone().map(|(name, _)| (name, u64::MAX));
+        self.added.origin = added.origin.clone().map(|(place, store, _)| (place, store, u64::MAX));
+        self.bytes.clear();
+        write_section(sent, usual(&self.added).into_iter().flatten(), &mut self.bytes);
+        // The broker's annotations stand behind the sender's.
+        let found = self.bytes.windows(9).enumerate().rev().filter(|(_, bytes)| *bytes == Self::HIGHEST_ID);
+        let ids = usize::from(added.channel.is_some()) + usize::from(added.origin.is_some());
+        self.ids_at.clear();
+        self.ids_at.extend(found.take(ids).map(|(at, _)| at + 1));
+    }
+}
+
+/// The names in the usual annotations.
+fn names(added: &Annotations) -> [Option<&str>; 3] {
+    let origin = added.origin.as_ref();
+    [
+        added.channel.as_ref().map(|channel| &*channel.0),
+        origin.map(|origin| &*origin.0),
+        origin.map(|origin| &*origin.1),
+    ]
+}
+
 /// Writes what stands before the stored bytes of a delivery, and says from which offset on these follow.
-pub(crate) fn write_front(delivery: &Delivery, config: &AdapterConfig, out: &mut Vec<u8>) -> usize {
+pub(crate) fn write_front(
+    delivery: &Delivery,
+    config: &AdapterConfig,
+    latest: &mut LatestSection,
+    out: &mut Vec<u8>,
+) -> usize {
     write_header(delivery, out);
     let message = &delivery.message;
-    let merged = write_annotations(&delivery.annotations, config, message.annotations(), out);
+    let merged = latest.write(&delivery.annotations, message.annotations(), out)
+        || write_annotations(&delivery.annotations, config, message.annotations(), out);
     let exposed =
         delivery.annotations.dead.as_deref().filter(|_| merged && config.dead_letters.expose_properties);
     let begins_group = delivery.annotations.begins_group;
@@ -120,15 +189,8 @@ fn write_annotations(
     out: &mut Vec<u8>,
 ) -> bool {
     let Some(dead) = added.dead.as_deref() else {
-        return match &added.channel {
-            _ if has_rare_notes(added) => write_section(sent, usual(added).into_iter().flatten(), out),
-            Some((name, id)) => write_section(
-                sent,
-                [(CHANNEL, Note::Text(name)), (EVENT_ID, Note::Ulong(*id))].iter().copied(),
-                out,
-            ),
-            None => false,
-        };
+        let has_notes = added.channel.is_some() || added.origin.is_some() || has_rare_notes(added);
+        return has_notes && write_section(sent, usual(added).into_iter().flatten(), out);
     };
     let queue = dead.named_object.as_ref().map(|object| format!("{}::{object}", dead.dest));
     let original = (config.dead_letters.compat == Some(DeadLetterCompat::Artemis)).then(|| {
@@ -161,10 +223,10 @@ fn write_section<'a>(
     write_message_annotations(out, sent, added).is_ok()
 }
 
-/// Whether there is more to say than where an event lies.
+/// Whether there is more to say than where an event lies and where it comes from.
 const fn has_rare_notes(added: &Annotations) -> bool {
     let Annotations {
-        origin,
+        origin: _,
         archive_duplicate,
         in_delivery,
         events_skipped,
@@ -173,12 +235,7 @@ const fn has_rare_notes(added: &Annotations) -> bool {
         channel: _,
         begins_group: _,
     } = added;
-    origin.is_some()
-        || *archive_duplicate
-        || *in_delivery
-        || events_skipped.is_some()
-        || topic.is_some()
-        || dead.is_some()
+    *archive_duplicate || *in_delivery || events_skipped.is_some() || topic.is_some() || dead.is_some()
 }
 
 /// The notes that not only dead letters have.
@@ -196,4 +253,29 @@ fn usual(added: &Annotations) -> [Option<(&'static str, Note<'_>)>; 9] {
         added.events_skipped.map(|count| ("x-opt-postroad-events-skipped", Note::Ulong(count))),
         added.topic.as_deref().map(|topic| ("x-opt-postroad-topic", Note::Text(topic))),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kept_section_is_the_same_as_one_written_anew() {
+        let mut tricky = Vec::new();
+        write_section(None, [("x-opt-mine", Note::Ulong(u64::MAX))].into_iter(), &mut tricky);
+        let (mut latest, long) = (LatestSection::default(), "c".repeat(300));
+        for id in 1_000..1_200_u64 {
+            let name = if id / 5 % 2 == 0 { "orders" } else { &long };
+            let added = Annotations {
+                channel: (id / 7 % 3 != 0).then(|| (name.into(), id)),
+                origin: (id / 7 % 3 != 1).then(|| ("munich".into(), name.into(), id * 3)),
+                ..Annotations::default()
+            };
+            let sent = (id / 11 % 2 == 0).then_some(&tricky[..]);
+            let (mut kept, mut anew) = (Vec::new(), Vec::new());
+            assert!(latest.write(&added, sent, &mut kept));
+            write_section(sent, usual(&added).into_iter().flatten(), &mut anew);
+            assert_eq!(kept, anew, "{id}");
+        }
+    }
 }

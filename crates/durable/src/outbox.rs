@@ -235,6 +235,11 @@ impl<R> Outbox<R> {
 
     /// Hands out what is ready, a list for each connection.
     pub(crate) fn send_ready(&mut self, mut send: impl FnMut(ConnId, &R, Vec<Effect>)) {
+        // Each write takes its time: deliveries go before the confirms of their producers.
+        self.to_send.sort_by_key(|&place| {
+            let first = self.conns.get(place as usize).and_then(|conn| conn.as_ref()?.ready.first());
+            matches!(first, Some(Effect::Published { .. }))
+        });
         for place in self.to_send.drain(..) {
             if let Some(conn) = self.conns.get_mut(place as usize).and_then(Option::as_mut)
                 && !conn.ready.is_empty()

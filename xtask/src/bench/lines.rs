@@ -212,7 +212,10 @@ impl Line {
         if let (Some(_), Some(written)) = (self.goals.written, load.number("/bytes_written_per_byte_sent")) {
             text.push_str(&format!(", writes {written:.2}"));
         }
-        if number("/load_cpu_us_per_message") * number("/received_per_second") > 900_000.0 {
+        // At a set rate the load program spins until the next message is due.
+        if self.figure == Figure::Received
+            && number("/load_cpu_us_per_message") * number("/received_per_second") > 900_000.0
+        {
             text.push_str(" (load program at its limit)");
         }
         if let Some(complaint) = &load.complaint {

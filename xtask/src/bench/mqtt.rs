@@ -58,10 +58,9 @@ pub(crate) fn install(workspace: &Workspace) -> Result<Vec<Peer>, String> {
         Err(error) => println!("Mosquitto is left out: {error}"),
     }
     let root = folder.join("rumqttd");
+    // Without `--locked`: the versions in its lock file do not build with our compiler.
     match run::must(
-        Command::new("cargo")
-            .args(["install", "--locked", "--no-default-features", RUMQTTD, "--root"])
-            .arg(&root),
+        Command::new("cargo").args(["install", "--no-default-features", RUMQTTD, "--root"]).arg(&root),
     ) {
         Ok(()) => {
             found.push(Peer { name: "rumqttd", root, program: "bin/rumqttd", settings: "rumqttd.toml" });
