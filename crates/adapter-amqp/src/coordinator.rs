@@ -56,7 +56,7 @@ impl Order {
             },
             Some(descriptor::DISCHARGE) => {
                 let Discharge { txn_id, fail } = Discharge::decode(&mut reader).map_err(read)?;
-                let end = if fail { TxnEnd::RollBack } else { TxnEnd::Commit };
+                let end = if fail == Some(true) { TxnEnd::RollBack } else { TxnEnd::Commit };
                 Ok(Self::Discharge { txn: number_of(&txn_id), end })
             }
             _ => Err(none()),

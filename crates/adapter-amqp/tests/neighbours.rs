@@ -221,11 +221,11 @@ fn a_message_for_a_queue_of_another_broker_is_read_there() {
     assert_eq!(pair.read(B, "PAY"), ["one", "two"]);
     // What the neighbour has is gone here.
     let link = pair.only_link(A);
-    assert_eq!((link.state, link.reason.as_str()), ("running", ""));
+    assert_eq!((link.state.as_str(), link.reason.as_str()), ("running", ""));
     assert_eq!((link.flows[0].queue.as_str(), link.flows[0].waiting, link.flows[0].given), ("B", 0, 0));
     assert_eq!(link.neighbour.unwrap().name, "B");
     // The broker that was called has a link of its own, and sends over the same connection.
-    assert_eq!((pair.definitions(B)[0].name.as_str(), pair.only_link(B).state), ("A", "running"));
+    assert_eq!((pair.definitions(B)[0].name.as_str(), pair.only_link(B).state.as_str()), ("A", "running"));
     pair.brokers[A].queue("BACK", QueueSettings::default());
     pair.send(B, "BACK@A", &[text("three")]);
     assert_eq!(pair.read(A, "BACK"), ["three"]);
@@ -253,7 +253,10 @@ fn of_two_brokers_that_call_each_other_one_call_stays() {
         }
         assert_eq!(pair.calls.len(), calls, "they go on calling");
         for (at, to) in [(A, "B"), (B, "A")] {
-            assert_eq!((pair.definitions(at)[0].name.as_str(), pair.only_link(at).state), (to, "running"));
+            assert_eq!(
+                (pair.definitions(at)[0].name.as_str(), pair.only_link(at).state.as_str()),
+                (to, "running")
+            );
             pair.send(at, &format!("IN@{to}"), &[text(to)]);
         }
         assert_eq!((pair.read(A, "IN"), pair.read(B, "IN")), (vec!["A".to_owned()], vec!["B".to_owned()]));
@@ -334,7 +337,7 @@ fn a_neighbour_that_is_silent_is_given_up_and_one_that_beats_is_not() {
     for _ in 0..50 {
         pair.wait(700);
     }
-    assert_eq!((pair.calls.len(), pair.only_link(B).state), (1, "running"));
+    assert_eq!((pair.calls.len(), pair.only_link(B).state.as_str()), (1, "running"));
     // The line is dead, and neither socket says so.
     pair.brokers.iter_mut().for_each(|broker| broker.wait(3_000));
     for at in [A, B] {
@@ -349,7 +352,7 @@ fn an_operator_stops_changes_and_deletes_a_link() {
     let mut pair = Pair::linked();
     pair.define(A, "B", LinkSettings { enabled: false, ..LinkSettings::default() });
     pair.run();
-    assert_eq!((pair.only_link(A).state, pair.only_link(B).state), ("stopped", "waiting"));
+    assert_eq!((pair.only_link(A).state.as_str(), pair.only_link(B).state.as_str()), ("stopped", "waiting"));
     let said = "the neighbour closed the connection: link 'B': stopped by an operator";
     assert_eq!(pair.only_link(B).reason, said);
     pair.send(A, "PAY@B", &[text("waits")]);
@@ -360,11 +363,11 @@ fn an_operator_stops_changes_and_deletes_a_link() {
     // Settings hold from the next call on, which is made at once.
     pair.define(A, "B", LinkSettings { cost: 7, ..LinkSettings::default() });
     pair.run();
-    assert_eq!((pair.calls.len(), pair.only_link(A).state), (3, "running"));
+    assert_eq!((pair.calls.len(), pair.only_link(A).state.as_str()), (3, "running"));
     let request = Request::DeleteDefinition { noun: Noun::Link, name: "B".into() };
     pair.brokers[A].ask(request.clone()).unwrap();
     pair.run();
-    assert_eq!((pair.links(A).len(), pair.only_link(B).state), (0, "waiting"));
+    assert_eq!((pair.links(A).len(), pair.only_link(B).state.as_str()), (0, "waiting"));
     assert_eq!(pair.brokers[A].ask(request).unwrap_err().code, Code::LinkNotFound);
 }
 
@@ -391,7 +394,7 @@ fn only_some_users_may_connect_as_a_broker() {
     assert!(pair.links(B).is_empty());
     pair.define(A, "B", login("bridge"));
     pair.run();
-    assert_eq!((pair.only_link(A).state, pair.only_link(B).state), ("running", "running"));
+    assert_eq!((pair.only_link(A).state.as_str(), pair.only_link(B).state.as_str()), ("running", "running"));
 }
 
 #[test]
@@ -403,10 +406,10 @@ fn a_link_that_has_used_up_its_attempts_is_stopped_until_its_settings_change() {
     for _ in 0..20 {
         pair.wait(200);
     }
-    assert_eq!((pair.calls.len(), pair.only_link(A).state), (3, "stopped"));
+    assert_eq!((pair.calls.len(), pair.only_link(A).state.as_str()), (3, "stopped"));
     pair.define(A, "B", LinkSettings::default());
     pair.run();
-    assert_eq!((pair.calls.len(), pair.only_link(A).state), (4, "retrying"));
+    assert_eq!((pair.calls.len(), pair.only_link(A).state.as_str()), (4, "retrying"));
     proves("NET-110");
 }
 
@@ -509,7 +512,11 @@ fn damaged_bytes_end_the_connection_and_nothing_else() {
         pair.run();
         ended += usize::from(pair.brokers[A].wires[0].cut);
         pair.wait(200);
-        assert_eq!((pair.only_link(A).state, pair.only_link(B).state), ("running", "running"), "{seed}");
+        assert_eq!(
+            (pair.only_link(A).state.as_str(), pair.only_link(B).state.as_str()),
+            ("running", "running"),
+            "{seed}"
+        );
         pair.brokers[B].send(witness, queue, &text("undisturbed"));
         pair.brokers[B].expect(witness, &["orders#0 accepted"]);
     }

@@ -45,7 +45,7 @@ fn declare(world: &mut World, client: usize, link: LinkId, number: u8) -> Bytes 
 }
 
 fn discharge(world: &mut World, client: usize, link: LinkId, txn_id: &Bytes, fail: bool) -> String {
-    world.send(client, link, &order(&Discharge { txn_id: txn_id.clone(), fail }));
+    world.send(client, link, &order(&Discharge { txn_id: txn_id.clone(), fail: Some(fail) }));
     world.lines(client).join("\n")
 }
 
@@ -122,7 +122,7 @@ fn bad_orders_are_refused_and_harm_nobody() {
     for number in 0..500u64 {
         world.send(a, txns, &order(&Declare { global_id: None }));
         let txn_id = Bytes::copy_from_slice(&(number + 2).to_be_bytes());
-        world.send(a, txns, &order(&Discharge { txn_id, fail: number % 2 == 0 }));
+        world.send(a, txns, &order(&Discharge { txn_id, fail: (number % 2 == 0).then_some(true) }));
         assert_eq!(world.lines(a).len(), 2);
     }
     proves("TX-2");

@@ -19,8 +19,8 @@ composite! {
     pub struct Discharge, "discharge", descriptor::DISCHARGE {
         /// The id that the coordinator gave the transaction.
         txn_id: Bytes => mandatory,
-        /// Roll back instead of commit.
-        fail: bool => or(false),
+        /// Roll back instead of commit. It has no default in the standard, and Artemis needs it.
+        fail: Option<bool> => optional,
     }
 }
 

@@ -9,6 +9,7 @@ mod network;
 mod overview;
 mod past;
 mod request;
+mod states;
 mod topics;
 mod view;
 mod written;
@@ -21,6 +22,7 @@ pub use overview::{
 };
 pub use past::{Custody, DeletedRequest, DeletedView, ReturnView};
 pub use request::{ConsoleRequest, ObjectChange, Page, Request, Resend, RightOn, Selection, StoreKind};
+pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
 pub use view::{
     ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView, FlowView, JobView, JoinCounters,

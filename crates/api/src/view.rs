@@ -1,8 +1,8 @@
 //! Answers of the broker.
 
 use crate::{
-    Change, Counts, Difference, ExplainedInterest, InterestView, MatchView, RestingView, RouteView,
-    StoreKind, TopicView,
+    Change, Counts, Difference, ExplainedInterest, InterestView, JoinState, LinkState, MatchView,
+    RestingView, RouteView, StoreKind, TopicView,
 };
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{EventId, WallMs};
@@ -370,8 +370,8 @@ pub struct JoinView {
     /// Its settings.
     #[serde(flatten)]
     pub settings: JoinSettings,
-    /// `running`, `paused`, `waiting` or `blocked`.
-    pub state: &'static str,
+    /// Its state.
+    pub state: JoinState,
     /// Why it is not running, else empty.
     pub reason: String,
     /// Highest source event settled.
@@ -436,8 +436,8 @@ pub struct DefinitionView {
 /// The state of a link to another broker.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct LinkView {
-    /// `running`, `calling`, `retrying`, `waiting` (for the neighbour to call) or `stopped`.
-    pub state: &'static str,
+    /// Its state.
+    pub state: LinkState,
     /// Since when, milliseconds since 1970.
     pub since: u64,
     /// Why it is not running, else empty.

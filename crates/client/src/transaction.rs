@@ -78,7 +78,7 @@ impl Coordinator {
     }
 
     async fn end(&self, transaction: Transaction, fail: bool) -> Result<(), Error> {
-        match self.order(&Discharge { txn_id: transaction.id, fail }).await? {
+        match self.order(&Discharge { txn_id: transaction.id, fail: Some(fail) }).await? {
             Outcome::Accepted => Ok(()),
             other => Err(refusal(other)),
         }

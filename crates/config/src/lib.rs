@@ -7,8 +7,7 @@
 //!
 //! This crate knows how settings are written, their defaults, and the checks of a set of definitions before a broker
 //! runs (names, references, joins that loop or stop, listeners open to the network). It must never know how a broker
-//! works; running state; sockets, the journal, the engine. It depends on the model for the settings themselves and on
-//! the selectors for their syntax, nothing else of ours.
+//! works; running state; sockets, the journal, the engine.
 //!
 //! Reading goes in three steps, each in its own module: `table` (TOML to typed values, unknown keys),
 //! `read` (tables to definitions), `check` (definitions against each other). Which settings a thing has, with units and

@@ -48,7 +48,7 @@ impl Driven {
     }
 
     /// The end of the replay: as [`Engine::recovered`], [`Engine::configure`] and [`Engine::bootstrap`].
-    pub(crate) fn found(&mut self, continues: bool, settings: &BrokerSettings, started: u64) {
+    pub(crate) fn bootstrap(&mut self, continues: bool, settings: &BrokerSettings, started: u64) {
         self.each(|engine| {
             engine.recovered(continues);
             engine.configure(settings.clone());

@@ -286,7 +286,11 @@ impl Reading {
             return Err(OpenError::Member);
         }
         engine.engine().check_references()?;
-        engine.found(matches!(opened.recovered.stop, Stop::Clean | Stop::New), &setup.broker, setup.started);
+        engine.bootstrap(
+            matches!(opened.recovered.stop, Stop::Clean | Stop::New),
+            &setup.broker,
+            setup.started,
+        );
         let mut engine = DurableEngine::new(engine, opened.journal, read, setup.checkpoint_every);
         engine.free_unneeded()?;
         Ok(Opened {

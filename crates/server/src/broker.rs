@@ -242,7 +242,7 @@ impl Broker {
     pub async fn ended(&mut self) -> Result<(), ServeError> {
         match (&mut self.ended).await {
             Ok(result) => result.map_err(ServeError::Engine),
-            Err(_) => Err(ServeError::CoreGone),
+            Err(_) => Err(ServeError::EngineGone),
         }
     }
 
@@ -267,12 +267,12 @@ impl Broker {
         let _ = self.engine.send(Input::Stop);
         for thread in self.threads {
             if thread.join().is_err() {
-                return Err(ServeError::CoreGone);
+                return Err(ServeError::EngineGone);
             }
         }
         match self.ended.blocking_recv() {
             Ok(result) => result.map_err(ServeError::Engine),
-            Err(_) => Err(ServeError::CoreGone),
+            Err(_) => Err(ServeError::EngineGone),
         }
     }
 }
@@ -340,7 +340,7 @@ fn spawn_threads(
     let limit = usize::try_from(config.limits.max_connections).unwrap_or(usize::MAX);
     let connections = Arc::new(Connections::new(limit));
     let (stop, certificates) = (shared.stop.clone(), shared.certificates.clone());
-    let core_run = async move {
+    let engine_loop = async move {
         // Nobody waits for the report of a broker that was dropped.
         let _ = report.send(engine.run().await);
     };
@@ -354,11 +354,12 @@ fn spawn_threads(
     let mut threads = Vec::new();
     match engine_thread {
         EngineThread::Own => {
-            threads.push(spawn("engine", move || core_run)?);
+            threads.push(spawn("engine", move || engine_loop)?);
             threads.push(spawn("reactor", move || reactor)?);
         }
         EngineThread::Reactor => threads.push(spawn("reactor", move || async move {
-            tokio::join!(core_run, reactor);
+            // A task of its own is woken without a system call. Its panic drops `report`, which ends the broker.
+            let _ = tokio::join!(tokio::task::spawn_local(engine_loop), reactor);
         })?),
     }
     threads.push(spawn("http", move || serve_http(http, operators, certificates, sockets, stop))?);

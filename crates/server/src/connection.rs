@@ -438,7 +438,7 @@ impl<S: Stream> Connection<S> {
         if !self.commands.is_empty() {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
-            // A engine loop that is gone ends the connection by dropping its effects' sender.
+            // An engine loop that is gone ends the connection by dropping its effects' sender.
             let _ = self.shared.engine.send(Input::Commands(std::mem::take(&mut self.commands)));
         }
     }

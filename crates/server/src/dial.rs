@@ -38,7 +38,7 @@ pub(crate) async fn answer_dials(
         tokio::task::spawn_local(async move {
             if let Err(reason) = call(&dial, &connections, &shared).await {
                 let command = Command::CallFailed { call: dial.call, reason };
-                // A engine loop that is gone needs no answer.
+                // An engine loop that is gone needs no answer.
                 let _ = shared.engine.send(Input::Commands(vec![command]));
             }
         });

@@ -127,7 +127,7 @@ enum Shutdown {
 }
 
 impl EngineLoop {
-    /// A engine loop over a recovered engine.
+    /// An engine loop over a recovered engine.
     pub(crate) fn new(
         engine: DurableEngine<EffectSender>,
         writer: Writer,

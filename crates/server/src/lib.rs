@@ -141,7 +141,7 @@ pub enum ServeError {
     Engine(engine_loop::EngineLoopError),
     /// The engine loop ended without a word.
     #[error("the engine's thread ended unexpectedly; see the log")]
-    CoreGone,
+    EngineGone,
     /// A member of a cluster can't join, or go on.
     #[error(transparent)]
     Member(#[from] MemberError),

@@ -26,7 +26,7 @@ impl Loader {
         let (requests, inbox) = blocking::channel::<Vec<Wanted>>();
         let read_all = move || {
             while let Ok(wanted) = inbox.recv() {
-                // A engine loop that is gone needs nothing any more; the requests end with it.
+                // An engine loop that is gone needs nothing any more; the requests end with it.
                 let _ = engine.send(Input::Loaded(read_messages(&reader, &wanted)));
             }
         };

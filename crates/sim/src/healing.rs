@@ -9,6 +9,7 @@ use crate::messages::MAX_DELAY_MS;
 use crate::workload::settle_range;
 use crate::world::World;
 use postroad_amqp_codec::state::DeliveryState;
+use postroad_engine::admin::JoinState;
 use postroad_engine::admin::{Request, Response, Selection, StoreKind};
 use postroad_model::settings::{
     ChannelSettings, JoinSettings, NamedObjectSettings, ObjectType, QueueSettings, Retention,
@@ -327,9 +328,14 @@ fn check_backlogs(world: &mut World) -> Result<(), Violation> {
         Some(_) => {}
     }
     if let Some(Ok(Response::Joins { items })) = broker.ask(now, Request::ListJoins { store: None })
-        && let Some(join) = items.iter().find(|join| join.lag_events > 0 && join.state != "standby")
+        && let Some(join) = items.iter().find(|join| join.lag_events > 0 && join.state != JoinState::Standby)
     {
-        let text = format!("join '{}' is {} and has {} events to go", join.name, join.state, join.lag_events);
+        let text = format!(
+            "join '{}' is {} and has {} events to go",
+            join.name,
+            join.state.as_str(),
+            join.lag_events
+        );
         return Err(Violation::new("progress", text));
     }
     Ok(())

@@ -29,7 +29,7 @@ fn no_promise_is_broken() {
     }
 }
 
-/// An idle broker moved stragglers and wrote checkpoints for ever, each of which made the other due.
+/// An idle broker compacted and wrote checkpoints for ever, each of which made the other due.
 #[test]
 fn what_was_moved_is_not_moved_again_and_again() {
     for (seed, operations) in [(3_006_411, 600), (3_008_575, 600), (50_000_270, 2_000)] {

@@ -78,7 +78,7 @@ impl Transactions {
     /// Ends the open one; gives it back as it was ended.
     pub fn end(&mut self, amqp: &mut Connection, commits: bool) -> Option<Transaction> {
         let txn_id = self.open.as_ref()?.id.clone();
-        let delivery = self.order(amqp, &Discharge { txn_id, fail: !commits })?;
+        let delivery = self.order(amqp, &Discharge { txn_id, fail: Some(!commits) })?;
         let transaction = self.open.take()?;
         self.ended.insert(delivery, (transaction.clone(), commits));
         Some(transaction)

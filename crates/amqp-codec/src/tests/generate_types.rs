@@ -335,5 +335,5 @@ pub(crate) fn declare() -> BoxedStrategy<Declare> {
 }
 
 pub(crate) fn discharge() -> BoxedStrategy<Discharge> {
-    (binary(), any::<bool>()).prop_map(|(txn_id, fail)| Discharge { txn_id, fail }).boxed()
+    (binary(), any::<Option<bool>>()).prop_map(|(txn_id, fail)| Discharge { txn_id, fail }).boxed()
 }

@@ -39,6 +39,9 @@ impl State {
 
     /// As [`Self::check_bringing`], for a store.
     pub(crate) fn check_bringing_to(&self, conn: ConnId, store: StoreKey) -> Result<(), Refusal> {
+        if !self.knows_users() {
+            return Ok(());
+        }
         // Whoever sends to another broker is asked there, and of a publication its topic counts.
         let to = self.store(store).filter(|store| !store.is_transmission() && !store.is_hidden);
         // The name of a temporary queue is its only protection, as for clients.

@@ -11,11 +11,12 @@ pub(crate) mod reader;
 
 use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending, Position, Reader, ReaderKey, Readers, Who};
+use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
 use crate::message::bodies::Sight;
 use crate::message::looked::CHEAP;
-use crate::queue::dispatch::{DAMAGED, DeliveredFrom};
+use crate::queue::dispatch::DAMAGED;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::storage::Storage;

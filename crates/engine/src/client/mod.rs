@@ -4,9 +4,11 @@ pub(crate) mod admit;
 pub(crate) mod budget;
 pub(crate) mod consume;
 pub(crate) mod consumer;
+pub(crate) mod deliver;
 pub(crate) mod outgoing;
 pub(crate) mod place;
 pub(crate) mod post;
+pub(crate) mod producer;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
 mod relay;
@@ -16,20 +18,19 @@ pub(crate) mod settle;
 pub(crate) mod withheld;
 
 use crate::client::consumer::Consumer;
-use crate::client::publish::Producer;
+use crate::client::producer::Producer;
 use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
 use crate::slots::Slots;
 use postroad_model::id::StoreKey;
 use postroad_record::SessionKey;
 use postroad_selector::Tally;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Everybody who is connected.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     /// The latest consumers whose links the broker has ended. Their clients may not know yet, and acknowledge in a transaction.
-    pub(crate) thrown_out:
-        std::collections::VecDeque<(crate::ConsumerKey, ConnId, postroad_model::id::StoreKey)>,
+    pub(crate) thrown_out: VecDeque<(ConsumerKey, ConnId, StoreKey)>,
     pub(crate) conns: BTreeMap<ConnId, Conn>,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,

@@ -3,161 +3,24 @@
 use crate::broker::Broker;
 use crate::client::Clients;
 use crate::client::place::Placed;
-use crate::command::{ConnId, LinkNo, ProducerKey, ProducerTarget};
-use crate::effect::{Effect, Publication, Resolved, Step};
-use crate::queue::Queue;
+use crate::command::{ConnId, ProducerKey};
+use crate::effect::{Effect, Publication, Step};
 use crate::report::Reporter;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
-use crate::store::temporary::Maker;
 use crate::work::Task;
-use postroad_model::address::{Address, Options};
-use postroad_model::definition::Right;
-use postroad_model::id::{BodyId, BrokerId, EventId, InflowKey, StoreKey, WallMs};
+use postroad_model::address::Options;
+use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
-use postroad_record::{Extra, Place, Record, Removal, StoredEvent};
-use postroad_resolver::Intent;
+use postroad_record::{Extra, Record, Removal, StoredEvent};
 use std::sync::Arc;
 
-/// Deliveries that a producer may have unanswered: its link credit.
-const PRODUCER_WINDOW: u64 = 2_048;
-/// The same while its messages wait for no disk: more would only wait in the socket.
-const MEMORY_WINDOW: u64 = 512;
-/// The same for a neighbour broker: what a line of 100 ms holds.
-const FLOW_WINDOW: u64 = 16_384;
-/// The same, when its flow comes again after a refusal.
-const FIRST_WINDOW: u64 = 8;
-/// The same, while consumers make up for what waits.
-const SLOW_WINDOW: u64 = 256;
 /// Ids that one durable reservation covers.
 const RESERVED_IDS: u64 = 65_536;
-
-/// An attached producer.
-#[derive(Debug)]
-pub(crate) struct Producer {
-    key: ProducerKey,
-    conn: ConnId,
-    link: LinkNo,
-    /// Where its messages go; `None` for an anonymous producer.
-    placed: Option<Placed>,
-    /// The address that it was attached to, and the definitions by which that was resolved.
-    address: Option<Arc<Address>>,
-    placed_by: u64,
-    /// Header overrides of its address (ADR-8).
-    options: Options,
-    received: u64,
-    granted: u64,
-    /// False if its last message was answered without the disk.
-    needs_disk: bool,
-    /// The flow of a neighbour that sends on it.
-    inflow: Option<InflowKey>,
-    /// That neighbour, and how many of its messages may lie here, if it sends what consumers ask for.
-    demand: Option<(BrokerId, u32)>,
-    /// Its window begins small, and grows with each message.
-    begins_slowly: bool,
-}
-
-impl Producer {
-    /// The sending end of a neighbour's flow.
-    pub(crate) fn of_flow(
-        key: ProducerKey,
-        (conn, link): (ConnId, LinkNo),
-        store: Option<StoreKey>,
-        inflow: InflowKey,
-        demand: Option<(BrokerId, u32)>,
-    ) -> Self {
-        let placed = store.map(Placed::here);
-        Self { inflow: Some(inflow), demand, ..Self::new(key, (conn, link), placed, None) }
-    }
-
-    /// A client's, for an address if it has one.
-    fn new(
-        key: ProducerKey,
-        (conn, link): (ConnId, LinkNo),
-        placed: Option<Placed>,
-        address: Option<&Address>,
-    ) -> Self {
-        let options = address.map(|address| address.options.clone()).unwrap_or_default();
-        let address = address.cloned().map(Arc::new);
-        let (placed_by, received, granted, inflow, demand) = (0, 0, 0, None, None);
-        Self {
-            key,
-            conn,
-            link,
-            placed,
-            address,
-            placed_by,
-            options,
-            received,
-            granted,
-            needs_disk: true,
-            inflow,
-            demand,
-            begins_slowly: false,
-        }
-    }
-
-    /// For a flow that was refused: everything behind the next refused message crosses the line in vain.
-    pub(crate) fn begin_slowly(self, begins_slowly: bool) -> Self {
-        Self { begins_slowly, ..self }
-    }
-
-    /// Whether it is a neighbour's flow that sends what consumers ask for.
-    pub(crate) const fn is_on_demand(&self) -> bool {
-        self.demand.is_some()
-    }
-
-    /// The neighbour's flow that it belongs to.
-    pub(crate) const fn inflow(&self) -> Option<InflowKey> {
-        self.inflow
-    }
-
-    /// Its connection.
-    pub(crate) const fn conn(&self) -> ConnId {
-        self.conn
-    }
-
-    /// Its link.
-    pub(crate) const fn link(&self) -> LinkNo {
-        self.link
-    }
-
-    /// A message came.
-    pub(crate) const fn note_received(&mut self) {
-        self.received += 1;
-    }
-
-    /// Deliveries that may be unanswered, on a long line with much to send.
-    const fn window(&self) -> u64 {
-        match self.inflow {
-            None if self.needs_disk => PRODUCER_WINDOW,
-            None => MEMORY_WINDOW,
-            Some(_) if self.begins_slowly && self.received < FLOW_WINDOW - FIRST_WINDOW => {
-                FIRST_WINDOW + self.received
-            }
-            Some(_) => FLOW_WINDOW,
-        }
-    }
-
-    /// Where its messages go, if not each to an address of its own, and what its address says of them.
-    pub(crate) fn target(&self) -> (Option<Placed>, Options) {
-        (self.placed.clone(), self.options.clone())
-    }
-
-    /// Messages that it has sent.
-    pub(crate) const fn received(&self) -> u64 {
-        self.received
-    }
-
-    /// The store that it sends to; `None` for an anonymous producer.
-    pub(crate) fn store(&self) -> Option<StoreKey> {
-        self.placed.as_ref().map(|placed| placed.store)
-    }
-}
 
 /// Properties of an event, besides its message and its place.
 #[derive(Clone, Debug)]
@@ -182,149 +45,12 @@ impl Facts {
 }
 
 impl Broker {
-    pub(crate) fn open_producer(&mut self, conn: ConnId, link: LinkNo, target: &ProducerTarget) {
-        if let Err(refusal) = self.check_budget(conn, None) {
-            return self.storage.work.refuse_link(conn, link, refusal);
-        }
-        let address = target.address();
-        let template = address.and_then(|address| self.storage.state.template(address, Intent::Put));
-        let is_own = template.is_some() || matches!(target, ProducerTarget::Temporary(_));
-        let placed = match template {
-            Some(settings) => Ok(self.create_from_template(conn, settings).map(Placed::here)),
-            None => self.producer_place(conn, target),
-        };
-        let placed = match placed {
-            Ok(placed) => placed,
-            Err(refusal) => return self.storage.work.refuse_link(conn, link, refusal),
-        };
-        let store = placed.as_ref().map(|placed| placed.store);
-        let envelope = placed.as_ref().and_then(|placed| placed.envelope.as_ref());
-        let away = envelope.and_then(|envelope| envelope.destination.clone());
-        let placed_by = self.storage.state.definitions_changed;
-        let producer = self.insert_producer(|key| {
-            let producer = Producer::new(key, (conn, link), placed, address);
-            // A queue of its own stays its own, whatever becomes of the address.
-            let address = producer.address.clone().filter(|_| !is_own);
-            Producer { placed_by, address, ..producer }
-        });
-        let Some((producer, credit)) = producer else { return };
-        if let Some(store) = store.filter(|_| is_own) {
-            self.storage.state.made_by(store, Maker::Producer(producer));
-        }
-        let mut resolved = store.map(|store| self.storage.state.resolved(store));
-        if let (Some(resolved), Some(away)) = (&mut resolved, away) {
-            resolved.address = format!("{}@{}", away.store, away.broker);
-        }
-        // A store that was made for it must be on disk before the client learns of it.
-        let after = self.storage.work.step_under_way();
-        self.storage.work.emit(after, Effect::ProducerOpened { conn, link, producer, resolved, credit });
-    }
-
-    /// Adds a producer, with its first credit.
-    pub(crate) fn insert_producer(
-        &mut self,
-        producer: impl FnOnce(ProducerKey) -> Producer,
-    ) -> Option<(ProducerKey, u64)> {
-        let short = self.storage.state.bodies.resident() > self.storage.state.settings.memory;
-        let key = self.clients.producers.insert(producer);
-        let producer = self.clients.producers.get_mut(key)?;
-        let room = self.storage.state.room_for(producer);
-        producer.granted = if short { 0 } else { producer.window().min(room) };
-        let (conn, store, credit) = (producer.conn, producer.store(), producer.granted);
-        let Some(state) = self.clients.conns.get_mut(&conn) else {
-            self.clients.producers.remove(key);
-            return None;
-        };
-        state.producers.insert(key);
-        if let Some(store) = store.and_then(|store| self.storage.state.store_mut(store)) {
-            store.producers.insert(key);
-        }
-        if short {
-            self.clients.starved.insert(key);
-        }
-        Some((key, credit))
-    }
-
-    fn producer_place(&mut self, conn: ConnId, target: &ProducerTarget) -> Result<Option<Placed>, Refusal> {
-        match target {
-            ProducerTarget::PerMessage => Ok(None),
-            ProducerTarget::Temporary(lifetime) => {
-                Ok(self.create_temporary(conn, *lifetime).map(Placed::here))
-            }
-            ProducerTarget::Address(address) | ProducerTarget::Heard(address) if address.object.is_some() => {
-                let text = format!("'{address}' is a named object: publish to its channel");
-                Err(Refusal::new(Code::ObjectNotAllowedHere, address.name.clone(), text))
-            }
-            ProducerTarget::Address(address) | ProducerTarget::Heard(address) => {
-                self.check_address(conn, address, Right::Send)?;
-                let placed = self.place_for(conn, address, Intent::Put)?;
-                if let Some(topic) = self.storage.state.unheard(&placed) {
-                    self.report_unheard(conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;
-                }
-                Ok(Some(placed))
-            }
-        }
-    }
-
-    /// Definitions have changed since the producer's address was resolved: it may mean another place now.
-    pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
-        let now = self.storage.state.definitions_changed;
-        let Some(producer) = self.clients.producers.get(key) else { return Ok(()) };
-        let Some(address) = producer.address.as_ref().filter(|_| producer.placed_by != now).cloned() else {
-            return Ok(());
-        };
-        let (before, conn) = (producer.store(), producer.conn);
-        let address = self.storage.state.without_object(address, producer.placed.as_ref());
-        self.check_address(conn, &address, Right::Send)?;
-        let placed = self.place_for(conn, &address, Intent::Put)?;
-        if before != Some(placed.store) {
-            if let Some(store) = before.and_then(|store| self.storage.state.store_mut(store)) {
-                store.producers.remove(&key);
-            }
-            if let Some(store) = self.storage.state.store_mut(placed.store) {
-                store.producers.insert(key);
-            }
-        }
-        if let Some(producer) = self.clients.producers.get_mut(key) {
-            (producer.placed, producer.placed_by) = (Some(placed), now);
-        }
-        Ok(())
-    }
-
-    pub(crate) fn close_producer(&mut self, key: ProducerKey) {
-        if let Some(producer) = self.close_producer_quietly(key) {
-            self.storage.work.emit(Step(0), Effect::LinkClosed { conn: producer.conn, link: producer.link });
-            if let Some(store) = producer.store() {
-                self.link_left(store, Maker::Producer(key));
-            }
-        }
-    }
-
-    /// Forgets a producer.
-    pub(crate) fn close_producer_quietly(&mut self, key: ProducerKey) -> Option<Producer> {
-        let producer = self.clients.producers.remove(key)?;
-        if let Some(conn) = self.clients.conns.get_mut(&producer.conn) {
-            conn.producers.remove(&key);
-        }
-        if let Some(store) = producer.store().and_then(|store| self.storage.state.store_mut(store)) {
-            store.producers.remove(&key);
-        }
-        Some(producer)
-    }
-
-    /// The producers attached to a store, with their links.
-    pub(crate) fn producers_of(&self, store: StoreKey) -> Vec<(ProducerKey, ConnId, LinkNo)> {
-        let keys = self.storage.state.store(store).into_iter().flat_map(|store| &store.producers);
-        let producers = keys.filter_map(|key| self.clients.producers.get(*key));
-        producers.map(|p| (p.key, p.conn, p.link)).collect()
-    }
-
     /// Takes a message from a producer; whether it was accepted.
     pub(crate) fn publish(&mut self, key: ProducerKey, tag: u64, message: Incoming, settled: bool) -> bool {
         let moved = self.place_again(key);
         let Some(producer) = self.clients.producers.get_mut(key) else { return false };
-        producer.received += 1;
-        let (conn, link, store) = (producer.conn, producer.link, producer.store());
+        producer.note_received();
+        let (conn, link, store) = (producer.conn(), producer.link(), producer.store());
         let (placed, options) = producer.target();
         let spare = (settled && self.storage.state.may_not_arrive(store, &message)).then(|| message.clone());
         let lost = moved.as_ref().err().cloned();
@@ -369,8 +95,8 @@ impl Broker {
     /// Accepts a message that was taken before. The answer must not overtake the first one.
     pub(crate) fn accept_repeated(&mut self, key: ProducerKey, tag: u64) {
         let Some(producer) = self.clients.producers.get_mut(key) else { return };
-        producer.received += 1;
-        let (conn, link, after) = (producer.conn, producer.link, self.storage.work.latest_step());
+        producer.note_received();
+        let (conn, link, after) = (producer.conn(), producer.link(), self.storage.work.latest_step());
         self.storage.work.emit_accepted(after, conn, link, tag);
         self.replenish(key, after);
     }
@@ -388,50 +114,6 @@ impl Broker {
             None => message.to.clone().unwrap_or_default(),
         };
         self.dead_letter_unresolved(conn, &address, message, refusal)
-    }
-
-    /// Gives a producer credit again, once what it sent is safe: that is the back-pressure.
-    pub(crate) fn replenish(&mut self, key: ProducerKey, after: Step) {
-        let store = self.clients.producers.get(key).and_then(Producer::store);
-        if store.is_some_and(|store| {
-            self.storage.state.is_backpressured(store) || self.storage.state.is_behind(store)
-        }) {
-            return;
-        }
-        let slow = store.is_some_and(|store| self.storage.state.is_catching_up(store));
-        let short = self.storage.state.bodies.resident() > self.storage.state.settings.memory;
-        let Some(producer) = self.clients.producers.get_mut(key) else { return };
-        if short {
-            // Unused credit is taken back: the size of the next messages is not known.
-            if producer.granted > producer.received {
-                producer.granted = producer.received;
-                let (conn, link, limit) = (producer.conn, producer.link, producer.received);
-                self.storage.work.emit(Step(0), Effect::ProducerCredit { conn, link, limit });
-            }
-            self.clients.starved.insert(key);
-            return;
-        }
-        let window = if slow { SLOW_WINDOW } else { producer.window() };
-        let limit = producer.received + window.min(self.storage.state.room_for(producer));
-        // A neighbour counts as full until it hears of the room, so it hears of little.
-        let least = producer.demand.map_or(window / 2, |(_, all)| u64::from(all / 16).clamp(1, window / 2));
-        if limit.saturating_sub(producer.granted) < least {
-            return;
-        }
-        producer.granted = limit;
-        let effect = Effect::ProducerCredit { conn: producer.conn, link: producer.link, limit };
-        self.storage.work.emit(after, effect);
-    }
-
-    /// Gives the producers that memory held up their credit again, once consumers have made some room.
-    pub(crate) fn feed_starved(&mut self) {
-        let memory = self.storage.state.settings.memory;
-        if self.clients.starved.is_empty() || self.storage.state.bodies.resident() > memory - memory / 8 {
-            return;
-        }
-        for producer in std::mem::take(&mut self.clients.starved) {
-            self.replenish(producer, Step(0));
-        }
     }
 
     /// Publishes, and says for which earlier step the answer must wait besides the one under way.
@@ -547,21 +229,6 @@ impl Storage {
         }
     }
 
-    /// Moves the sent mark of a queue ahead in a step that is synced anyway. With a backlog the message
-    /// is not sent now, and the delivery marks it.
-    fn mark_ahead(&mut self, key: StoreKey, id: EventId) {
-        let store = &self.state.stores[key];
-        if id <= store.sent_up_to {
-            return;
-        }
-        let ahead =
-            store.queue().filter(|queue| queue.keeps_up || queue.ready.is_empty()).map_or(0, Queue::window);
-        if ahead > 0 {
-            let up_to = id + ahead.min(1_024) - 1;
-            self.record(Record::Sent { place: Place::Store(key), up_to }, true);
-        }
-    }
-
     /// Gives the store a new identity where the last start does not prove the old one (DUP-3).
     pub(crate) fn prove_identity(&mut self, key: StoreKey) {
         if self.state.store(key).is_some_and(|store| !store.identity_proved) {
@@ -572,26 +239,6 @@ impl Storage {
 }
 
 impl State {
-    /// Facts about a store that a link is told when it attaches.
-    pub(crate) fn resolved(&self, store: StoreKey) -> Resolved {
-        let max_message_size = self.store(store).map_or(0, |s| self.size_limit(s));
-        let is_queue = self.store(store).is_some_and(Store::is_queue);
-        let is_temporary = self.store(store).is_some_and(|store| store.owner.is_some());
-        Resolved { address: self.address_of(store), is_queue, is_temporary, max_message_size }
-    }
-
-    /// How many more messages of a neighbour may wait in the store, if it sends what consumers ask for. Those that consumers have
-    /// don't count: a consumer may want more of them than that before it settles any.
-    fn room_for(&self, producer: &Producer) -> u64 {
-        let Some((peer, all)) = producer.demand else { return u64::MAX };
-        let Some(store) = producer.store().and_then(|store| self.store(store)) else { return u64::from(all) };
-        let wait = store
-            .came_from
-            .get(&peer)
-            .map_or(0, |arrived| arrived.held.saturating_sub(arrived.with_consumers));
-        u64::from(all).saturating_sub(wait)
-    }
-
     /// Whether a message's own address, or its size, may be a reason to refuse it.
     fn may_not_arrive(&self, store: Option<StoreKey>, message: &Incoming) -> bool {
         let size = message.message.len() as u64;

@@ -6,9 +6,9 @@
 use crate::broker::Broker;
 use crate::channel::reader::{Pending, Position, ReaderKey};
 use crate::client::Clients;
+use crate::client::deliver::DeliveredFrom;
 use crate::command::{ConnId, ConsumerKey};
 use crate::effect::Step;
-use crate::queue::dispatch::DeliveredFrom;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;

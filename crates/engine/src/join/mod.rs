@@ -10,6 +10,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
+use postroad_api::JoinState;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{EventId, JoinKey, StoreKey};
 use postroad_model::name::normalise_channel_name;
@@ -49,16 +50,16 @@ pub(crate) enum Stop {
 
 impl Stop {
     /// State and reason as operators see them.
-    pub(crate) const fn texts(self) -> (&'static str, &'static str) {
+    pub(crate) const fn texts(self) -> (JoinState, &'static str) {
         match self {
-            Self::Paused => ("paused", ""),
-            Self::Waiting => ("waiting", "destination-missing"),
-            Self::DestinationMissing => ("blocked", "destination-missing"),
-            Self::DestinationKind => ("blocked", "destination-kind"),
-            Self::DestinationFull => ("blocked", "destination-full"),
-            Self::DiskFull => ("blocked", "disk-full"),
-            Self::NoDeadLetter => ("blocked", "no-dead-letter"),
-            Self::Standby => ("standby", "primary-running"),
+            Self::Paused => (JoinState::Paused, ""),
+            Self::Waiting => (JoinState::Waiting, "destination-missing"),
+            Self::DestinationMissing => (JoinState::Blocked, "destination-missing"),
+            Self::DestinationKind => (JoinState::Blocked, "destination-kind"),
+            Self::DestinationFull => (JoinState::Blocked, "destination-full"),
+            Self::DiskFull => (JoinState::Blocked, "disk-full"),
+            Self::NoDeadLetter => (JoinState::Blocked, "no-dead-letter"),
+            Self::Standby => (JoinState::Standby, "primary-running"),
         }
     }
 }
@@ -432,11 +433,11 @@ impl Storage {
         if join.stop != Some(stop) {
             join.stopped_at = mono;
             join.backoff = RETRY_MS.0;
-            tracing::info!(join = %join.name, state = stop.texts().0, reason = stop.texts().1, "join stopped");
+            tracing::info!(join = %join.name, state = stop.texts().0.as_str(), reason = stop.texts().1, "join stopped");
         }
         join.stop = Some(stop);
         let (source, state) = (join.source, stop.texts().0);
-        let held_up = state == "blocked" && join.settings.on_block == OnBlock::Backpressure;
+        let held_up = state == JoinState::Blocked && join.settings.on_block == OnBlock::Backpressure;
         if matches!(stop, Stop::DestinationFull | Stop::DiskFull | Stop::NoDeadLetter) {
             join.counters.retried_total += 1;
             let due = mono.saturating_add(join.backoff);
@@ -498,7 +499,7 @@ impl Storage {
     fn refuse_draining(&mut self, key: JoinKey, stop: Stop) {
         let join = &mut self.state.joins[&key];
         let Some(reply) = join.draining.take() else { return };
-        let (name, (state, reason)) = (join.name.clone(), stop.texts());
+        let (name, state, reason) = (join.name.clone(), stop.texts().0.as_str(), stop.texts().1);
         // Counted only now: a join that is blocked comes here each time that it is tried again.
         let waiting = self.state.join_backlog(key);
         let text = format!("join '{name}' is {state} ({reason}) and can't forward the {waiting} that wait");

@@ -9,6 +9,7 @@ use crate::link::identity::mismatch;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::work::Task;
+use postroad_api::LinkState;
 use postroad_model::definition::{Direction, Initiate, LinkLimits, LinkSettings};
 use postroad_model::id::{BrokerId, WallMs};
 use postroad_model::refusal::{Code, Refusal};
@@ -34,12 +35,17 @@ pub(crate) enum Phase {
 impl Phase {
     /// The word that operators see.
     pub(crate) const fn as_str(self) -> &'static str {
+        self.state().as_str()
+    }
+
+    /// The state of a link that is not being drained.
+    pub(crate) const fn state(self) -> LinkState {
         match self {
-            Self::Stopped => "stopped",
-            Self::Waiting => "waiting",
-            Self::Calling => "calling",
-            Self::Running => "running",
-            Self::Retrying => "retrying",
+            Self::Stopped => LinkState::Stopped,
+            Self::Waiting => LinkState::Waiting,
+            Self::Calling => LinkState::Calling,
+            Self::Running => LinkState::Running,
+            Self::Retrying => LinkState::Retrying,
         }
     }
 }

@@ -10,6 +10,7 @@ use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
 use postroad_model::transit::Destination;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 /// The sending end of a flow.
@@ -199,6 +200,20 @@ impl Outflows {
         let flow = self.flows.remove(key)?;
         self.queues.remove(&(flow.queue, flow.key));
         Some(flow)
+    }
+}
+
+impl Index<FlowKey> for Outflows {
+    type Output = Outflow;
+
+    fn index(&self, key: FlowKey) -> &Outflow {
+        self.flows.get(&key).expect("a flow that is referred to exists")
+    }
+}
+
+impl IndexMut<FlowKey> for Outflows {
+    fn index_mut(&mut self, key: FlowKey) -> &mut Outflow {
+        self.flows.get_mut(&key).expect("a flow that is referred to exists")
     }
 }
 

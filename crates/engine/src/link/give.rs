@@ -2,24 +2,24 @@
 
 use crate::broker::Broker;
 use crate::client::consumer::{Consumer, Source};
-use crate::command::{ConnId, FlowAttach, FlowEvent, LinkNo};
+use crate::command::{ConnId, ConsumerKey, FlowAttach, FlowEvent, LinkNo};
 use crate::effect::{Effect, Step, Transfer};
 use crate::engine::Engine;
 use crate::link::call::Concern;
 use crate::link::detour::{Detour, Detours};
-use crate::link::flow::{Outflow, Outline, Refused};
-use crate::link::{JOIN_QUEUE, LinkKey, Links, Onward};
+use crate::link::flow::{Given, Outflow, Outline, Refused};
+use crate::link::{LinkKey, Links, Onward};
 use crate::queue::dispatch::Choice;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
-use postroad_model::address::{Address, Kind};
+use postroad_model::address::Address;
 use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
-use postroad_model::id::{BrokerId, EventId, FlowKey, JoinKey, StoreKey};
+use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::{QueueSettings, StoreType};
+use postroad_model::settings::QueueSettings;
 use postroad_model::transit::{Carried, Destination, FlowAnswer, FlowRequest, Transit};
 use postroad_record::{Extra, MadeBy, Record, Removal, StoreDefinition};
 use postroad_resolver::{Ask, Intent, Place, resolve};
@@ -81,7 +81,7 @@ impl Engine {
 
     /// A message that the neighbour never takes becomes a dead letter here, and the flow goes on (LNK-19).
     fn too_large_for_neighbour(&mut self, key: FlowKey, number: u64, limit: u64) {
-        let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
+        let flow = &mut self.broker.storage.state.links.outflows[key];
         let (queue, to) = (flow.queue, Arc::clone(&flow.to));
         let Some(&event) = flow.given_between(number, number).first() else { return };
         flow.forget(event, false);
@@ -98,7 +98,7 @@ impl Engine {
         let line = self.state().links.outflows.get(&key).and_then(|flow| flow.line);
         let link = line.and_then(|line| self.state().links.of_conn(line.conn));
         let addressed = link.map_or(RETRY_MS.1, |link| link.settings.message_retry_interval.max(RETRY_MS.0));
-        let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
+        let flow = &mut self.broker.storage.state.links.outflows[key];
         let before = flow.refused.take();
         let is_logged =
             flow.logged.as_ref().is_some_and(|(text, at)| *text == reason && now < at + RETRY_MS.1);
@@ -126,23 +126,21 @@ impl Engine {
     fn flow_attached(&mut self, key: FlowKey, conn: ConnId, answer: FlowAnswer) {
         let incarnation = self.state().links.of_conn(conn).and_then(|link| link.neighbour.as_ref());
         let incarnation = incarnation.map(|neighbour| neighbour.hello.incarnation);
-        let Some(flow) = self.state().links.outflows.get(&key) else { return };
+        let flow = &self.state().links.outflows[key];
         if answer.stored > flow.sent || answer.seen.saturating_sub(flow.next) > MAX_SKIPPED {
             return self.storage().begin_anew(key, conn, answer.seen.max(answer.stored));
         }
         if answer.stored < flow.told {
             self.storage().neighbour_regressed(key, conn, answer.stored);
         }
-        let Some(flow) = self.state().links.outflows.get(&key) else { return };
+        let flow = &self.state().links.outflows[key];
         let queue = flow.queue;
         let (told, is_new_start) = (flow.told, flow.incarnation.is_some() && flow.incarnation != incarnation);
-        let has = |given: &&crate::link::flow::Given| {
-            given.number <= if given.durable { answer.stored } else { answer.seen }
-        };
+        let has = |given: &&Given| given.number <= if given.durable { answer.stored } else { answer.seen };
         let mut gone: Vec<EventId> = flow.given.iter().filter(has).map(|given| given.event).collect();
         // Messages that were not on disk and went to an earlier start of the neighbour may have been consumed there:
         // they are not sent again. A crash may lose them, and nothing is ever doubled.
-        let lost = |given: &&crate::link::flow::Given| is_new_start && !given.durable && !has(given);
+        let lost = |given: &&Given| is_new_start && !given.durable && !has(given);
         let before = gone.len();
         gone.extend(flow.given.iter().filter(lost).map(|given| given.event));
         if gone.len() > before {
@@ -157,7 +155,7 @@ impl Engine {
             self.storage().record(Record::Answered { flow: key, stored: answer.stored }, true);
         }
         let consumer = self.consume_for_flow(key, conn, queue);
-        let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
+        let flow = &mut self.broker.storage.state.links.outflows[key];
         flow.next = flow.next.max(answer.seen.saturating_add(1));
         flow.incarnation = incarnation;
         if let Some(line) = &mut flow.line {
@@ -168,12 +166,7 @@ impl Engine {
     }
 
     /// The flow's place among the consumers of its queue.
-    fn consume_for_flow(
-        &mut self,
-        key: FlowKey,
-        conn: ConnId,
-        queue: StoreKey,
-    ) -> crate::command::ConsumerKey {
+    fn consume_for_flow(&mut self, key: FlowKey, conn: ConnId, queue: StoreKey) -> ConsumerKey {
         let mut consumer = Consumer::new(conn, LinkNo(u32::MAX), queue, Source::Queue);
         consumer.flow = Some(key);
         // The flow itself remembers what it has given away.
@@ -373,7 +366,7 @@ impl Storage {
 
     fn attach_flow(&mut self, key: FlowKey, conn: ConnId, anew: bool) {
         let attach = self.state.links.next_attach();
-        let Some(flow) = self.state.links.outflows.get_mut(&key) else { return };
+        let flow = &mut self.state.links.outflows[key];
         if let Some(before) = flow.line.replace(Outline { conn, attach, open: None, max_message_size: 0 }) {
             self.state.links.attaches.remove(&before.attach);
         }
@@ -394,7 +387,7 @@ impl Storage {
     /// The neighbour has more than this broker gave away: this one was restored from an old copy (LNK-9). It sends what it
     /// holds again, and the neighbour recognises by its origin what it has.
     fn begin_anew(&mut self, key: FlowKey, conn: ConnId, stored: u64) {
-        let Some(flow) = self.state.links.outflows.get(&key) else { return };
+        let flow = &self.state.links.outflows[key];
         let (queue, to, target) = (flow.queue, flow.to.to_string(), flow.target.clone());
         tracing::error!(
             code = %Code::SenderRegressed, %to, given = flow.sent, neighbour_has = stored,
@@ -403,7 +396,7 @@ impl Storage {
         let text =
             "this broker was restored from an old copy: messages that it had sent before are sent again";
         self.state.links.warn(conn, Concern::OldCopy, text.to_owned());
-        let Some(flow) = self.state.links.outflows.get(&key) else { return };
+        let flow = &self.state.links.outflows[key];
         let (now, attach, before) = (self.state.now.mono, self.state.attach_of(key), flow.refused.clone());
         self.work.emit(Step(0), Effect::DetachFlow { conn, attach, forget: false });
         self.state.links.attaches.remove(&attach);
@@ -422,7 +415,7 @@ impl Storage {
     /// The neighbour lacks messages that it had confirmed: it was restored from an old copy (LNK-10). A join sends again
     /// what its source still holds.
     fn neighbour_regressed(&mut self, key: FlowKey, conn: ConnId, stored: u64) {
-        let Some(flow) = self.state.links.outflows.get(&key) else { return };
+        let flow = &self.state.links.outflows[key];
         let (first, last, queue) = (stored + 1, flow.told, flow.queue);
         tracing::error!(
             code = %Code::ReceiverRegressed, to = %flow.to, first, last,
@@ -446,48 +439,6 @@ impl Storage {
             let definition = Definition::Link(Box::new(settings));
             self.record(Record::Defined { name, definition, made_by }, true);
         }
-    }
-
-    /// The transmission queue of a join to another broker, with its flow, made now if it is not there.
-    pub(crate) fn queue_of_join(&mut self, join: JoinKey, to: &Address) -> Option<StoreKey> {
-        let name = format!("{JOIN_QUEUE}{}", self.state.joins.get(&join)?.name);
-        if let Some(&queue) = self.state.queues.get(name.as_str()) {
-            return Some(queue);
-        }
-        let (next, target) = self.state.way_of_join(join, to)?;
-        // Events of a persistent channel are kept on disk on their way, too.
-        let source = self.state.joins.get(&join).and_then(|join| self.state.store(join.source));
-        let is_persistent = source.is_some_and(|store| store.store_type() == StoreType::Persistent);
-        let store_type = if is_persistent { StoreType::Persistent } else { StoreType::Mixed };
-        let settings =
-            QueueSettings { transmission: true, max_priority: 0, store_type, ..QueueSettings::default() };
-        let queue = self.create_store(&name, StoreDefinition::Queue(settings), MadeBy::Broker, true);
-        self.flow_to(queue, &next, Some(target));
-        self.wake_links();
-        Some(queue)
-    }
-
-    /// Ways have changed: joins to brokers further on may lead over other neighbours now.
-    pub(crate) fn plan_joins(&mut self) -> Vec<FlowKey> {
-        let mut others = Vec::new();
-        for join in self.state.joins.keys().copied().collect::<Vec<_>>() {
-            let away =
-                self.state.joins.get(&join).and_then(|join| self.state.destination_away(&join.settings));
-            let (Some(to), Some(queue)) = (away, self.state.queue_of(join)) else { continue };
-            let Some((next, target)) = self.state.way_of_join(join, &to) else { continue };
-            let wanted = self.state.links.flow_of(queue, &next);
-            let known = wanted.and_then(|flow| self.state.links.outflows.get(&flow)?.target.clone());
-            if known.as_ref() == Some(&target) {
-                continue;
-            }
-            // A flow to that neighbour for another target would have to begin anew: it is ended first.
-            others.extend(self.state.links.outflows.of_queue(queue).map(|flow| flow.key));
-            if wanted.is_none() {
-                self.flow_to(queue, &next, Some(target));
-                self.wake_links();
-            }
-        }
-        others
     }
 
     /// Something new is to be carried: each link that runs looks whether it can.
@@ -531,58 +482,6 @@ impl State {
             [] => *store.name == *flow.to || !self.is_own_flow(flow),
             names => names.iter().any(|name| **name == *store.name),
         }
-    }
-
-    /// The neighbour that gets the events of a join to another broker, and where they go from there: to a store of the neighbour,
-    /// or of a broker behind it.
-    fn way_of_join(&self, join: JoinKey, to: &Address) -> Option<(String, String)> {
-        let broker = to.broker.clone()?;
-        // A queue there may have the name of the channel.
-        let is_interest = self.joins.get(&join)?.interested.is_some();
-        let kind = if is_interest { Some(Kind::Channel) } else { to.kind };
-        let there = Address { broker: None, kind, ..to.clone() }.to_string();
-        if self.links.lead_to(&broker) {
-            return Some((broker, there));
-        }
-        let Ok(Place::Away { queue, broker: named, xmitq }) =
-            resolve(self, &Ask::new(to, Intent::Put), &mut ())
-        else {
-            // Nobody knows that broker yet.
-            return Some((broker, there));
-        };
-        let link = self.links.table.values().find(|link| link.served_queues().contains(&xmitq));
-        let next = link.and_then(|link| link.neighbour_name()).unwrap_or(&broker).to_owned();
-        if next == named {
-            return Some((next, Address { name: queue, broker: None, kind, ..to.clone() }.to_string()));
-        }
-        let behind = Address { name: queue, broker: Some(named), kind: None, ..to.clone() };
-        Some((next, behind.to_string()))
-    }
-
-    /// The transmission queue of a join to another broker.
-    pub(crate) fn queue_of(&self, join: JoinKey) -> Option<StoreKey> {
-        // Most joins have none, and most brokers no links.
-        if self.links.outflows.is_empty() {
-            return None;
-        }
-        self.queues.get(format!("{JOIN_QUEUE}{}", self.joins.get(&join)?.name).as_str()).copied()
-    }
-
-    /// Events of a join that the neighbour does not have yet.
-    pub(crate) fn waits_for_link(&self, join: JoinKey) -> u64 {
-        self.queue_of(join).and_then(|queue| self.store(queue)).map_or(0, Store::taken)
-    }
-
-    /// Whether events of a join wait for a link that does not run.
-    pub(crate) fn lacks_link(&self, join: JoinKey) -> bool {
-        let queue = self.queue_of(join).and_then(|queue| self.store(queue));
-        queue.is_some_and(|queue| queue.log.len() > 0 && queue.consumers.is_empty())
-    }
-
-    /// The join whose transmission queue this is.
-    pub(crate) fn join_of(&self, queue: StoreKey) -> Option<JoinKey> {
-        let name = self.store(queue)?.name.strip_prefix(JOIN_QUEUE)?;
-        self.join_names.get(name).copied()
     }
 
     fn attach_of(&self, flow: FlowKey) -> FlowAttach {

@@ -23,6 +23,7 @@ pub(crate) mod flow;
 pub(crate) mod give;
 pub(crate) mod identity;
 pub(crate) mod interest;
+pub(crate) mod joins;
 pub(crate) mod plan;
 pub(crate) mod remote;
 pub(crate) mod resting;

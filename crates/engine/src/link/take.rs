@@ -4,7 +4,7 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::place::Placed;
-use crate::client::publish::Producer;
+use crate::client::producer::Producer;
 use crate::command::{ConnId, LinkNo, ProducerKey};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;

@@ -11,6 +11,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
+use postroad_api::JoinState;
 use postroad_model::address::Address;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
@@ -433,8 +434,8 @@ impl State {
             false => store.last_id().saturating_sub(cursor),
         } + self.waits_for_link(join.key);
         let (state, reason) = match join.stop {
-            None if self.lacks_link(join.key) => ("waiting", "the link to its destination is down"),
-            stop => stop.map_or(("running", ""), crate::join::Stop::texts),
+            None if self.lacks_link(join.key) => (JoinState::Waiting, "the link to its destination is down"),
+            stop => stop.map_or((JoinState::Running, ""), crate::join::Stop::texts),
         };
         Some(JoinView {
             name: join.name.clone(),

@@ -6,6 +6,7 @@ use crate::link::call::Link;
 use crate::link::flow::Outflow;
 use crate::state::State;
 use crate::store::Store;
+use postroad_api::LinkState;
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{EventId, FlowKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -169,7 +170,7 @@ impl State {
         let mut flows: Vec<FlowView> = self.flows_of(link).filter_map(|flow| self.flow_view(flow)).collect();
         flows.sort_by(|a, b| a.queue.cmp(&b.queue));
         LinkView {
-            state: if link.is_draining { "draining" } else { link.phase.as_str() },
+            state: if link.is_draining { LinkState::Draining } else { link.phase.state() },
             since: link.since,
             reason: link.reason.clone(),
             warning: link.warnings.values().map(String::as_str).collect::<Vec<_>>().join("; "),

@@ -2,9 +2,9 @@
 
 use crate::broker::Broker;
 use crate::client::consumer::Source;
+use crate::client::deliver::DeliveredFrom;
 use crate::command::ConsumerKey;
 use crate::effect::{Annotations, Delivery, Effect};
-use crate::queue::dispatch::DeliveredFrom;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Entry;

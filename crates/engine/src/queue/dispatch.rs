@@ -1,14 +1,12 @@
 //! Dispatch: which message goes to which consumer of a queue (SH-3), and how a delivery leaves, whoever it is for.
 
 use crate::broker::Broker;
-use crate::channel::reader::Attempts;
 use crate::client::consumer::Consumer;
+use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
-use crate::effect::{Delivery, Effect, Step};
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
-use crate::queue::browse::ttl_left;
 use crate::queue::groups::{Groups, Turns};
 use crate::queue::rings::Turn;
 use crate::slots::Slots;
@@ -18,10 +16,9 @@ use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::view::View;
 use crate::work::{Task, Work};
-use postroad_model::id::{EventId, ObjectKey, StoreKey};
-use postroad_model::message::Message;
+use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Code;
-use postroad_record::{Place, Record, Removal, StoredEvent};
+use postroad_record::{Removal, StoredEvent};
 use std::cmp::Reverse;
 
 /// Deliveries that one task of dispatch makes at most before others have a turn.
@@ -40,49 +37,6 @@ const TRIES_PER_TASK: usize = 2_000;
 /// Text of a dead letter whose bytes can't be read.
 pub(crate) const DAMAGED: &str =
     "its bytes can't be read from the disk any more: the log says which file and where";
-
-/// The source of a delivery, which decides where its attempts and its sent mark are kept.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum DeliveredFrom {
-    /// A queue's: its attempts stand at the message.
-    Queue {
-        /// Earlier failed attempts.
-        failed: u32,
-        /// No consumer had it before.
-        first: bool,
-        /// The first message of its group that its consumer gets.
-        begins_group: bool,
-    },
-    /// A named object's.
-    Object {
-        /// Which object.
-        object: ObjectKey,
-        /// Earlier failed attempts.
-        failed: u32,
-        /// The step that says so.
-        after: Step,
-        /// No consumer of the object had it before.
-        first: bool,
-    },
-    /// A volatile subscription's: what it had is forgotten with the broker, so it needs no mark.
-    Volatile {
-        /// Earlier failed attempts.
-        failed: u32,
-        /// The consumer did not have it before.
-        first: bool,
-    },
-}
-
-impl DeliveredFrom {
-    /// Where the sent mark is kept.
-    const fn place(self, store: StoreKey) -> Option<Place> {
-        match self {
-            Self::Queue { .. } => Some(Place::Store(store)),
-            Self::Object { object, .. } => Some(Place::Object(object)),
-            Self::Volatile { .. } => None,
-        }
-    }
-}
 
 /// How far a task of dispatch came.
 enum Done {
@@ -136,7 +90,8 @@ impl Broker {
             if std::mem::replace(&mut queue.behind, behind) && !behind {
                 self.storage.work.schedule(Task::Release(key));
             }
-            let stay = if queue.keeps_up { 0 } else { queue.ready.len() };
+            let leave_soon = matches!(done, Done::Part) && queue.ready.len() <= MUCH_WAITS;
+            let stay = if queue.keeps_up || leave_soon { 0 } else { queue.ready.len() };
             store.log.keep_hot(store.log.len().saturating_sub(stay));
         }
         matches!(done, Done::Part | Done::Searching)
@@ -300,43 +255,6 @@ impl Broker {
             self.take_out(key, &[id], Removal::Consumed);
         }
     }
-
-    /// Emits the delivery of an event to a consumer.
-    pub(crate) fn send_from_store(
-        &mut self,
-        consumer: ConsumerKey,
-        key: StoreKey,
-        id: EventId,
-        tag: u64,
-        from: DeliveredFrom,
-    ) {
-        let state = &self.clients.consumers[consumer];
-        let (presettled, window) = (state.presettled, state.window(self.storage.state.settings.max_window));
-        if let Some(place) = from.place(key) {
-            // A delivery that is counted before it is sent needs no mark.
-            if presettled || !self.storage.count_ahead(place, key, id) {
-                self.storage.mark_sent(place, key, id, window.min(1_024));
-            }
-        }
-        let Storage { state, work } = &mut self.storage;
-        let store = &state.stores[key];
-        let entry = &store.log[id];
-        // Invariant: a message that is not in memory is read before it is chosen for a consumer.
-        let message = state.bodies.get(entry.event.body).expect("the message is in memory");
-        let to = &mut self.clients.consumers[consumer];
-        let redelivered = u64::from(state.deliver(work, (to, tag), (store, entry, message), from));
-        state.note_read(from, redelivered);
-        state.count(key, |c| {
-            c.delivered_total += 1;
-            c.redelivered_total += redelivered;
-        });
-        if to.has_much_uncounted() {
-            self.count_on_the_way(consumer);
-        }
-        if window == 0 {
-            self.finish_drain(consumer);
-        }
-    }
 }
 
 impl Storage {
@@ -365,133 +283,9 @@ impl Storage {
             queue.rings.served(turn);
         }
     }
-
-    /// Counts an attempt as failed on disk before it is made, where that is wanted; whether it did (AK-10).
-    fn count_ahead(&mut self, place: Place, key: StoreKey, id: EventId) -> bool {
-        let store = &mut self.state.stores[key];
-        let on_disk = |store: &Store| store.log.get(id).filter(|e| e.on_disk).map(|e| (e.failed, e.counted));
-        let (is_new, (failed, counted)) = match place {
-            Place::Store(_) => {
-                if !store.expect_queue().settings.redelivery.persist_count_before_delivery {
-                    return false;
-                }
-                let Some(attempts) = on_disk(store) else { return false };
-                (store.expect_queue_mut().counted_ahead.insert(id), attempts)
-            }
-            Place::Object(object) => {
-                let object = &self.state.objects[&object];
-                if !object.counts_ahead() || on_disk(store).is_none() {
-                    return false;
-                }
-                let reader = &mut self.state.readers[object.reader];
-                let Attempts { failed, counted, .. } = reader.attempts.get(&id).copied().unwrap_or_default();
-                (reader.counted_ahead.insert(id), (failed, counted))
-            }
-        };
-        if is_new {
-            let failed = failed.saturating_add(1);
-            self.record(Record::Attempted { place, event: id, failed, counted }, true);
-        }
-        is_new
-    }
-
-    /// Marks durably that deliveries up to `id`, and some ahead, may have been sent (AK-10).
-    pub(crate) fn mark_sent(&mut self, place: Place, key: StoreKey, id: EventId, ahead: u64) {
-        let store = &self.state.stores[key];
-        let marked = match place {
-            Place::Store(_) => store.sent_up_to,
-            Place::Object(object) => match self.state.objects.get(&object) {
-                Some(object) if object.settings.persistent => object.sent_up_to,
-                _ => return,
-            },
-        };
-        // Behind the newest event that was ever on disk there is nothing to look up.
-        let may_be_on_disk = id > marked && id < store.durable_next;
-        if may_be_on_disk && store.log.get(id).is_some_and(|e| e.on_disk) {
-            self.record(Record::Sent { place, up_to: id.saturating_add(ahead) }, true);
-        }
-    }
-}
-
-/// Facts about earlier deliveries of an event, by which a consumer can tell whether it may have seen the event.
-struct Marks {
-    /// Earlier failed attempts.
-    failed: u32,
-    /// No consumer had it before.
-    first: bool,
-    /// Events up to this one may have been sent before the start.
-    sent_before: EventId,
-    /// The step that says what may have been sent.
-    marked: Step,
 }
 
 impl State {
-    /// Emits the delivery of an event under a number; whether it is flagged as a redelivery.
-    pub(crate) fn deliver(
-        &self,
-        work: &mut Work,
-        (consumer, tag): (&mut Consumer, u64),
-        (store, entry, message): (&Store, &Entry, &Message),
-        from: DeliveredFrom,
-    ) -> bool {
-        let id = entry.event.id;
-        let (message, added) = self.with_added(message, store, id, consumer.source);
-        let Marks { failed, first, sent_before, marked } = self.marks(store, id, from);
-        let maybe_sent = id <= sent_before && entry.on_disk;
-        let delivery_count = failed.max(u32::from(maybe_sent));
-        // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
-        let moved = entry.event.extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
-        let marked = if entry.on_disk { marked } else { Step(0) };
-        consumer.after = entry.after.max(work.step_under_way()).max(consumer.after).max(marked).max(added);
-        consumer.uncounted += message.len() as u64;
-        let delivery = Box::new(Delivery {
-            conn: consumer.conn,
-            link: consumer.link,
-            tag,
-            event: id,
-            message,
-            durable: entry.event.durable,
-            priority: entry.event.priority,
-            ttl_ms: ttl_left(store, entry, self.now.wall),
-            delivery_count,
-            first_acquirer: first && delivery_count == 0 && !moved,
-            settled: consumer.presettled,
-            annotations: self.annotations(store, &entry.event, from),
-        });
-        work.emit(consumer.after, Effect::Deliver(delivery));
-        self.bodies.note_delivery();
-        delivery_count > 0
-    }
-
-    /// Notes deliveries at the named object that they are from, if there is one.
-    pub(crate) fn note_read(&mut self, from: DeliveredFrom, redelivered: u64) {
-        if let DeliveredFrom::Object { object, .. } = from {
-            let object = &mut self.objects[&object];
-            object.redelivered += redelivered;
-            object.last_read = self.now.wall;
-            object.skipped_untold = 0;
-        }
-    }
-
-    fn marks(&self, store: &Store, id: EventId, from: DeliveredFrom) -> Marks {
-        match from {
-            DeliveredFrom::Queue { failed, first, .. } => Marks {
-                failed,
-                first,
-                sent_before: store.sent_before_start,
-                marked: store.marked.step_for(id),
-            },
-            DeliveredFrom::Object { failed, first, object, after } => {
-                let object = &self.objects[&object];
-                let marked = object.marked.step_for(id).max(after);
-                Marks { failed, first, sent_before: object.sent_before_start, marked }
-            }
-            DeliveredFrom::Volatile { failed, first } => {
-                Marks { failed, first, sent_before: 0, marked: Step(0) }
-            }
-        }
-    }
-
     /// Whether dispatch lags: messages are ready, consumers have credit, and the messages are not sent yet. Producers wait
     /// meanwhile: otherwise they would fill the disk with messages that could go to a consumer at once.
     pub(crate) fn is_behind(&self, key: StoreKey) -> bool {

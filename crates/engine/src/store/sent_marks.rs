@@ -1,7 +1,13 @@
-//! Sent marks on their way to the disk (AK-10). A delivery waits for the first mark that covers it, and for no later one.
+//! Sent marks say on disk which messages may have been delivered before a crash (AK-10).
+//! A delivery waits for the first mark that covers it, and for no later one.
 
+use crate::channel::reader::Attempts;
 use crate::effect::Step;
-use postroad_model::id::EventId;
+use crate::queue::Queue;
+use crate::storage::Storage;
+use crate::store::Store;
+use postroad_model::id::{EventId, StoreKey};
+use postroad_record::{Place, Record};
 
 /// The steps that moved the sent mark of a queue or named object lately, oldest first, each with the mark before it.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +29,69 @@ impl SentMarks {
     pub(crate) fn step_for(&self, id: EventId) -> Step {
         let covering = &self.latest[..self.latest.partition_point(|&(_, before)| before < id)];
         covering.last().map_or(self.earlier, |&(step, _)| step)
+    }
+}
+
+impl Storage {
+    /// Counts an attempt as failed on disk before it is made, where that is wanted; whether it did (AK-10).
+    pub(crate) fn count_ahead(&mut self, place: Place, key: StoreKey, id: EventId) -> bool {
+        let store = &mut self.state.stores[key];
+        let on_disk = |store: &Store| store.log.get(id).filter(|e| e.on_disk).map(|e| (e.failed, e.counted));
+        let (is_new, (failed, counted)) = match place {
+            Place::Store(_) => {
+                if !store.expect_queue().settings.redelivery.persist_count_before_delivery {
+                    return false;
+                }
+                let Some(attempts) = on_disk(store) else { return false };
+                (store.expect_queue_mut().counted_ahead.insert(id), attempts)
+            }
+            Place::Object(object) => {
+                let object = &self.state.objects[&object];
+                if !object.counts_ahead() || on_disk(store).is_none() {
+                    return false;
+                }
+                let reader = &mut self.state.readers[object.reader];
+                let Attempts { failed, counted, .. } = reader.attempts.get(&id).copied().unwrap_or_default();
+                (reader.counted_ahead.insert(id), (failed, counted))
+            }
+        };
+        if is_new {
+            let failed = failed.saturating_add(1);
+            self.record(Record::Attempted { place, event: id, failed, counted }, true);
+        }
+        is_new
+    }
+
+    /// Marks durably that deliveries up to `id`, and some ahead, may have been sent (AK-10).
+    pub(crate) fn mark_sent(&mut self, place: Place, key: StoreKey, id: EventId, ahead: u64) {
+        let store = &self.state.stores[key];
+        let marked = match place {
+            Place::Store(_) => store.sent_up_to,
+            Place::Object(object) => match self.state.objects.get(&object) {
+                Some(object) if object.settings.persistent => object.sent_up_to,
+                _ => return,
+            },
+        };
+        // Behind the newest event that was ever on disk there is nothing to look up.
+        let may_be_on_disk = id > marked && id < store.durable_next;
+        if may_be_on_disk && store.log.get(id).is_some_and(|e| e.on_disk) {
+            self.record(Record::Sent { place, up_to: id.saturating_add(ahead) }, true);
+        }
+    }
+
+    /// Moves the sent mark of a queue ahead in a step that is synced anyway. With a backlog the message
+    /// is not sent now, and the delivery marks it.
+    pub(crate) fn mark_ahead(&mut self, key: StoreKey, id: EventId) {
+        let store = &self.state.stores[key];
+        if id <= store.sent_up_to {
+            return;
+        }
+        let ahead =
+            store.queue().filter(|queue| queue.keeps_up || queue.ready.is_empty()).map_or(0, Queue::window);
+        if ahead > 0 {
+            let up_to = id + ahead.min(1_024) - 1;
+            self.record(Record::Sent { place: Place::Store(key), up_to }, true);
+        }
     }
 }
 

@@ -137,7 +137,7 @@ fn what_was_deleted_while_it_was_read_is_forgotten() {
 }
 
 #[test]
-fn stragglers_are_written_again_so_that_their_segment_is_free() {
+fn the_last_messages_are_written_again_so_that_their_segment_is_free() {
     let mut broker = check_with(
         BrokerSettings { cache: 0, ..Broker::settings() },
         "queue q

@@ -16,7 +16,10 @@ fn publish(broker: &mut Broker, store: &str, in_one_turn: bool) {
     let name = producer(broker, store);
     let producer = broker.producers[&name].key.unwrap();
     for tag in 0..200 {
-        let (group, ttl) = ((tag == 199).then(|| "g".into()), (tag % 7 == 0).then_some(60_000));
+        let (group, ttl) = (
+            [120, 122, 199].contains(&tag).then(|| format!("g{}", tag % 2)),
+            (tag % 7 == 0).then_some(60_000),
+        );
         let draft = Draft { nondurable: tag % 5 == 0, group, ttl, ..Draft::new(&tag.to_string()) };
         broker.handle(Command::Publish {
             producer,
@@ -66,6 +69,17 @@ fn readers_of_a_channel_get_the_same_in_runs() {
     let in_runs = deliveries(script, "c", true);
     assert_eq!(in_runs.iter().map(Vec::len).collect::<Vec<_>>(), [200, 70, 200, 100, 100]);
     assert_eq!(in_runs, deliveries(script, "c", false));
+}
+
+#[test]
+fn a_run_delivers_nothing_that_has_expired() {
+    for (store, address) in [("q", "q"), ("c", "c::one")] {
+        let mut broker = check(&format!("queue q\nchannel c\nobject c::one\nconsume A {address} credit=0"));
+        publish(&mut broker, store, true);
+        broker.wait(60_000);
+        continue_with(&mut broker, "credit A 1000");
+        assert_eq!(broker.consumers["A"].got.len(), 200 - 29, "{address}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Draining a join that is paused: it runs until what waited has gone, and is then paused again.
 
 use super::handle::{AdminError, AdminHandle};
-use postroad_api::{Request, Response};
+use postroad_api::{JoinState, Request, Response};
 use std::time::Duration;
 
 /// How long a drained join runs at most: those who ask wait a little longer than this for an answer.
@@ -36,7 +36,7 @@ pub(super) async fn drain(admin: AdminHandle, name: String) -> Result<Response, 
 async fn forwarded(admin: &AdminHandle, name: &str, until: u64) {
     let mut wait = LOOK_AFTER.0;
     while let Ok(Response::Join(view)) = admin.request(Request::ShowJoin { name: name.to_owned() }).await {
-        if view.cursor >= until || view.state != "running" || !view.settings.enabled {
+        if view.cursor >= until || view.state != JoinState::Running || !view.settings.enabled {
             return;
         }
         tokio::time::sleep(wait).await;

@@ -10,8 +10,8 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderName, header};
 use postroad_api::{
-    InterestRequest, InterestedView, JoinView, ObjectView, Request, Response, StatusView, StoreKind,
-    StoreView,
+    InterestRequest, InterestedView, JoinState, JoinView, ObjectView, Request, Response, StatusView,
+    StoreKind, StoreView,
 };
 use postroad_model::definition::Right;
 use std::fmt::{Display, Write};
@@ -104,9 +104,6 @@ const BROKER: &[Family<StatusView>] = &[
     ("messages", false, "Messages held, each counted once", |b| b.messages as i128),
     ("message_bytes", false, "Bytes of the messages held", |b| b.message_bytes.into()),
 ];
-
-/// The states that a join can be in.
-const JOIN_STATES: [&str; 4] = ["running", "paused", "waiting", "blocked"];
 
 /// `?prefix=`: only stores whose names begin so, with their joins and named objects.
 #[derive(Debug, Default, serde::Deserialize)]
@@ -295,8 +292,8 @@ impl Page {
     fn join_states(&mut self, joins: &[JoinView]) {
         self.family("join_state", "stateset", "What a join does now");
         for join in joins {
-            for state in JOIN_STATES {
-                let labels = [("join", join.name.as_str()), ("postroad_join_state", state)];
+            for state in JoinState::ALL {
+                let labels = [("join", join.name.as_str()), ("postroad_join_state", state.as_str())];
                 self.sample("join_state", &labels, i128::from(join.state == state));
             }
         }

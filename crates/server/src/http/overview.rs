@@ -48,7 +48,7 @@ fn own(info: &ServerInfo) -> Overview {
     let links = table.links().map(|link| LinkOverview {
         name: link.name.clone(),
         to: link.to().to_owned(),
-        state: if link.enabled { link.view.state.into() } else { "stopped".into() },
+        state: if link.enabled { link.view.state.as_str().into() } else { "stopped".into() },
         since: link.since,
         reason: link.reason.clone(),
         rate: link.forwarded.rate(),

@@ -4,7 +4,7 @@ use super::App;
 use super::errors::{ApiError, ApiResult};
 use super::events::count;
 use axum::Json;
-use postroad_api::{ConsoleRequest, JoinView, Request, Response, Selection, StoreKind};
+use postroad_api::{ConsoleRequest, JoinView, LinkState, Request, Response, Selection, StoreKind};
 use postroad_model::settings::JoinSettings;
 use postroad_resolver::Intent;
 use serde::Serialize;
@@ -76,7 +76,7 @@ async fn destination(app: &App, settings: &JoinSettings) -> ApiResult<Consequenc
         (Ok(_), Some((store, broker))) => {
             // A link that is cut says so; its events wait.
             let table = app.info.statistics.table();
-            let cut = table.links().find(|link| link.to() == broker && link.view.state != "running");
+            let cut = table.links().find(|link| link.to() == broker && link.view.state != LinkState::Running);
             match cut {
                 Some(_) => Consequence::new(
                     "warn",

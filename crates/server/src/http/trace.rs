@@ -227,7 +227,7 @@ async fn fate(
         }
     }
     if join.cursor < event {
-        let why = if join.reason.is_empty() { join.state } else { &join.reason };
+        let why = if join.reason.is_empty() { join.state.as_str() } else { &join.reason };
         return Ok((None, format!("not reached yet ({why})")));
     }
     let text = "taken, unless the destination had it already or its hops were used up";

@@ -3,7 +3,7 @@
 use super::headline::grouped;
 use super::table::{ClientLine, JoinLine, LinkLine, StoreLine, Table};
 use crate::certificates::Health;
-use postroad_api::{Alarm, Severity, StoreKind};
+use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
@@ -127,8 +127,8 @@ fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {
     let mut why = if link.reason.is_empty() { String::new() } else { format!("{}. ", capital(&link.reason)) };
     match view.next_call_in_ms {
         Some(next) => why.push_str(&format!("Next try in {}.", age(next))),
-        None if view.state == "waiting" => why.push_str("It waits for the neighbour to call."),
-        None if view.state == "stopped" => {
+        None if view.state == LinkState::Waiting => why.push_str("It waits for the neighbour to call."),
+        None if view.state == LinkState::Stopped => {
             why.push_str("It does not call again before it is started or has other settings.");
         }
         None => why.push_str("It is connecting."),

@@ -20,7 +20,8 @@ use crate::certificates::Certificates;
 use crate::clock::Clock;
 use crate::http::{AdminError, AdminHandle, compare_streams};
 use postroad_api::{
-    ClientCount, ConsoleRequest, CountRequest, Counts, Request, Response, StatusView, StoreCount, StoreKind,
+    ClientCount, ConsoleRequest, CountRequest, Counts, LinkState, Request, Response, StatusView, StoreCount,
+    StoreKind,
 };
 use postroad_api::{DefinitionView, JoinView};
 use postroad_model::definition::Noun;
@@ -113,7 +114,7 @@ impl Statistics {
 /// The brokers to which links run.
 fn neighbours(round: &Round) -> BTreeSet<String> {
     let links = round.links.iter().filter_map(|link| link.link.as_ref());
-    let running = links.filter(|link| link.state == "running");
+    let running = links.filter(|link| link.state == LinkState::Running);
     running.filter_map(|link| Some(link.neighbour.as_ref()?.name.clone())).collect()
 }
 

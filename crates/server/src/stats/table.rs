@@ -4,7 +4,8 @@ use super::alarms;
 use super::series::Series;
 use super::{Round, headline};
 use postroad_api::{
-    Alarm, ClientCount, EndCount, JoinView, LinkView, Notice, Severity, StatusView, StoreCount, StoreKind,
+    Alarm, ClientCount, EndCount, JoinState, JoinView, LinkState, LinkView, Notice, Severity, StatusView,
+    StoreCount, StoreKind,
 };
 use postroad_model::definition::{Definition, LinkSettings};
 use postroad_model::id::WallMs;
@@ -75,7 +76,7 @@ pub(crate) struct LinkLine {
 impl LinkLine {
     /// Whether messages cross it.
     pub(crate) fn runs(&self) -> bool {
-        self.view.state == "running"
+        self.view.state == LinkState::Running
     }
 
     fn next(before: Option<Self>, name: &str, settings: &LinkSettings, view: LinkView, seconds: f32) -> Self {
@@ -84,9 +85,12 @@ impl LinkLine {
             before.map_or_else(Default::default, |line| (line.since, line.reason, line.forwarded));
         forwarded.count(view.forwarded_total, seconds);
         // Between two calls it is now calling, now waiting for the next one.
-        let since = if ran == Some(view.state == "running") { since } else { view.since };
-        let reason =
-            if view.reason.is_empty() && view.state != "running" { reason } else { view.reason.clone() };
+        let since = if ran == Some(view.state == LinkState::Running) { since } else { view.since };
+        let reason = if view.reason.is_empty() && view.state != LinkState::Running {
+            reason
+        } else {
+            view.reason.clone()
+        };
         let (enabled, cost, to) = (settings.enabled, settings.cost, settings.to.clone());
         Self { name: name.to_owned(), enabled, cost, to, view, forwarded, since, reason }
     }
@@ -259,7 +263,8 @@ impl Table {
             let known = before.remove(&view.name).map(|line| (line.forwarded, line.waits_since));
             let (mut forwarded, waited) = known.unwrap_or_default();
             forwarded.count(view.counters.forwarded_total, seconds);
-            let waits = view.settings.enabled && matches!(view.state, "waiting" | "blocked");
+            let waits =
+                view.settings.enabled && matches!(view.state, JoinState::Waiting | JoinState::Blocked);
             let waits_since = waits.then(|| waited.unwrap_or(self.at));
             self.joins.insert(view.name.clone(), JoinLine { view, forwarded, waits_since });
         }

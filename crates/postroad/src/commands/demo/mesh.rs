@@ -2,7 +2,7 @@
 
 use super::network::{Network, link_from, link_to, number_of, numbered};
 use super::say;
-use postroad_api::LinkView;
+use postroad_api::{LinkState, LinkView};
 use postroad_client::{Credit, Receiver, ReceiverOptions, Sender, SenderOptions};
 use postroad_config::Definition;
 use postroad_model::definition::LinkSettings;
@@ -96,16 +96,18 @@ impl<'a> Mesh<'a> {
 
     async fn show(&self) -> Result<(), Box<dyn Error>> {
         for name in BROKERS {
-            self.until(name, |links| links.iter().all(|link| link.state == "running")).await?;
+            self.until(name, |links| links.iter().all(|link| link.state == LinkState::Running)).await?;
         }
         let [direct, ..] = self.part("one message at a time", self.one_at_a_time(1)).await?;
         let full = self.part("E reads nothing", self.send(MESSAGES + 1)).await?;
         self.part("E reads everything", self.receive(MESSAGES)).await?;
         self.line.set(Line::Cut);
-        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state != "running")).await?;
+        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state != LinkState::Running))
+            .await?;
         let cut = self.part("B-E is cut", self.one_at_a_time(2 * MESSAGES + 1)).await?;
         self.line.set(Line::Up);
-        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state == "running")).await?;
+        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state == LinkState::Running))
+            .await?;
         let [healed, ..] = self.part("B-E is mended", self.one_at_a_time(3 * MESSAGES + 1)).await?;
         self.judge(direct, full, cut, healed)
     }

@@ -1,0 +1,69 @@
+//! States of links and joins, as operators see them.
+
+use serde::Serialize;
+
+/// The state of a link to another broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LinkState {
+    /// An operator stopped it.
+    Stopped,
+    /// It waits for the neighbour to call.
+    Waiting,
+    /// A call is under way.
+    Calling,
+    /// The neighbour answers.
+    Running,
+    /// It stops when the messages under way are confirmed.
+    Draining,
+    /// The last call failed, or the connection was lost: it calls again.
+    Retrying,
+}
+
+impl LinkState {
+    /// The word for it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped",
+            Self::Waiting => "waiting",
+            Self::Calling => "calling",
+            Self::Running => "running",
+            Self::Draining => "draining",
+            Self::Retrying => "retrying",
+        }
+    }
+}
+
+/// The state of a join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum JoinState {
+    /// It forwards events.
+    Running,
+    /// An operator stopped it.
+    Paused,
+    /// Its destination is not there yet, or the link to it is down.
+    Waiting,
+    /// Its destination takes no events.
+    Blocked,
+    /// Its primary runs.
+    Standby,
+}
+
+impl JoinState {
+    /// All states.
+    pub const ALL: [Self; 5] = [Self::Running, Self::Paused, Self::Waiting, Self::Blocked, Self::Standby];
+
+    /// The word for it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Paused => "paused",
+            Self::Waiting => "waiting",
+            Self::Blocked => "blocked",
+            Self::Standby => "standby",
+        }
+    }
+}

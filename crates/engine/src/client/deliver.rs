@@ -1,0 +1,177 @@
+//! The delivery of one event to a consumer, from a queue or a channel.
+
+use crate::broker::Broker;
+use crate::client::consumer::Consumer;
+use crate::command::ConsumerKey;
+use crate::effect::{Delivery, Effect, Step};
+use crate::queue::browse::ttl_left;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::store::event_log::Entry;
+use crate::work::Work;
+use postroad_model::id::{EventId, ObjectKey, StoreKey};
+use postroad_model::message::Message;
+use postroad_record::Place;
+
+/// The source of a delivery, which decides where its attempts and its sent mark are kept.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DeliveredFrom {
+    /// A queue's: its attempts stand at the message.
+    Queue {
+        /// Earlier failed attempts.
+        failed: u32,
+        /// No consumer had it before.
+        first: bool,
+        /// The first message of its group that its consumer gets.
+        begins_group: bool,
+    },
+    /// A named object's.
+    Object {
+        /// Which object.
+        object: ObjectKey,
+        /// Earlier failed attempts.
+        failed: u32,
+        /// The step that says so.
+        after: Step,
+        /// No consumer of the object had it before.
+        first: bool,
+    },
+    /// A volatile subscription's: what it had is forgotten with the broker, so it needs no mark.
+    Volatile {
+        /// Earlier failed attempts.
+        failed: u32,
+        /// The consumer did not have it before.
+        first: bool,
+    },
+}
+
+impl DeliveredFrom {
+    /// Where the sent mark is kept.
+    const fn place(self, store: StoreKey) -> Option<Place> {
+        match self {
+            Self::Queue { .. } => Some(Place::Store(store)),
+            Self::Object { object, .. } => Some(Place::Object(object)),
+            Self::Volatile { .. } => None,
+        }
+    }
+}
+
+/// Facts about earlier deliveries of an event, by which a consumer can tell whether it may have seen the event.
+struct Marks {
+    /// Earlier failed attempts.
+    failed: u32,
+    /// No consumer had it before.
+    first: bool,
+    /// Events up to this one may have been sent before the start.
+    sent_before: EventId,
+    /// The step that says what may have been sent.
+    marked: Step,
+}
+
+impl Broker {
+    /// Emits the delivery of an event to a consumer.
+    pub(crate) fn send_from_store(
+        &mut self,
+        consumer: ConsumerKey,
+        key: StoreKey,
+        id: EventId,
+        tag: u64,
+        from: DeliveredFrom,
+    ) {
+        let state = &self.clients.consumers[consumer];
+        let (presettled, window) = (state.presettled, state.window(self.storage.state.settings.max_window));
+        if let Some(place) = from.place(key) {
+            // A delivery that is counted before it is sent needs no mark.
+            if presettled || !self.storage.count_ahead(place, key, id) {
+                self.storage.mark_sent(place, key, id, window.min(1_024));
+            }
+        }
+        let Storage { state, work } = &mut self.storage;
+        let store = &state.stores[key];
+        let entry = &store.log[id];
+        // Invariant: a message that is not in memory is read before it is chosen for a consumer.
+        let message = state.bodies.get(entry.event.body).expect("the message is in memory");
+        let to = &mut self.clients.consumers[consumer];
+        let redelivered = u64::from(state.deliver(work, (to, tag), (store, entry, message), from));
+        state.note_read(from, redelivered);
+        state.count(key, |c| {
+            c.delivered_total += 1;
+            c.redelivered_total += redelivered;
+        });
+        if to.has_much_uncounted() {
+            self.count_on_the_way(consumer);
+        }
+        if window == 0 {
+            self.finish_drain(consumer);
+        }
+    }
+}
+
+impl State {
+    /// Emits the delivery of an event under a number; whether it is flagged as a redelivery.
+    pub(crate) fn deliver(
+        &self,
+        work: &mut Work,
+        (consumer, tag): (&mut Consumer, u64),
+        (store, entry, message): (&Store, &Entry, &Message),
+        from: DeliveredFrom,
+    ) -> bool {
+        let id = entry.event.id;
+        let (message, added) = self.with_added(message, store, id, consumer.source);
+        let Marks { failed, first, sent_before, marked } = self.marks(store, id, from);
+        let maybe_sent = id <= sent_before && entry.on_disk;
+        let delivery_count = failed.max(u32::from(maybe_sent));
+        // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
+        let moved = entry.event.extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
+        let marked = if entry.on_disk { marked } else { Step(0) };
+        consumer.after = entry.after.max(work.step_under_way()).max(consumer.after).max(marked).max(added);
+        consumer.uncounted += message.len() as u64;
+        let delivery = Box::new(Delivery {
+            conn: consumer.conn,
+            link: consumer.link,
+            tag,
+            event: id,
+            message,
+            durable: entry.event.durable,
+            priority: entry.event.priority,
+            ttl_ms: ttl_left(store, entry, self.now.wall),
+            delivery_count,
+            first_acquirer: first && delivery_count == 0 && !moved,
+            settled: consumer.presettled,
+            annotations: self.annotations(store, &entry.event, from),
+        });
+        work.emit(consumer.after, Effect::Deliver(delivery));
+        self.bodies.note_delivery();
+        delivery_count > 0
+    }
+
+    /// Notes deliveries at the named object that they are from, if there is one.
+    pub(crate) fn note_read(&mut self, from: DeliveredFrom, redelivered: u64) {
+        if let DeliveredFrom::Object { object, .. } = from {
+            let object = &mut self.objects[&object];
+            object.redelivered += redelivered;
+            object.last_read = self.now.wall;
+            object.skipped_untold = 0;
+        }
+    }
+
+    fn marks(&self, store: &Store, id: EventId, from: DeliveredFrom) -> Marks {
+        match from {
+            DeliveredFrom::Queue { failed, first, .. } => Marks {
+                failed,
+                first,
+                sent_before: store.sent_before_start,
+                marked: store.marked.step_for(id),
+            },
+            DeliveredFrom::Object { failed, first, object, after } => {
+                let object = &self.objects[&object];
+                let marked = object.marked.step_for(id).max(after);
+                Marks { failed, first, sent_before: object.sent_before_start, marked }
+            }
+            DeliveredFrom::Volatile { failed, first } => {
+                Marks { failed, first, sent_before: 0, marked: Step(0) }
+            }
+        }
+    }
+}
