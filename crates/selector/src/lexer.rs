@@ -50,7 +50,8 @@ spelled! {
     /// Operators and punctuation; a sign that begins with another one stands before it.
     Sign {
         Open = "(", Close = ")", Comma = ",", Plus = "+", Minus = "-", Times = "*", Divide = "/", Equal = "=",
-        NotEqual = "<>", LessOrEqual = "<=", Less = "<", GreaterOrEqual = ">=", Greater = ">",
+        Remainder = "%", NotEqual = "<>",
+        LessOrEqual = "<=", Less = "<", GreaterOrEqual = ">=", Greater = ">",
     }
 }
 

@@ -21,6 +21,7 @@
 //! | `a NOT IN (...)`, `a` not a text | FALSE, as the compatibility kit of JMS expects |
 //! | `a [NOT] LIKE ...`, `a` not a text | FALSE |
 //! | division by zero | UNKNOWN between exact numbers; as IEEE 754 has it between approximate ones |
+//! | `a % b` | the remainder, as in Java. JMS has none; ActiveMQ and Artemis do |
 //! | overflow of exact numbers | wraps, as in Java |
 //! | `long` and `double` | the `long` is rounded to a `double`, as in Java: beyond 2^53 neighbours are equal |
 //! | NaN | unequal to everything, in no order with anything |

@@ -317,6 +317,7 @@ impl Parser<'_> {
         self.chain(Parser::signed, |sign| match sign {
             Sign::Times => Some(Arithmetic::Multiply),
             Sign::Divide => Some(Arithmetic::Divide),
+            Sign::Remainder => Some(Arithmetic::Remainder),
             _ => None,
         })
     }

@@ -47,6 +47,7 @@ pub(crate) enum Arithmetic {
     Subtract,
     Multiply,
     Divide,
+    Remainder,
 }
 
 /// The operators that compare two values.
@@ -174,6 +175,7 @@ impl Arithmetic {
             Arithmetic::Subtract => Some(left.wrapping_sub(right)),
             Arithmetic::Multiply => Some(left.wrapping_mul(right)),
             Arithmetic::Divide => (right != 0).then(|| left.wrapping_div(right)),
+            Arithmetic::Remainder => (right != 0).then(|| left.wrapping_rem(right)),
         }
     }
 
@@ -183,6 +185,7 @@ impl Arithmetic {
             Arithmetic::Subtract => left - right,
             Arithmetic::Multiply => left * right,
             Arithmetic::Divide => left / right,
+            Arithmetic::Remainder => left % right,
         }
     }
 }

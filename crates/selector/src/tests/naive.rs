@@ -188,6 +188,7 @@ fn arithmetic(operator: char, left: &Owned, right: &Owned) -> Owned {
             '-' => left - right,
             '*' => left * right,
             _ if right == 0 => return Owned::Null,
+            '%' => left % right,
             _ => left / right,
         };
         #[allow(clippy::cast_possible_truncation)]
@@ -198,6 +199,7 @@ fn arithmetic(operator: char, left: &Owned, right: &Owned) -> Owned {
         '+' => left + right,
         '-' => left - right,
         '*' => left * right,
+        '%' => left % right,
         _ => left / right,
     })
 }

@@ -69,7 +69,7 @@ fn number() -> impl Strategy<Value = Expr> {
         let sign = select(vec!['+', '-']);
         prop_oneof![
             1 => (sign, inner.clone()).prop_map(|(sign, e)| Expr::Sign(sign, Box::new(e))),
-            4 => (select(vec!['+', '-', '*', '/']), inner.clone(), inner)
+            4 => (select(vec!['+', '-', '*', '/', '%']), inner.clone(), inner)
                 .prop_map(|(operator, l, r)| Expr::Arithmetic(operator, Box::new(l), Box::new(r))),
         ]
     })
