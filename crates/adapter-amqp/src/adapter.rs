@@ -148,7 +148,7 @@ impl Adapter {
     pub fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
         match effect {
             Effect::Published { conn, link, first, last, outcome } if conn == self.conn => {
-                self.published(link, (first, last), &outcome);
+                self.published(link, (first, last), &outcome, commands);
             }
             Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
             Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
@@ -398,9 +398,14 @@ impl Adapter {
 
     /// The engine takes the client (AM-1).
     fn connected(&mut self) {
-        let offered_capabilities = if self.sole { vec![SOLE_CONNECTION] } else { Vec::new() };
+        let mut reply = OpenReply::default();
+        if self.sole {
+            reply.offered_capabilities.push(SOLE_CONNECTION);
+            // "Weak": only a connection that asks to be the only one is compared with the others.
+            reply.properties.insert("sole-connection-detection-policy", 1_u32);
+        }
         // Fails only when the client has closed meanwhile.
-        let _ = self.amqp.open(OpenReply { offered_capabilities, ..OpenReply::default() });
+        let _ = self.amqp.open(reply);
     }
 
     /// The engine refuses the client (AM-2).

@@ -21,8 +21,12 @@ const LIFETIMES: [(Lifetime, u64, &str); 4] = [
 /// The properties of the node that is to be made.
 ///
 /// # Errors
-/// `amqp:invalid-field` for a lifetime that is none.
+/// `amqp:invalid-field` for a lifetime or distribution modes that are none.
 pub(crate) fn read(capabilities: &[Symbol], properties: Option<&Fields>) -> Result<TemporaryNode, AmqpError> {
+    let modes = properties.and_then(|properties| properties.get("supported-dist-modes"));
+    if !matches!(modes, None | Some(Value::Null | Value::Symbol(_) | Value::Array(_) | Value::List(_))) {
+        return Err(invalid_field("dynamic-node-properties", "supported-dist-modes must be symbols"));
+    }
     let is_topic = kind_of(capabilities) == Some(Kind::Topic);
     let private = capabilities.iter().any(|capability| OF_JMS.contains(&capability.as_str()));
     let Some(policy) = properties.and_then(|properties| properties.get(LIFETIME_POLICY)) else {

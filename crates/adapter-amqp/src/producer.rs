@@ -7,13 +7,14 @@ use crate::reception::{LARGE, Piece, Reception, Taken};
 use crate::refusal::{amqp_error, invalid_field};
 use crate::source::kind_of;
 use postroad_amqp::{AttachReply, LinkId, SessionId};
-use postroad_amqp_codec::performative::{Attach, SenderSettleMode};
+use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
 use postroad_amqp_codec::{AmqpError, Fields, Value};
 use postroad_engine::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo};
 use postroad_model::address::Address;
 use postroad_model::message::Incoming;
+use std::collections::VecDeque;
 
 /// A link on which the client sends.
 #[derive(Debug)]
@@ -24,6 +25,46 @@ pub(crate) struct Producer {
     pub(crate) reception: Reception,
     /// The operator was told that a message was refused.
     told: bool,
+    relay: Option<Relay>,
+}
+
+/// A link whose messages name their own addresses ("Using the AMQP Anonymous Terminus", section 2.2.2).
+#[derive(Debug)]
+struct Relay {
+    /// Without this outcome a refusal ends the link.
+    knows_rejected: bool,
+    /// Numbers and tags of the deliveries that are not answered yet: a refusal names the tag.
+    tags: VecDeque<(u64, DeliveryTag)>,
+}
+
+impl Relay {
+    /// More than any producer's credit. Deliveries that are aborted get no answer.
+    const MAX_TAGS: usize = 4_096;
+
+    fn new(source: Option<&Source>) -> Self {
+        let outcomes = source.map_or(&[][..], |source| &source.outcomes);
+        let knows_rejected =
+            outcomes.is_empty() || outcomes.iter().any(|known| known.as_str() == "amqp:rejected:list");
+        Self { knows_rejected, tags: VecDeque::new() }
+    }
+
+    fn note(&mut self, piece: &Piece) {
+        if self.tags.len() == Self::MAX_TAGS {
+            self.tags.pop_front();
+        }
+        self.tags.extend(piece.tag.filter(|_| !piece.settled).map(|tag| (piece.delivery, tag)));
+    }
+
+    fn name_tag(&self, delivery: u64, error: &mut AmqpError) {
+        if let Some((_, tag)) = self.tags.iter().find(|(number, _)| *number == delivery) {
+            let tag = Value::Binary(tag.as_bytes().to_vec().into());
+            error.info.get_or_insert_default().insert("delivery-tag", tag);
+        }
+    }
+
+    fn forget_up_to(&mut self, delivery: u64) {
+        self.tags.drain(..self.tags.partition_point(|(number, _)| *number <= delivery));
+    }
 }
 
 /// Deliveries of one link that were accepted one after another and are yet to be settled.
@@ -76,6 +117,7 @@ impl Producer {
             snd_settle_mode: attach.snd_settle_mode,
             reception: Reception::default(),
             told: false,
+            relay: matches!(wanted, ProducerTarget::PerMessage).then(|| Relay::new(attach.source.as_ref())),
         };
         Ok((wanted, producer))
     }
@@ -164,6 +206,9 @@ impl Adapter {
         }
         let taken = reception.take(piece, &self.staging);
         let txn = reception.txn;
+        if let Some((_, Producer { relay: Some(relay), .. })) = link.producer_mut() {
+            relay.note(piece);
+        }
         let parsed = match taken {
             Taken::Part => return,
             Taken::Large => return self.tell_credit(no),
@@ -202,13 +247,19 @@ impl Adapter {
             self.report_rejected(&error);
             self.detach_for(no, error, commands);
         } else {
-            self.reject(no, piece.delivery, error);
+            self.reject(no, piece.delivery, error, commands);
             self.pass_over(no);
         }
     }
 
     /// The engine has stored a message, or refused it.
-    pub(crate) fn published(&mut self, no: LinkNo, (first, last): (u64, u64), outcome: &Publication) {
+    pub(crate) fn published(
+        &mut self,
+        no: LinkNo,
+        (first, last): (u64, u64),
+        outcome: &Publication,
+        commands: &mut Vec<Command>,
+    ) {
         if self.discharged(no, first, outcome) {
             return;
         }
@@ -217,9 +268,14 @@ impl Adapter {
             Publication::Enlisted(txn) => self.enlisted(no, (first, last), *txn),
             Publication::Refused(refusal) => {
                 for tag in first..=last {
-                    self.reject(no, tag, amqp_error(refusal));
+                    self.reject(no, tag, amqp_error(refusal), commands);
                 }
             }
+        }
+        if let Some((_, Producer { relay: Some(relay), .. })) =
+            self.links.get_mut(no).and_then(Link::producer_mut)
+        {
+            relay.forget_up_to(last);
         }
         if self.sends_large {
             self.large_answered(no, first, last);
@@ -248,11 +304,18 @@ impl Adapter {
         }
     }
 
-    fn reject(&mut self, no: LinkNo, tag: u64, error: AmqpError) {
+    fn reject(&mut self, no: LinkNo, tag: u64, mut error: AmqpError, commands: &mut Vec<Command>) {
         self.flush_accepted();
         let Some(link) = self.links.get_mut(no) else { return };
         let id = link.id;
         if let Some((_, producer)) = link.producer_mut() {
+            if let Some(relay) = &producer.relay {
+                relay.name_tag(tag, &mut error);
+                if !relay.knows_rejected {
+                    self.report_rejected(&error);
+                    return self.detach_for(no, error, commands);
+                }
+            }
             if !std::mem::replace(&mut producer.told, true) {
                 self.report_rejected(&error);
             }

@@ -3,13 +3,13 @@
 use crate::adapter::Adapter;
 use crate::coordinator::transaction_of;
 use crate::links::Link;
-use crate::refusal::{amqp_error, not_implemented};
+use crate::refusal::{amqp_error, invalid_field, not_implemented};
 use crate::staging::{Pieces, Staging};
 use bytes::Bytes;
 use postroad_amqp::{Event, LinkId};
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::message::Sections;
-use postroad_amqp_codec::performative::DeliveryTag;
+use postroad_amqp_codec::performative::{DeliveryTag, ReceiverSettleMode};
 use postroad_engine::{LinkNo, TxnNo};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
@@ -70,6 +70,7 @@ pub(crate) struct Piece {
     /// With the first piece only.
     pub(crate) tag: Option<DeliveryTag>,
     format: u32,
+    rcv_settle_mode: Option<ReceiverSettleMode>,
     pub(crate) settled: bool,
     /// The transaction that it belongs to.
     pub(crate) txn: Option<TxnNo>,
@@ -92,16 +93,34 @@ impl Piece {
                 payload,
                 more,
                 aborted,
+                rcv_settle_mode,
                 ..
             } => {
                 let txn = transaction_of(state.as_deref());
-                Some(Self { link, delivery, tag, format, settled, txn, payload, more, aborted })
+                Some(Self {
+                    link,
+                    delivery,
+                    tag,
+                    format,
+                    rcv_settle_mode,
+                    settled,
+                    txn,
+                    payload,
+                    more,
+                    aborted,
+                })
             }
             _ => None,
         }
     }
 
     fn fault(&self) -> Option<AmqpError> {
+        if !self.settled && self.rcv_settle_mode == Some(ReceiverSettleMode::Second) {
+            return Some(invalid_field(
+                "rcv-settle-mode",
+                "the link settles first, so a transfer must not ask for second",
+            ));
+        }
         (self.format != 0).then(|| {
             let text = format!("message format {} is not offered: send AMQP messages, format 0", self.format);
             not_implemented(&text)

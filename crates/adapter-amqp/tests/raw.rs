@@ -5,13 +5,14 @@
 mod support;
 
 use bytes::BytesMut;
-use postroad_amqp_codec::Encode;
 use postroad_amqp_codec::frame::write_frame;
 use postroad_amqp_codec::performative::{
-    Attach, Begin, Close, Detach, Disposition, End, Flow, Open, Performative, Role, Transfer,
+    Attach, Begin, Close, DeliveryTag, Detach, Disposition, End, Flow, Open, Performative,
+    ReceiverSettleMode, Role, Transfer,
 };
 use postroad_amqp_codec::state::{DeliveryState, Outcome};
 use postroad_amqp_codec::terminus::{Source, Target, TerminusExpiryPolicy};
+use postroad_amqp_codec::{Encode, Symbol, Value};
 use proptest::prelude::*;
 use support::*;
 
@@ -70,6 +71,78 @@ fn what_comes_before_the_open_is_answered_is_kept() {
     world.run();
     assert_eq!(world.clients[a].frames(), ["end", "close"]);
     assert!(world.clients[a].adapter.is_closed());
+}
+
+#[test]
+fn an_open_that_breaks_the_rules_is_refused() {
+    for (channel, open) in [(1, open()), (0, Open { max_frame_size: 511, ..open() })] {
+        let (mut world, mut bytes) = (world(), HEADER.to_vec());
+        put(&mut bytes, channel, &open, &[]);
+        let a = world.raw_client(&bytes);
+        assert_eq!(world.clients[a].frames(), ["open", "close"]);
+    }
+}
+
+#[test]
+fn a_sole_connection_is_told_that_detection_is_weak() {
+    let (mut world, mut bytes) = (world(), HEADER.to_vec());
+    let desired_capabilities = vec![Symbol::from_static("sole-connection-for-container")];
+    put(&mut bytes, 0, &Open { desired_capabilities, ..open() }, &[]);
+    let a = world.raw_client(&bytes);
+    let Performative::Open(open) = world.clients[a].performatives().remove(0) else { panic!("no open") };
+    assert_eq!(open.properties.unwrap().get("sole-connection-detection-policy").unwrap().as_u64(), Some(1));
+}
+
+/// The first answer to a message that an anonymous producer sends with the tag `mine`.
+fn answer_of_relay(
+    outcome: &'static str,
+    to: &str,
+    rcv_settle_mode: Option<ReceiverSettleMode>,
+) -> Performative {
+    let (mut world, mut bytes) = (world(), HEADER.to_vec());
+    let source = Some(Source { outcomes: vec![Symbol::from_static(outcome)], ..Source::default() });
+    put(&mut bytes, 0, &open(), &[]);
+    put(&mut bytes, 0, &begin(), &[]);
+    put(
+        &mut bytes,
+        0,
+        &Attach { source, initial_delivery_count: Some(0), ..send_with("relay", Target::default()) },
+        &[],
+    );
+    let a = world.raw_client(&bytes);
+    world.clients[a].frames();
+    let delivery_tag = Some(DeliveryTag::new(b"mine").unwrap());
+    let transfer = Transfer { delivery_id: Some(0), delivery_tag, rcv_settle_mode, ..Transfer::default() };
+    bytes.clear();
+    put(&mut bytes, 0, &transfer, &encode(&text_to(to, "x")));
+    world.clients[a].feed_bytes(&bytes);
+    world.run();
+    world.clients[a]
+        .performatives()
+        .into_iter()
+        .find(|frame| !matches!(frame, Performative::Flow(_)))
+        .unwrap()
+}
+
+#[test]
+fn the_anonymous_relay_names_the_tag_of_a_refused_message() {
+    let Performative::Disposition(Disposition { state: Some(DeliveryState::Rejected { error }), .. }) =
+        answer_of_relay("amqp:rejected:list", "nowhere", None)
+    else {
+        panic!("not rejected")
+    };
+    let Performative::Detach(detach) = answer_of_relay("amqp:accepted:list", "nowhere", None) else {
+        panic!("not detached")
+    };
+    assert_eq!(detach.error, error);
+    assert_eq!(error.unwrap().info.unwrap().get("delivery-tag"), Some(&Value::Binary("mine".into())));
+}
+
+#[test]
+fn a_transfer_can_not_ask_for_another_settle_mode_than_its_link() {
+    let answer = |mode| answer_of_relay("amqp:accepted:list", "orders", Some(mode));
+    assert!(matches!(answer(ReceiverSettleMode::First), Performative::Disposition(_)));
+    assert!(matches!(answer(ReceiverSettleMode::Second), Performative::Detach(_)));
 }
 
 /// The flow frames that came, and nothing else did.

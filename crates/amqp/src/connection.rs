@@ -366,6 +366,7 @@ impl Connection {
             return Err(PeerMisbehaved::ChannelTooHigh { channel, max }.into());
         }
         match performative {
+            Performative::Open(_) if channel != 0 => Err(PeerMisbehaved::OpenOnOtherChannel.into()),
             Performative::Open(open) => self.on_open(open),
             _ if !self.remote_open => Err(PeerMisbehaved::NotOpened.into()),
             // This frame was on its way when we closed.
@@ -408,7 +409,10 @@ impl Connection {
             return Err(PeerMisbehaved::OpenedTwice.into());
         }
         self.remote_open = true;
-        self.peer.max_frame_size = open.max_frame_size.max(MIN_MAX_FRAME_SIZE);
+        if open.max_frame_size < MIN_MAX_FRAME_SIZE {
+            return Err(PeerMisbehaved::MaxFrameSizeTooSmall.into());
+        }
+        self.peer.max_frame_size = open.max_frame_size;
         self.peer.channel_max = open.channel_max;
         match open.idle_time_out {
             Some(ms) if (1..MIN_IDLE_TIMEOUT_MS).contains(&ms) => {

@@ -65,6 +65,12 @@ pub enum PeerMisbehaved {
     /// A second `open` (part 2, section 2.4.1).
     #[error("the connection is open already")]
     OpenedTwice,
+    /// An open belongs on channel 0 (part 2, section 2.4.1).
+    #[error("an open frame on another channel than 0")]
+    OpenOnOtherChannel,
+    /// Every peer must take frames of 512 bytes (part 2, section 2.7.1).
+    #[error("a max-frame-size below 512")]
+    MaxFrameSizeTooSmall,
     /// An AMQP frame during SASL or a SASL frame behind it (part 5, section 5.3.1).
     #[error("a frame of the wrong type for this layer")]
     WrongLayer,
@@ -242,7 +248,10 @@ impl PeerMisbehaved {
     pub const fn condition(&self) -> Symbol {
         match self {
             Self::NotOpened | Self::OpenedTwice | Self::SaslOutOfTurn => ILLEGAL_STATE,
-            Self::WrongLayer | Self::ChannelTooHigh { .. } | Self::HandleTooHigh { .. } => FRAMING_ERROR,
+            Self::WrongLayer
+            | Self::OpenOnOtherChannel
+            | Self::ChannelTooHigh { .. }
+            | Self::HandleTooHigh { .. } => FRAMING_ERROR,
             Self::ChannelInUse { .. }
             | Self::ChannelNotBegun { .. }
             | Self::BeginNotAsked { .. }
@@ -255,6 +264,7 @@ impl PeerMisbehaved {
             Self::WindowViolated => WINDOW_VIOLATION,
             Self::HandleNotAttached { .. } => UNATTACHED_HANDLE,
             Self::SaslPlainMalformed
+            | Self::MaxFrameSizeTooSmall
             | Self::LinkNameTooLong { .. }
             | Self::DeliveryIdMissing
             | Self::DeliveryTagMissing

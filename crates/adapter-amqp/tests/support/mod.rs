@@ -404,6 +404,9 @@ impl Client {
     /// The frames with something in them that came to a raw client.
     pub fn performatives(&mut self) -> Vec<Performative> {
         let mut bytes = self.to_client.split();
+        if bytes.starts_with(b"AMQP") {
+            bytes.advance(8);
+        }
         let mut performatives = Vec::new();
         while let Some(frame) = split_frame(&mut bytes, u32::MAX).unwrap() {
             if let FrameBody::Amqp { performative, .. } = decode_frame(frame).unwrap().body {
