@@ -76,6 +76,9 @@ fn keep(incoming: &Incoming) {
         .expect("what is kept can be read");
     assert_eq!(&again, message);
     assert!(again.bare().len() <= message.len());
+    // The form for MQTT and STOMP. An array of values without a width is the longest for its size.
+    let converted = postroad_convert::Draft::of(message).body.into_bytes(message);
+    assert!(converted.len() <= (1 << 20) + 64 * message.len());
     let _ = (message.message_id(), message.correlation_id(), message.subject(), message.group_id());
     let _ =
         (message.creation_time(), message.application_property("a"), message.body(), message.annotations());

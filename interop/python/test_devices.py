@@ -181,3 +181,69 @@ def test_leaving_in_order_is_no_failed_attempt_and_a_will_has_the_limits_of_topi
     device = Device(broker.mqtt_port, will={"topic": "a/" * 300})
     assert device.try_connect()[1].value == 0x90
     device.leave()
+
+
+def peak_mib(broker):
+    with open(f"/proc/{broker.process.pid}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith("VmHWM")) >> 10
+
+
+def test_an_alias_does_not_multiply_a_long_topic(broker):
+    before, alias, count = peak_mib(broker), b"\x03\x23\x00\x01", 1_500
+    first = text("t" * 60_000) + alias
+    length = bytes([len(first) & 127 | 128, len(first) >> 7 & 127 | 128, len(first) >> 14])
+    with socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=120) as line:
+        line.sendall(packet(0x10, text("MQTT") + b"\x05\x02\x00\x00\x00" + text("press")) + b"\x30" + length + first)
+        read(line, read(line, 2)[1])
+        line.sendall(packet(0x30, text("") + alias) * count + packet(0xC0, b""))
+        assert read(line, 2) == b"\xd0\x00"
+    assert peak_mib(broker) - before < 60
+
+
+def test_a_websocket_message_is_read_before_it_is_whole(broker):
+    """Else it would lie in memory outside all limits."""
+    with socket.create_connection(("127.0.0.1", broker.http_port), timeout=60) as line:
+        line.sendall(b"GET /ws HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+                     b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
+        assert b" 101 " in line.recv(4_096)
+        connect = packet(0x10, text("MQTT") + b"\x04\x02\x00\x00" + text("page"))
+        line.sendall(b"\x82\xff" + (4_000_000).to_bytes(8, "big") + bytes(4) + connect + packet(0x30, text("t") + bytes(99)) * 200)
+        assert read(line, 6) == b"\x82\x04\x20\x02\x00\x00"
+    page, large = Device(broker.http_port, transport="websockets"), "".join(map(str, range(30_000)))
+    page.connect()
+    page.subscribe("large")
+    page.publish("large", large)
+    assert page.take(1) == [large]
+
+
+@pytest.mark.parametrize("change", [("DELETE", None), ("PUT", {"groups": ["others"]})], ids=["deleted", "without right"])
+def test_the_will_of_a_revoked_device_is_not_published(make_broker, change):
+    broker = make_broker(FLEET)
+    broker.api.login = ("root", "r")
+    watcher = broker.connect(user="root", password="r").receiver("dev/#", credit=9, capability="topic")
+    with connected(broker, dict(make_secrets(broker, ["press"])), present=False):
+        broker.api.must(change[0], "users", "press", body=change[1])
+    eventually(lambda: "a will was not published" in broker.tail())
+    watcher.nothing()
+
+
+@pytest.mark.parametrize("deleted", [("users", "old"), ("subscriptions", "$topics", "client:press", "$mqtt")])
+def test_a_client_id_is_free_when_its_user_or_its_session_was_deleted(make_broker, deleted):
+    broker = make_broker(FLEET)
+    broker.api.login = ("root", "r")
+    old, new = (Device(broker.mqtt_port, "press", version=4, clean=False, user=user, password=secret)
+                for user, secret in make_secrets(broker, ["old", "new"]))
+    old.connect()
+    old.subscribe("dev/old/#")
+    old.leave()
+    eventually(lambda: broker.api.call("DELETE", *deleted).status < 300)
+    assert not new.connect(), "it gets nothing of the old session"
+
+
+def test_nothing_overtakes_a_message_of_version_3_that_found_no_room(broker):
+    broker.queues("small", "other", capacity=1)
+    sent = (packet(0x34, text(f"$queue/{name}") + bytes([0, number])) for number, name in enumerate(["small", "small", "other"], 1))
+    with socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=60) as line:
+        line.sendall(packet(0x10, text("MQTT") + b"\x04\x00\x00\x00" + text("press")) + b"".join(sent))
+        assert read(line, 99)[4:] == b"\x50\x02\x00\x01"
+    assert broker.depth("other", "queues") == 0

@@ -180,3 +180,52 @@ def test_many_messages_of_several_devices_keep_their_order(broker):
         message = reader.receive()
         got[message.topic].append(int(message.payload))
     assert all(numbers == list(range(200)) for numbers in got.values())
+
+
+def test_a_group_gets_no_retained_messages(broker):
+    press = device(broker)
+    press.publish("state/press", "old", retain=True)
+    press.subscribe("$share/g/state/#")
+    press.publish("state/press", "new")
+    assert press.take(1) == ["new"]
+
+
+def test_a_refused_message_removes_no_retained_one(broker):
+    press = device(broker, version=4)
+    press.publish("state", "on", retain=True)
+    broker.api.must("PUT", "topics", "state", body={"publish": "disabled"})
+    press.publish("state", "", retain=True)
+    press.subscribe("state")
+    assert press.take(1) == ["on"]
+
+
+def test_the_operator_limits_how_long_sessions_live(make_broker):
+    broker = make_broker('[mqtt]\nmax_session_expiry = "1s"\n')
+    press = Device(broker.mqtt_port, "press", clean=False, expiry=3_600)
+    assert press.try_connect()[2].SessionExpiryInterval == 1
+    press.leave()
+    eventually(lambda: "did not come back is over" in broker.tail())
+    assert not press.connect()
+
+
+def test_a_subscriber_of_a_deleted_queue_is_told_and_goes_on_when_the_queue_is_back(broker):
+    broker.queues("q")
+    press = device(broker, version=4, clean=False)
+    press.subscribe("$queue/q")
+    broker.api.must("DELETE", "queues", "q", query="?force=true")
+    press.ended.get(timeout=30)
+    eventually(lambda: "a subscription was refused" in broker.tail())
+    broker.queues("q")
+    broker.connect().sender("q").send("back")
+    assert press.receive(60).payload == b"back"
+
+
+def test_a_topic_object_gives_a_content_type_to_bytes_without_one(broker):
+    assert broker.api.call("PUT", "topics", "line", body={"content_type": "json"}).status >= 400
+    assert broker.cli("topic", "create", "line", "--content-type", "application/json").returncode == 0
+    hall, old = device(broker, "hall"), device(broker, version=4)
+    hall.subscribe("#")
+    old.publish("line/4", "{}")
+    hall.publish("line/4", "1,2", ContentType="text/csv")
+    old.publish("yard", "x")
+    assert [getattr(hall.receive().properties, "ContentType", None) for _ in range(3)] == ["application/json", "text/csv", None]

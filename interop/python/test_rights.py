@@ -3,6 +3,7 @@
 import pytest
 
 from harness import Refused, eventually, proves
+from harness.mqtt import Device
 from test_topics import CONTROL, command
 
 USERS = """
@@ -387,3 +388,44 @@ def test_settings_lead_no_messages_where_their_manager_may_not_send(site):
     for setting in ("expiry_queue", "dead_event_store", "dead_letter_queue"):
         assert site.api.call("PUT", "queues", "ann.q", body={setting: "CLOSED"}).code == "NOT_AUTHORIZED"
         site.queues("ann.q", **{setting: "ann.dead"})
+
+
+def test_streams_and_filters_need_the_right_for_the_whole_broker_over_rest(site):
+    site.let("queues", queue="ann.>", who="user:ann", allow=["manage", "view"])
+    site.let("sport", topic="SPORT", who="user:ann", allow=["manage", "view"])
+    site.let("secret", topic="SECRET", who="user:ann", deny=["manage", "view"])
+    site.api.login = ("ann", "a")
+    site.queues("ann.q")
+    site.api.must("DELETE", "topic-strings", "Sport/Soccer", "retained")
+    assert site.api.call("DELETE", "topic-strings", "Sport/#", "retained").status == 403
+    assert site.api.call("PUT", "streams", "ann.s", body={"topic_string": "Sport/Secret/x"}).status == 403
+
+
+def test_a_user_without_the_right_makes_no_dead_letter(site):
+    sender = site.client("app").sender(None, settled=True)
+    sender.start("forged", address="pay@nowhere")
+    sender.refusal()
+    assert site.depth("DLQ", "queues") == 0
+
+
+@pytest.mark.parametrize("denied", ["ann", "bob"])
+def test_a_shared_subscription_stays_with_those_who_may_have_all_of_it(site, denied):
+    site.let("fans", topic="SPORT", who="group:fans", allow=["receive"])
+    sharers = {user: Device(site.mqtt_port, user=user, password=user[0]) for user in ("ann", "bob")}
+    for sharer in sharers.values():
+        sharer.connect()
+        sharer.subscribe("$share/g/Sport/#")
+    site.let("secret", topic="SECRET", who=f"user:{denied}", deny=["receive"])
+    assert sharers.pop(denied).ended.get(timeout=30).value == 0x87
+    site.client("root").sender("Sport/Secret", capability="topic").send_all(["1", "2"])
+    assert sharers.popitem()[1].take(2) == ["1", "2"]
+
+
+def test_an_entry_without_its_topic_object_is_warned_of(site):
+    assert "no effect" in site.let("hr", topic="Sport/hr", who="anyone", deny=["receive"])["warnings"][0]
+
+
+def test_a_template_needs_a_right(site):
+    site.api.must("PUT", "templates", "T", body={})
+    with pytest.raises(Refused, match="lacks the right"):
+        site.client("app").sender("T")

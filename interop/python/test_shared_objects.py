@@ -208,3 +208,11 @@ def test_a_thousand_consumers_come_and_go(c):
     left = set(attach(c).accept(total - len(finished)))
     assert left == set(range(total)) - finished
     assert c.depth("DLQ", "queues") == 0
+
+
+def test_a_channel_is_not_empty_while_a_shared_object_has_events(broker):
+    broker.channels("jobs", retention="interest")
+    broker.object("jobs", "workers", type="shared")
+    broker.connect().sender("jobs").send(1)
+    eventually(lambda: broker.depth("jobs"), 0)
+    assert "CHANNEL_NOT_EMPTY" in broker.cli("channel", "delete", "jobs").stderr

@@ -100,7 +100,7 @@ def test_durable_subscriptions_last_until_they_are_deleted(broker, topic, header
     for detaches_first in (False, True):
         if detaches_first:
             program.do("UNSUBSCRIBE", id=topic)
-        program.do("UNSUBSCRIBE", id=topic, destination=topic, **headers)
+        program.do("UNSUBSCRIBE", id=topic, destination=topic, **{name: value for name, value in headers.items() if name != "auto-delete"})
         program.send("/topic/rates/eur", "for nobody", persistent="true")
         program.subscribe(topic, **headers)
         program.send("/topic/rates/eur", "new")
@@ -208,3 +208,14 @@ def test_bad_frames_and_silence_end_a_connection(broker):
         (b"CONNECT\naccept-version:1.2\nheart-beat:1000,1000\n\n\0SEND\ndestin", b"no heart-beat"),
     ]:
         assert said in said_to(broker, sent)
+
+
+@pytest.mark.parametrize("path", ["/ws", "/stomp"])
+def test_a_websocket_without_a_subprotocol_speaks_stomp(broker, path):
+    with socket.create_connection(("127.0.0.1", broker.http_port), timeout=60) as line:
+        line.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+                     "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n".encode())
+        answer = line.recv(4_096)
+        assert b" 101 " in answer and b"sec-websocket-protocol" not in answer.lower()
+        line.sendall(b"\x81\x8a" + bytes(4) + b"CONNECT\n\n\0")
+        assert b"CONNECTED" in line.recv(4_096)

@@ -380,3 +380,24 @@ def test_a_dead_letter_of_a_subscription_goes_back_to_its_queue_alone(broker):
     broker.queues("LATE")
     broker.cli("dlq", "retry", "--all")
     assert broker.depths("t", "queue:LATE", "queue:DLQ") == [1, 1, 0]
+
+
+def test_mistaken_topics_are_refused_with_advice(broker):
+    with pytest.raises(Refused, match="PRICE/\\+/#"):
+        broker.connect().receiver("PRICE.*.>", capability="topic")
+    broker.channels("P/F")
+    assert broker.cli("alias", "create", "TOP", "--kind", "topic", "--target", "P/F").returncode == 0
+    assert "is an alias" in broker.cli("publish", "TOP", "x").stderr
+
+
+def test_dlq_retry_reaches_one_subscriber(broker):
+    broker.channels("news", retention="interest")
+    one, other = (broker.connect(client).receiver("news", credit=9, name="S", capability="topic", durable=True) for client in "ab")
+    broker.connect().sender("news").send(1, durable=True)
+    other.accept(1)
+    one.receive().reject()
+    one.client.round_trip()
+    eventually(lambda: broker.depth("DLQ", "queues"), 1)
+    assert broker.cli("dlq", "retry", "--all").returncode == 0
+    assert one.accept(1) == [1]
+    other.nothing()

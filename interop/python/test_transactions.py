@@ -176,3 +176,15 @@ def test_a_kill_between_commits_leaves_whole_transactions(queues):
         assert sorted(moved + left) == list(range(total))
         assert left == sorted(left)
     proves("TX-2")
+
+
+def test_a_message_that_ends_its_link_spoils_the_commit(broker):
+    broker.queues("debit", "credit", max_message_size="1KiB")
+    client = broker.connect()
+    debit, credit, transaction = client.sender("debit"), client.sender("credit"), Coordinator(client).begin()
+    transaction.start(debit, "-100")
+    transaction.start(credit, "x" * 2_000)
+    with pytest.raises(Refused) as refused:
+        transaction.commit()
+    assert (refused.value.condition, broker.depth("debit", "queues")) == ("amqp:transaction:rollback", 0)
+    proves("TX-3")

@@ -1,6 +1,7 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
 use crate::config::{AdapterConfig, SOLE_CONNECTION};
+use crate::coordinator::transaction_of;
 use crate::deliver::LatestSection;
 use crate::links::Links;
 use crate::peer::{LINK, Peer, refused};
@@ -15,6 +16,7 @@ use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_engine::{Client, Command, ConnId, Effect};
+use postroad_model::login::{self, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
 use std::collections::BTreeMap;
@@ -26,30 +28,6 @@ const CLOGGED_FROM: usize = 256 * 1024;
 const MAX_CLIENT_ID: usize = 1_024;
 /// The user of a client that gave no name.
 const ANONYMOUS: &str = "anonymous";
-
-/// A client's credentials, to be checked outside (SASL PLAIN; part 5, section 5.3). Answer with
-/// [`Adapter::login_result`].
-#[derive(Debug)]
-pub struct LoginRequest {
-    /// The name that the client gives.
-    pub user: String,
-    /// The password that is to prove it; empty if the certificate is the proof.
-    pub password: Password,
-}
-
-/// Result of a login (part 5, section 5.3.3.6).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Login {
-    /// The client is who it says.
-    Accepted {
-        /// The brokers that may connect as this user, by name.
-        brokers: Arc<[String]>,
-    },
-    /// The user is unknown, the password is wrong, or the user may not come in.
-    Refused,
-    /// That can't be checked now.
-    Unavailable,
-}
 
 /// How far the client has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -325,7 +303,9 @@ impl Adapter {
                 Role::Receiver => self.attach_consumer(link, session, &attach, commands),
             },
             Event::Detach { link, closed, .. } => self.on_detach(link, closed, commands),
-            Event::TransactedDropped { state, .. } => self.spoil_dropped(&state, commands),
+            Event::TransactedDropped { state, .. } => {
+                self.spoil_dropped(transaction_of(Some(&state)), commands);
+            }
             Event::LinkFailed { link, error } => {
                 self.report_link(&error);
                 self.on_link_failed(link, commands);
@@ -339,10 +319,12 @@ impl Adapter {
             Event::SaslAnonymous { .. } => {
                 self.login_result(Login::Accepted { brokers: Arc::default() }, commands);
             }
-            Event::SaslPlain { authzid, user, password } => self.on_plain(&authzid, user, password, commands),
+            Event::SaslPlain { authzid, user, password } => {
+                self.on_plain(&authzid, user, &password, commands);
+            }
             Event::SaslExternal { authzid } => {
                 let user = self.certified.take().unwrap_or_default();
-                self.on_plain(&authzid, user.into(), Password::default(), commands);
+                self.on_plain(&authzid, user.into(), &Password::default(), commands);
             }
             Event::Close { .. } => self.leave_connection(true, commands),
             Event::Failed(error) => {
@@ -363,14 +345,15 @@ impl Adapter {
         }
     }
 
-    fn on_plain(&mut self, authzid: &str, user: String, password: Password, commands: &mut Vec<Command>) {
+    fn on_plain(&mut self, authzid: &str, user: String, password: &Password, commands: &mut Vec<Command>) {
         // Nobody acts as somebody else here.
         if !authzid.is_empty() && authzid != user {
             self.report_other_identity(&user, authzid);
             return self.login_result(Login::Refused, commands);
         }
         self.user.clone_from(&user);
-        self.request = Some(LoginRequest { user, password });
+        self.request =
+            Some(LoginRequest { user, password: login::Password::new(password.as_str().to_owned()) });
     }
 
     fn on_open(&mut self, open: &Open, commands: &mut Vec<Command>) {

@@ -194,8 +194,8 @@ impl Adapter {
     }
 
     /// A message of a transaction came on a link that had ended: without it the transaction can't be committed.
-    pub(crate) fn spoil_dropped(&self, state: &DeliveryState, commands: &mut Vec<Command>) {
-        if let Some(txn) = transaction_of(Some(state)) {
+    pub(crate) fn spoil_dropped(&self, txn: Option<TxnNo>, commands: &mut Vec<Command>) {
+        if let Some(txn) = txn {
             let text = "a message of the transaction was sent or acknowledged over a link that had ended";
             let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
             commands.push(Command::Spoil { conn: self.conn, txn, refusal });

@@ -144,6 +144,9 @@ impl Adapter {
     /// A link broke a rule, and is gone.
     pub(crate) fn on_link_failed(&mut self, id: LinkId, commands: &mut Vec<Command>) {
         if let Some(no) = self.links.number(id) {
+            // Only the first piece of a message has to name its transaction.
+            let txn = self.links.get_mut(no).and_then(|link| link.reception_mut()?.1.txn);
+            self.spoil_dropped(txn, commands);
             let mode = self.links.get(no).map_or(CloseMode::Detach, |link| link.mode_at_detach(false));
             self.drop_link(no, mode, commands);
         }

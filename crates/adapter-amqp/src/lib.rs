@@ -42,8 +42,9 @@ mod report;
 mod source;
 mod staging;
 
-pub use adapter::{Adapter, Login, LoginRequest};
+pub use adapter::Adapter;
 pub use config::{AdapterConfig, DeadLetterCompat, DeadLetterView};
 pub use peer::Outgoing;
+pub use postroad_model::login::{Login, LoginRequest};
 pub use refusal::amqp_error;
 pub use staging::Staging;

@@ -151,12 +151,16 @@ impl Adapter {
 
     /// A piece of a message came.
     pub(crate) fn transfer(&mut self, piece: &Piece, commands: &mut Vec<Command>) {
-        let Some(no) = self.links.number(piece.link) else { return };
-        let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else { return };
+        let Some(no) = self.links.number(piece.link) else { return self.spoil_dropped(piece.txn, commands) };
+        let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else {
+            return self.spoil_dropped(piece.txn, commands);
+        };
         if link.held == Held::Coordinator {
             return self.order(no, piece, commands);
         }
-        let Some((producer, reception)) = link.reception_mut() else { return };
+        let Some((producer, reception)) = link.reception_mut() else {
+            return self.spoil_dropped(piece.txn, commands);
+        };
         if piece.aborted {
             reception.abort();
             self.pass_over(no);

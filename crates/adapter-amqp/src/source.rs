@@ -103,6 +103,7 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         None => Expiry { policy: expiry_policy(source.expiry_policy), timeout: source.timeout },
     };
     let spec = ConsumerSpec {
+        skips_retained: false,
         source: place,
         selector: filters.selector,
         no_local: filters.no_local,

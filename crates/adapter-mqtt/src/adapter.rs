@@ -1,17 +1,18 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
 use crate::config::AdapterConfig;
-use crate::connect::{Farewell, Stage};
+use crate::connect::Stage;
 use crate::deliver::{Delivering, SESSION};
 use crate::outbox::Outbox;
 use crate::publish::Publishing;
 use crate::subscribe::Subscribing;
 use bytes::BytesMut;
 use postroad_engine::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent};
-use postroad_model::login::LoginRequest;
+use postroad_model::login::{Farewell, LoginRequest};
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{Ack, AckKind, DecodeError, Disconnect, Packet, Properties, Version, decode, reason};
 use postroad_wire::{Outgoing, Output, Share};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it.
@@ -38,8 +39,8 @@ pub struct Adapter {
     pub(crate) heard: u64,
     /// For how long it may be silent, in milliseconds; `None`: for ever.
     pub(crate) patience: Option<u64>,
-    /// Packets that came before the client had its session.
-    pub(crate) early: Vec<Packet>,
+    /// Packets that came before the client had its session, or that wait for answers of the engine.
+    deferred: VecDeque<Packet>,
     /// Nothing is sent before this time, because two devices take a client id from each other.
     pub(crate) quiet_until: Option<u64>,
     unfinished: Share,
@@ -68,7 +69,7 @@ impl Adapter {
             certified: None,
             client: String::new(),
             heard: now_ms,
-            early: Vec::new(),
+            deferred: VecDeque::new(),
             quiet_until: None,
             out: Outbox::default(),
             publishing: Publishing::default(),
@@ -92,7 +93,8 @@ impl Adapter {
                 Err(error) => self.misbehaved(error, commands),
             }
         }
-        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len()) {
+        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len() + self.publishing.alias_bytes())
+        {
             self.end_for(
                 reason::QUOTA_EXCEEDED,
                 "unfinished packets of all clients fill their memory",
@@ -114,7 +116,7 @@ impl Adapter {
             _ if !self.stage.is_known() => {
                 self.misbehaved(DecodeError::Protocol("the first packet is not CONNECT"), commands);
             }
-            _ if !self.stage.is_connected() => self.early.push(packet),
+            _ if !self.stage.is_connected() || self.publishing.defers() => self.deferred.push_back(packet),
             Packet::Publish(publish) => self.on_publish(publish, commands),
             Packet::Ack(Ack { kind: AckKind::PubRel, id, .. }) => {
                 self.publishing.release(id);
@@ -130,6 +132,23 @@ impl Adapter {
                 self.misbehaved(DecodeError::Protocol("only a broker sends such a packet"), commands);
             }
         }
+    }
+
+    /// Goes on with the packets that had to wait.
+    pub(crate) fn take_deferred(&mut self, commands: &mut Vec<Command>) {
+        if self.deferred.is_empty() {
+            return;
+        }
+        while self.stage.is_connected()
+            && !self.publishing.defers()
+            && let Some(packet) = self.deferred.pop_front()
+        {
+            self.packet(packet, commands);
+        }
+        if self.deferred.is_empty() {
+            self.deferred = VecDeque::new();
+        }
+        self.flush(commands);
     }
 
     /// Takes an effect of the engine for this connection; others are ignored, as are effects for links that have gone.
@@ -178,14 +197,15 @@ impl Adapter {
         if link == Publishing::LINK {
             return self.refused(refusal, commands);
         }
-        self.source_refused(link, refusal);
+        self.source_refused(link, refusal, commands);
     }
 
     fn link_detached(&mut self, link: LinkNo, refusal: &Refusal, commands: &mut Vec<Command>) {
-        if link == Publishing::LINK || link == SESSION {
-            return self.hung_up(refusal, commands);
+        // MQTT can't say that one subscription has ended.
+        if link == Publishing::LINK || link == SESSION || self.delivering.sources.remove(&link).is_some() {
+            self.delivering.close_shared(commands);
+            self.hung_up(refusal, commands);
         }
-        self.source_lost(link, refusal);
     }
 
     /// Asks something of the client's session, behind the messages that the client sent before.
@@ -251,19 +271,25 @@ impl Adapter {
     /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.
     #[must_use]
     pub fn is_clogged(&self) -> bool {
-        self.out.answers() >= CLOGGED_FROM || self.publishing.is_full() || !self.early.is_empty()
+        self.out.answers() >= CLOGGED_FROM || self.publishing.is_full() || !self.deferred.is_empty()
     }
 
     /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
+        let retry = self.subscribing.next_retry().filter(|_| self.stage.is_connected());
+        self.end_of_silence().into_iter().chain(retry).min()
+    }
+
+    fn end_of_silence(&self) -> Option<u64> {
         let silent = self.patience.map(|patience| self.heard.saturating_add(patience));
         self.quiet_until.or(silent).filter(|_| !matches!(self.stage, Stage::Over))
     }
 
     /// Gives up a client that is silent at `now_ms`.
     pub fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
-        if self.next_deadline().is_none_or(|deadline| now_ms < deadline) {
+        self.retry_subscriptions(now_ms, commands);
+        if self.end_of_silence().is_none_or(|deadline| now_ms < deadline) {
             return;
         }
         if self.quiet_until.take().is_some()
@@ -292,8 +318,12 @@ impl Adapter {
     }
 
     /// Ends the connection by the broker's decision.
-    pub fn shut_down(&mut self, farewell: Farewell, commands: &mut Vec<Command>) {
-        self.say_goodbye(farewell.reason(), None);
+    pub fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
+        let reason = match farewell {
+            Farewell::Stopping => reason::SERVER_SHUTTING_DOWN,
+            Farewell::Removed(_) => reason::NOT_AUTHORIZED,
+        };
+        self.say_goodbye(reason, None);
         self.leave(commands);
     }
 

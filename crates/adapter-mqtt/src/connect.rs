@@ -22,24 +22,6 @@ pub(crate) const ALIASES: u16 = 16;
 /// A session that ends never, as version 5 says it.
 const NEVER: u32 = u32::MAX;
 
-/// Why the broker ends a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Farewell {
-    /// The broker stops.
-    Stopping,
-    /// The client's user was removed.
-    Removed,
-}
-
-impl Farewell {
-    pub(crate) const fn reason(self) -> u8 {
-        match self {
-            Self::Stopping => reason::SERVER_SHUTTING_DOWN,
-            Self::Removed => reason::NOT_AUTHORIZED,
-        }
-    }
-}
-
 /// How far the client has come.
 #[derive(Debug)]
 pub(crate) enum Stage {
@@ -125,11 +107,11 @@ impl Adapter {
 
     /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
     /// happens if no login waits.
-    pub fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
+    pub fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
         let Stage::LoggingIn(connect) = &self.stage else { return };
         let connect = connect.clone();
         match login {
-            Login::Accepted => {
+            Login::Accepted { .. } => {
                 let user = connect.user.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
                 self.open(*connect, user, commands);
             }
@@ -163,7 +145,8 @@ impl Adapter {
             Client { id: self.client.clone(), user, address: self.peer_address.clone(), sole: false };
         commands.push(Command::Connect { conn: self.conn, client });
         Publishing::open(self.conn, commands);
-        let open = OpenSession { clean: connect.clean, expiry, will };
+        let open =
+            OpenSession { clean: connect.clean, expiry, will, stops_when_full: self.version == Version::V3 };
         self.ask(SessionAsk::Open(Box::new(open)), commands);
         self.stage = Stage::Opening { is_nameless, expiry: (expiry < wanted).then_some(expiry) };
     }
@@ -217,11 +200,7 @@ impl Adapter {
             self.send_ack(AckKind::PubRel, id, reason::SUCCESS);
         }
         self.resume_subscriptions(filters, commands);
-        for packet in std::mem::take(&mut self.early) {
-            if self.stage.is_connected() {
-                self.packet(packet, commands);
-            }
-        }
+        self.take_deferred(commands);
     }
 
     /// The engine refuses the client.

@@ -11,6 +11,7 @@ use postroad_engine::{
 };
 use postroad_model::id::EventId;
 use postroad_mqtt::{Ack, AckKind, Properties, Publish, QoS, Version, reason};
+use postroad_topics::FilterMap;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Packet ids of the session's queue go from 1 to this; those of other places are above.
@@ -27,7 +28,7 @@ pub(crate) struct Delivering {
     /// The places that it reads, by their links.
     pub(crate) sources: BTreeMap<LinkNo, Source>,
     /// Its subscriptions to topics.
-    pub(crate) filters: BTreeMap<String, FilterOptions>,
+    pub(crate) filters: FilterMap<FilterOptions>,
     /// Messages without an answer, by their packet ids.
     in_flight: BTreeMap<u16, Flight>,
     /// Packet ids that the client has to forget, and whether it was told to.
@@ -122,11 +123,7 @@ impl Delivering {
     /// unsubscribed since.
     fn options(&self, topic: &str) -> Option<(FilterOptions, Vec<u32>)> {
         let mut found: Option<(FilterOptions, Vec<u32>)> = None;
-        for (_, options) in self
-            .filters
-            .iter()
-            .filter(|(filter, _)| *filter == topic || postroad_topics::matches(filter, topic))
-        {
+        for options in self.filters.matching(topic) {
             let (all, ids) = found.get_or_insert_default();
             all.qos = all.qos.max(options.qos);
             all.retain_as_published |= options.retain_as_published;

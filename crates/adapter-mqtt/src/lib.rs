@@ -34,5 +34,4 @@ mod subscribe;
 
 pub use adapter::Adapter;
 pub use config::AdapterConfig;
-pub use connect::Farewell;
-pub use postroad_model::login::{Login, LoginRequest, Password};
+pub use postroad_model::login::{Farewell, Login, LoginRequest};

@@ -3,7 +3,7 @@
 use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{checksum, draft, is_topic};
-use crate::refusal::{is_for_room, reason_for_message};
+use crate::refusal::reason_for_message;
 use postroad_engine::{Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionAsk};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
@@ -14,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(crate) const RECEIVE_MAXIMUM: u16 = 2_048;
 /// Bytes of messages that wait for the engine before nothing more is read.
 const MOST_BYTES: usize = 4 << 20;
+/// Bytes of topics in unanswered messages from which on further packets wait. With an alias, 8 bytes bring a long topic.
+const MOST_ALIASED: usize = 128 << 10;
 
 /// The state of the client's publications.
 #[derive(Debug, Default)]
@@ -25,8 +27,10 @@ pub(crate) struct Publishing {
     /// Messages for which there is no credit.
     waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
-    /// The packet ids of messages that the engine has not answered.
-    unanswered: VecDeque<(u16, QoS)>,
+    /// The packet ids of messages that the engine has not answered, and the bytes that their aliases stood for.
+    unanswered: VecDeque<(u16, QoS, usize)>,
+    /// Those bytes together, also of the messages that wait.
+    aliased: usize,
     /// The packet ids of messages of QoS 2 that came on this connection and are not released.
     unreleased: BTreeSet<u16>,
     /// Topics by their aliases.
@@ -42,6 +46,7 @@ struct Waiting {
     id: u16,
     qos: QoS,
     checksum: u32,
+    aliased: usize,
     message: Box<Incoming>,
     /// The topic whose retained message it ends.
     forgets: Option<String>,
@@ -73,6 +78,16 @@ impl Publishing {
         self.waiting.len() >= usize::from(RECEIVE_MAXIMUM) || self.waiting_bytes >= MOST_BYTES
     }
 
+    /// Whether packets have to wait until the engine has answered messages.
+    pub(crate) const fn defers(&self) -> bool {
+        self.aliased >= MOST_ALIASED
+    }
+
+    /// Bytes of the topics that have an alias.
+    pub(crate) fn alias_bytes(&self) -> usize {
+        self.aliases.values().map(String::len).sum()
+    }
+
     /// An id that no other message has: 64 bits of this start's randomness and the connection, and a number on it.
     pub(crate) fn message_id(&mut self, seed: u64, conn: ConnId) -> [u8; 16] {
         self.numbered += 1;
@@ -88,15 +103,19 @@ impl Publishing {
         }
         let Some(producer) = self.producer else { return };
         while self.sent < self.granted
-            && let Some(Waiting { id, qos, checksum, message, forgets }) = self.waiting.pop_front()
+            && let Some(Waiting { id, qos, checksum, aliased, message, forgets }) = self.waiting.pop_front()
         {
             if let Some(topic) = forgets {
-                commands.push(Command::Session { conn, ask: Box::new(SessionAsk::ForgetRetained { topic }) });
+                let packet = (qos == QoS::ExactlyOnce).then_some((id, checksum));
+                commands.push(Command::Session {
+                    conn,
+                    ask: Box::new(SessionAsk::ForgetRetained { topic, packet }),
+                });
             }
             let tag = self.sent;
             self.sent += 1;
             self.waiting_bytes -= message.message.len();
-            self.unanswered.push_back((id, qos));
+            self.unanswered.push_back((id, qos, aliased));
             commands.push(if qos == QoS::ExactlyOnce {
                 let ask = SessionAsk::Publish { producer, tag, id, checksum, message };
                 Command::Session { conn, ask: Box::new(ask) }
@@ -109,6 +128,7 @@ impl Publishing {
 
 impl Adapter {
     pub(crate) fn on_publish(&mut self, mut publish: Publish, commands: &mut Vec<Command>) {
+        let written = publish.topic.len();
         if !self.publishing.resolve_alias(&mut publish) {
             return self.end_for(
                 reason::BAD_TOPIC_ALIAS,
@@ -144,8 +164,10 @@ impl Adapter {
             Ok(mut message) => {
                 message.retain &= forgets.is_none();
                 self.publishing.waiting_bytes += message.message.len();
+                let aliased = topic.len() - written;
+                self.publishing.aliased += aliased;
                 let message = Box::new(message);
-                self.publishing.waiting.push_back(Waiting { id, qos, checksum, message, forgets });
+                self.publishing.waiting.push_back(Waiting { id, qos, checksum, aliased, message, forgets });
             }
             // Whatever the engine is still to answer comes later: the client sees this one first.
             Err(refusal) => self.answer(id, qos, Some(&refusal), commands),
@@ -162,11 +184,13 @@ impl Adapter {
     ) {
         let refusal = if let Publication::Refused(refusal) = outcome { Some(&**refusal) } else { None };
         for _ in first..=last {
-            let Some((id, qos)) = self.publishing.unanswered.pop_front() else { return };
+            let Some((id, qos, aliased)) = self.publishing.unanswered.pop_front() else { break };
+            self.publishing.aliased -= aliased;
             if self.stage.is_connected() {
                 self.answer(id, qos, refusal, commands);
             }
         }
+        self.take_deferred(commands);
     }
 
     fn answer(&mut self, id: u16, qos: QoS, refusal: Option<&Refusal>, commands: &mut Vec<Command>) {
@@ -189,7 +213,7 @@ impl Adapter {
             (Version::V5, Some(refusal)) => reason_for_message(refusal.code),
             // 3.1.1 can't say no. The client keeps a message for which there will be room, and sends it again when it has
             // connected again. Any other it would send for ever, so that is dropped.
-            (Version::V3, Some(refusal)) if is_for_room(refusal.code) => {
+            (Version::V3, Some(refusal)) if refusal.code.is_for_room() => {
                 return self.hung_up(refusal, commands);
             }
             (Version::V3, Some(_)) => reason::SUCCESS,

@@ -14,7 +14,7 @@ pub(crate) const fn reason_of(code: Code) -> u8 {
         Code::Stolen => reason::SESSION_TAKEN_OVER,
         Code::ClosedByOperator => reason::ADMINISTRATIVE_ACTION,
         Code::NotSupported => reason::IMPLEMENTATION_SPECIFIC,
-        code if is_for_room(code) => reason::QUOTA_EXCEEDED,
+        code if code.is_for_room() => reason::QUOTA_EXCEEDED,
         _ => reason::UNSPECIFIED,
     }
 }
@@ -36,12 +36,4 @@ pub(crate) const fn reason_for_filter(code: Code) -> u8 {
         reason::BAD_TOPIC_NAME => reason::BAD_TOPIC_FILTER,
         other => other,
     }
-}
-
-/// Whether a message may be taken later that was refused with this code.
-pub(crate) const fn is_for_room(code: Code) -> bool {
-    matches!(
-        code,
-        Code::QueueFull | Code::ChannelFull | Code::JoinSpoolFull | Code::DiskFull | Code::LimitReached
-    )
 }

@@ -17,6 +17,10 @@ use std::collections::BTreeMap;
 
 /// Subscriptions that several clients share begin with this.
 const SHARED: &str = "$share/";
+/// Milliseconds until a subscription that could not be resumed is tried again: at first, and at most.
+const RETRY_MS: (u64, u64) = (500, 30_000);
+/// The packet id of what the adapter asks by itself. No client may use it.
+const UNASKED: u16 = 0;
 
 /// SUBSCRIBE packets without an answer, and the links of places besides the session.
 #[derive(Debug, Default)]
@@ -26,6 +30,17 @@ pub(crate) struct Subscribing {
     /// The filter of each link, and the answer that waits for it.
     links: BTreeMap<LinkNo, (String, Option<(u16, usize)>)>,
     last_link: u32,
+    /// Subscriptions of the session that could not be resumed. The client believes that it has them.
+    refused: BTreeMap<String, FilterOptions>,
+    /// When they were last tried, and the pause behind that, in milliseconds.
+    tried: (u64, u64),
+}
+
+impl Subscribing {
+    /// When refused subscriptions are tried again.
+    pub(crate) fn next_retry(&self) -> Option<u64> {
+        (!self.refused.is_empty()).then(|| self.tried.0.saturating_add(self.tried.1))
+    }
 }
 
 impl Adapter {
@@ -118,6 +133,7 @@ impl Adapter {
         answer: Option<(u16, usize)>,
         commands: &mut Vec<Command>,
     ) {
+        self.subscribing.refused.remove(&filter);
         // A client that subscribes again only changes the options.
         let known =
             self.subscribing.links.iter().find(|(_, (known, _))| *known == filter).map(|(link, _)| *link);
@@ -160,16 +176,29 @@ impl Adapter {
     }
 
     /// The client can't read such a place.
-    pub(crate) fn source_refused(&mut self, link: LinkNo, refusal: &Refusal) {
-        self.answer_link(link, reason_for_filter(refusal.code));
-        self.source_lost(link, refusal);
+    pub(crate) fn source_refused(&mut self, link: LinkNo, refusal: &Refusal, commands: &mut Vec<Command>) {
+        let source = self.delivering.sources.remove(&link);
+        // The client may have unsubscribed meanwhile.
+        let Some(((filter, answer), source)) = self.subscribing.links.remove(&link).zip(source) else {
+            return;
+        };
+        self.report_filter(&filter, refusal);
+        let Some((id, at)) = answer else {
+            self.subscribing.refused.insert(filter, source.options);
+            return;
+        };
+        self.set_answer(id, at, Some(reason_for_filter(refusal.code)));
+        self.answer_subscribe(id);
+        self.ask(SessionAsk::Unsubscribe { id: UNASKED, filters: vec![filter] }, commands);
     }
 
-    /// Such a place is gone, or not the client's any more.
-    pub(crate) fn source_lost(&mut self, link: LinkNo, refusal: &Refusal) {
-        self.delivering.sources.remove(&link);
-        if let Some((filter, _)) = self.subscribing.links.remove(&link) {
-            self.report_filter(&filter, refusal);
+    /// Tries again what could not be resumed, if it is time: the queue or the right may be back.
+    pub(crate) fn retry_subscriptions(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+        if self.stage.is_connected() && self.subscribing.next_retry().is_some_and(|at| at <= now_ms) {
+            self.subscribing.tried = (now_ms, RETRY_MS.1.min(2 * self.subscribing.tried.1));
+            for (filter, options) in std::mem::take(&mut self.subscribing.refused) {
+                self.read_place(filter, options, None, commands);
+            }
         }
     }
 
@@ -192,12 +221,16 @@ impl Adapter {
     }
 
     pub(crate) fn unsubscribed(&mut self, id: u16, ended: &[(String, bool)], commands: &mut Vec<Command>) {
+        if id == UNASKED {
+            return;
+        }
         let reasons = ended
             .iter()
             .map(|(_, existed)| if *existed { reason::SUCCESS } else { reason::NO_SUBSCRIPTION_EXISTED });
         let reasons = reasons.collect();
         for (filter, _) in ended {
             self.delivering.filters.remove(filter);
+            self.subscribing.refused.remove(filter);
             let link =
                 self.subscribing.links.iter().find(|(_, (known, _))| known == filter).map(|(link, _)| *link);
             let Some(link) = link else { continue };
@@ -219,6 +252,7 @@ impl Adapter {
         filters: Vec<(String, FilterOptions)>,
         commands: &mut Vec<Command>,
     ) {
+        self.subscribing.tried = (self.heard, RETRY_MS.0);
         for (filter, options) in filters {
             if is_elsewhere(&filter) {
                 self.read_place(filter, options, None, commands);
@@ -249,7 +283,8 @@ fn place_of(filter: &str) -> Result<ConsumerSpec, Refusal> {
     let address = Address { kind: Some(Kind::Topic), name: topics.to_owned(), ..Address::default() };
     // Subscriptions of one group to other topics are others: the name has both.
     let sharing = Some(Sharing { name: shared.to_owned(), global: true });
-    Ok(ConsumerSpec { sharing, ..ConsumerSpec::new(ConsumerSource::Address(address)) })
+    // Section 4.8.2: a group gets no retained messages.
+    Ok(ConsumerSpec { sharing, skips_retained: true, ..ConsumerSpec::new(ConsumerSource::Address(address)) })
 }
 
 /// Whether a text is a topic filter (section 4.7.1): wildcards stand alone in their level, `#` in the last one.

@@ -4,22 +4,13 @@ use crate::adapter::{Adapter, Progress};
 use crate::send::Sending;
 use bytes::Bytes;
 use postroad_engine::{Client, CloseMode, Command, ProducerTarget};
-use postroad_model::login::{Login, LoginRequest, Password};
+use postroad_model::login::{Farewell, Login, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};
 
 /// The user of a client that gave no name.
 const ANONYMOUS: &str = "anonymous";
 /// How often the broker shows that it is there at most, and wants to hear the client, in milliseconds.
 const BEAT_MS: u64 = 1_000;
-
-/// Why the broker ends a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Farewell {
-    /// The broker stops.
-    Stopping,
-    /// The client's user was removed.
-    Removed,
-}
 
 /// How far the client has come.
 #[derive(Debug)]
@@ -123,10 +114,10 @@ impl Adapter {
 
     /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
     /// happens if no login waits.
-    pub fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
+    pub fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
         let Stage::LoggingIn(user) = &self.stage else { return };
         match login {
-            Login::Accepted => self.open(user.clone(), commands),
+            Login::Accepted { .. } => self.open(user.clone(), commands),
             Login::Refused => self.fail("login refused", "unknown user or wrong password", None, commands),
             Login::Unavailable => {
                 self.fail("login refused", "too many logins failed: try later", None, commands);
@@ -183,10 +174,12 @@ impl Adapter {
     }
 
     /// Ends the connection by the broker's decision.
-    pub fn shut_down(&mut self, farewell: Farewell, commands: &mut Vec<Command>) {
+    pub fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
         match farewell {
             Farewell::Stopping => self.fail("the broker is stopping", "connect again later", None, commands),
-            Farewell::Removed => self.fail("the user was removed", "log in as another user", None, commands),
+            Farewell::Removed(_) => {
+                self.fail("the user was removed", "log in as another user", None, commands);
+            }
         }
     }
 

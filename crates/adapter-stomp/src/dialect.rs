@@ -17,7 +17,8 @@ pub(crate) fn durable_name(frame: &Frame) -> Option<&str> {
 
 /// Whether a frame means a durable subscription, as RabbitMQ has it.
 pub(crate) fn is_durable_queue(frame: &Frame) -> bool {
-    (is_set(frame, "durable") || is_set(frame, "persistent")) && is_cleared(frame, "auto-delete")
+    let stays = frame.command == "UNSUBSCRIBE" || is_cleared(frame, "auto-delete");
+    stays && (is_set(frame, "durable") || is_set(frame, "persistent"))
 }
 
 /// The name of the queue that RabbitMQ would make for a subscription to a topic, if other connections can find it.

@@ -27,5 +27,4 @@ mod send;
 mod subscribe;
 
 pub use adapter::{Adapter, AdapterConfig};
-pub use connect::Farewell;
-pub use postroad_model::login::{Login, LoginRequest, Password};
+pub use postroad_model::login::{Farewell, Login, LoginRequest};

@@ -161,7 +161,7 @@ pub enum Event {
         error: Option<AmqpError>,
     },
     /// A transfer or an outcome that belongs to a transaction came for a link which has ended here: the peer sent it before it
-    /// knew. It is dropped.
+    /// knew. Or the transfer itself ends its link. It is dropped.
     TransactedDropped {
         /// Its state, which names the transaction.
         state: Box<DeliveryState>,

@@ -181,6 +181,8 @@ pub struct LimitSettings {
     pub idle_timeout: u64,
     /// Milliseconds that a new connection has to open and log in.
     pub login_timeout: u64,
+    /// Milliseconds that a session of MQTT may outlive its connection: `max_session_expiry` of `[mqtt]`.
+    pub max_session_expiry: u64,
 }
 
 impl Default for LimitSettings {
@@ -192,6 +194,7 @@ impl Default for LimitSettings {
             max_frame_size: 64 << 10,
             idle_timeout: 60_000,
             login_timeout: 10_000,
+            max_session_expiry: 30 * 24 * 3_600_000,
         }
     }
 }

@@ -131,6 +131,8 @@ pub struct ConsumerSpec {
     pub selector: Option<String>,
     /// Leaves out what the same client published (AM-10).
     pub no_local: bool,
+    /// A new subscription does not begin with the retained publications.
+    pub skips_retained: bool,
     /// Looks without taking (QU-2).
     pub browse: bool,
     /// Deliveries are finished when sent.
@@ -177,6 +179,7 @@ impl ConsumerSpec {
             source,
             selector: None,
             no_local: false,
+            skips_retained: false,
             browse: false,
             presettled: false,
             durable: None,

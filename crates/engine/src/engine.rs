@@ -1,7 +1,6 @@
 //! The engine: commands in, effects and records out, tasks in between.
 
 use crate::broker::Broker;
-use crate::client::consumer::Source;
 use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Output, Step};
@@ -61,6 +60,7 @@ impl Engine {
         self.storage().ring_timers();
         self.broker.feed_starved();
         self.broker.watch_memory();
+        self.storage().watch_indexes();
         let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
         key_memory.count(stores, *now);
         self.state().bodies.begin_turn();
@@ -178,6 +178,7 @@ impl Engine {
             Command::Credit { consumer, limit, drain } => self.broker.credit(consumer, limit, drain),
             Command::Settle { consumer, first, last, outcome, confirm, txn: None } => {
                 self.broker.settle(consumer, first, last, outcome, confirm);
+                self.storage().watch_indexes();
             }
             transactional @ (Command::Publish { .. }
             | Command::Settle { .. }
@@ -188,6 +189,7 @@ impl Engine {
             Command::Written { conn, bytes } => self.broker.written(conn, bytes),
             Command::CloseConsumer { consumer, mode, leftover } => {
                 self.broker.close_consumer(consumer, mode, leftover);
+                self.storage().watch_indexes();
             }
             Command::FindSubscription { conn, link, name, global } => {
                 self.broker.find_subscription(conn, link, &name, global);
@@ -252,6 +254,7 @@ impl Engine {
             }
             Task::Compact => self.broker.compact(),
             Task::Spill => self.broker.spill(),
+            Task::MeasureIndexes => self.storage().measure_indexes(),
             Task::Link(link) => self.run_link(link),
             Task::Talk => self.talk(),
             Task::ApplyRules => self.apply_rules(),
@@ -320,9 +323,10 @@ impl Engine {
             }
         }
         for consumer in consumers {
-            let source = self.broker.clients.consumers.get(consumer).map(|consumer| consumer.source);
+            let reader = self.broker.left_alone_by(consumer);
             self.broker.lose_consumer(consumer);
-            if let Some(Source::Reader(reader)) = source {
+            self.storage().watch_indexes();
+            if let Some(reader) = reader {
                 self.broker.lost_with_connection(reader);
             }
         }

@@ -67,6 +67,8 @@ pub(crate) enum Task {
     Compact,
     /// Write messages that are in memory only, where they take too much of it.
     Spill,
+    /// Measure the memory of the indexes again, while it is short.
+    MeasureIndexes,
     /// Call a neighbour, hang up, or attach what a link carries.
     Link(LinkKey),
     /// Tell neighbours what is new, and follow what they told.
@@ -106,6 +108,7 @@ impl Task {
             | Self::Request(_)
             | Self::Compact
             | Self::Spill
+            | Self::MeasureIndexes
             | Self::Link(_)
             | Self::Talk
             | Self::EndIdle

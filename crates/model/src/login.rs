@@ -1,13 +1,14 @@
 //! Logins, as the adapters of protocols have them checked outside.
 
 use std::fmt;
+use std::sync::Arc;
 
 /// Credentials of a client.
 #[derive(Debug)]
 pub struct LoginRequest {
     /// The user's name.
     pub user: String,
-    /// The password.
+    /// The password; empty if a certificate is the proof.
     pub password: Password,
 }
 
@@ -35,12 +36,24 @@ impl fmt::Debug for Password {
 }
 
 /// The result of a login.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Login {
     /// The client is who it says.
-    Accepted,
+    Accepted {
+        /// The brokers that may connect as this user, by name.
+        brokers: Arc<[String]>,
+    },
     /// The login is wrong, or the user may not connect.
     Refused,
     /// The login can't be checked now.
     Unavailable,
+}
+
+/// Why the broker ends a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Farewell<'a> {
+    /// The broker stops.
+    Stopping,
+    /// The client's user was removed, as this sentence says.
+    Removed(&'a str),
 }

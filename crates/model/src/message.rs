@@ -11,7 +11,7 @@ use postroad_amqp_codec::message::{
     Body, Header, MessageId, Properties, PropertiesRef, Sections, Span, ValueRef, check_annotations,
     check_application_properties, find_in_map, merge_message_annotations, write_message_annotations,
 };
-use postroad_amqp_codec::{DecodeError, Encode, Reader, Value};
+use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 
 /// The beginning of the names of [`REPEATS`].
 const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
@@ -202,6 +202,17 @@ impl Message {
     /// When the properties section does not decode.
     pub fn with_correlation_id(&self, id: MessageId) -> Result<Self, DecodeError> {
         self.with_properties(32, |properties| properties.correlation_id = Some(id))
+    }
+
+    /// The message with this content type; `None` if it has one, or its body is no data section.
+    #[must_use]
+    pub fn labelled(&self, content_type: &Symbol) -> Option<Self> {
+        const DATA: [u8; 3] = [0x00, 0x53, 0x75];
+        if !self.body().starts_with(&DATA) || self.owned_properties().ok()?.content_type.is_some() {
+            return None;
+        }
+        let label = |properties: &mut Properties| properties.content_type = Some(content_type.clone());
+        self.with_properties(content_type.as_str().len(), label).ok()
     }
 
     fn with_properties(

@@ -14,6 +14,17 @@ pub struct Refusal {
     pub message: String,
 }
 
+impl Code {
+    /// Whether a message may be taken later that was refused with this code.
+    #[must_use]
+    pub const fn is_for_room(self) -> bool {
+        matches!(
+            self,
+            Self::QueueFull | Self::ChannelFull | Self::JoinSpoolFull | Self::DiskFull | Self::LimitReached
+        )
+    }
+}
+
 impl Refusal {
     /// A refusal about `object`.
     pub fn new(code: Code, object: impl Into<String>, message: impl Into<String>) -> Self {

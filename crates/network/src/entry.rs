@@ -25,13 +25,19 @@ pub enum Key {
     Topic(Name),
     /// Subscribers of the channel of that name, and whether it receives from neighbours (INT-3).
     Channel(Name),
+    /// Publications are kept for durable subscriptions at the broker of that name, also while it is away.
+    Awaited(Name),
 }
 
 impl Key {
     /// The name of the link or destination.
     #[must_use]
     pub const fn name(&self) -> &Name {
-        let (Self::Link(name) | Self::Queue(name) | Self::Topic(name) | Self::Channel(name)) = self;
+        let (Self::Link(name)
+        | Self::Queue(name)
+        | Self::Topic(name)
+        | Self::Channel(name)
+        | Self::Awaited(name)) = self;
         name
     }
 

@@ -244,6 +244,7 @@ impl Item for (u64, Key, Option<Value>) {
             Key::Queue(_) => 1,
             Key::Topic(_) => 2,
             Key::Channel(_) => 3,
+            Key::Awaited(_) => 4,
         };
         let code = match value {
             None => code::WITHDRAWN,
@@ -272,6 +273,7 @@ impl Item for (u64, Key, Option<Value>) {
             1 => Some(Key::Queue(name)),
             2 => Some(Key::Topic(name)),
             3 => Some(Key::Channel(name)),
+            4 => Some(Key::Awaited(name)),
             _ => None,
         };
         let value = match descriptor.code() {

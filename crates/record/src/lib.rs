@@ -26,8 +26,8 @@ pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
 pub use origins::{IdBlock, Ids, KnownOrigins};
 pub use pages::{
-    BodyPlace, FramePlace, PAGE, PageError, PagedEvent, StoredBody, put_bodies, put_events, take_bodies,
-    take_events, take_lengths,
+    BodyPlace, FramePlace, PAGE, PageError, PagedEvent, StoredBody, first_event, put_bodies, put_events,
+    take_bodies, take_events, take_lengths,
 };
 pub use session::{FilterOptions, SessionChange, SessionKey, Will};
 
@@ -680,5 +680,12 @@ pub enum Record {
         via: String,
         /// False: no more.
         wanted: bool,
+    },
+    /// An exclusive named object owes an event again that it had finished: its dead letter is retried (AK-9).
+    ObjectOwes {
+        /// Which object.
+        object: ObjectKey,
+        /// Which event.
+        event: EventId,
     },
 }

@@ -235,6 +235,15 @@ pub fn take_lengths(bytes: &mut &[u8]) -> Result<(Vec<u64>, Vec<u64>), PageError
     Ok((column("body ids")?, column("lengths")?))
 }
 
+/// The id and the time of arrival of the first event of a page, without reading all of the page.
+#[must_use]
+pub fn first_event(mut bytes: &[u8]) -> Option<(u64, u64)> {
+    let count = take_count(&mut bytes).ok()?;
+    let mut first = || take_column(&mut bytes, count)?.first().copied();
+    let (id, _body, arrived) = (first()?, first()?, first()?);
+    Some((id, arrived))
+}
+
 fn take_count(bytes: &mut &[u8]) -> Result<usize, PageError> {
     let count = take_number(bytes).and_then(|count| usize::try_from(count).ok());
     count.filter(|&count| count <= PAGE).ok_or(PageError("count"))

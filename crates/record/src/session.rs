@@ -69,7 +69,7 @@ pub enum SessionChange {
 }
 
 /// How a client wants the messages that a filter matches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FilterOptions {
     /// The highest QoS, 0 to 2.
     pub qos: u8,

@@ -9,6 +9,7 @@ use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::error::condition;
 use postroad_config::{Config, DeadLetterCompat, Protocol, SecurityMode};
 use postroad_engine::{Command, ConnId, Effect};
+use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_wire::{Budget, Output};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -58,45 +59,6 @@ pub(crate) enum Adapter {
     Amqp(postroad_adapter_amqp::Adapter),
     Mqtt(Box<mqtt::Adapter>),
     Stomp(Box<stomp::Adapter>),
-}
-
-/// A name and what is to prove it.
-pub(crate) struct Credentials {
-    pub(crate) user: String,
-    password: Password,
-}
-
-enum Password {
-    Amqp(postroad_amqp::Password),
-    Mqtt(mqtt::Password),
-    Stomp(stomp::Password),
-}
-
-impl Credentials {
-    /// The password itself.
-    pub(crate) fn password(&self) -> &str {
-        match &self.password {
-            Password::Amqp(password) => password.as_str(),
-            Password::Mqtt(password) => password.as_str(),
-            Password::Stomp(password) => password.as_str(),
-        }
-    }
-}
-
-/// The result of a login.
-pub(crate) enum Login {
-    /// The client is who it says, and may connect as these brokers.
-    Accepted(Arc<[String]>),
-    Refused,
-    Unavailable,
-}
-
-/// Why the broker ends a connection.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Farewell<'a> {
-    Stopping,
-    /// The user was removed.
-    Removed(&'a str),
 }
 
 macro_rules! each {
@@ -158,50 +120,15 @@ impl Adapter {
         each!(self, adapter => adapter.certify(user));
     }
 
-    pub(crate) fn poll_login(&mut self) -> Option<Credentials> {
-        let (user, password) = match self {
-            Self::Amqp(adapter) => {
-                let request = adapter.poll_login()?;
-                (request.user, Password::Amqp(request.password))
-            }
-            Self::Mqtt(adapter) => {
-                let request = adapter.poll_login()?;
-                (request.user, Password::Mqtt(request.password))
-            }
-            Self::Stomp(adapter) => {
-                let request = adapter.poll_login()?;
-                (request.user, Password::Stomp(request.password))
-            }
-        };
-        Some(Credentials { user, password })
+    pub(crate) fn poll_login(&mut self) -> Option<LoginRequest> {
+        each!(self, adapter => adapter.poll_login())
     }
 
     pub(crate) fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
         match self {
-            Self::Amqp(adapter) => {
-                let login = match login {
-                    Login::Accepted(brokers) => postroad_adapter_amqp::Login::Accepted { brokers },
-                    Login::Refused => postroad_adapter_amqp::Login::Refused,
-                    Login::Unavailable => postroad_adapter_amqp::Login::Unavailable,
-                };
-                adapter.login_result(login, commands);
-            }
-            Self::Mqtt(adapter) => {
-                let login = match login {
-                    Login::Accepted(_) => mqtt::Login::Accepted,
-                    Login::Refused => mqtt::Login::Refused,
-                    Login::Unavailable => mqtt::Login::Unavailable,
-                };
-                adapter.login_result(login, commands);
-            }
-            Self::Stomp(adapter) => {
-                let login = match login {
-                    Login::Accepted(_) => stomp::Login::Accepted,
-                    Login::Refused => stomp::Login::Refused,
-                    Login::Unavailable => stomp::Login::Unavailable,
-                };
-                adapter.login_result(login, commands);
-            }
+            Self::Amqp(adapter) => adapter.login_result(login, commands),
+            Self::Mqtt(adapter) => adapter.login_result(&login, commands),
+            Self::Stomp(adapter) => adapter.login_result(&login, commands),
         }
     }
 
@@ -212,20 +139,8 @@ impl Adapter {
                 Farewell::Stopping => AmqpError::new(condition::CONNECTION_FORCED, "the broker is stopping"),
                 Farewell::Removed(text) => AmqpError::new(condition::UNAUTHORIZED_ACCESS, text),
             }),
-            Self::Mqtt(adapter) => {
-                let farewell = match farewell {
-                    Farewell::Stopping => mqtt::Farewell::Stopping,
-                    Farewell::Removed(_) => mqtt::Farewell::Removed,
-                };
-                adapter.shut_down(farewell, commands);
-            }
-            Self::Stomp(adapter) => {
-                let farewell = match farewell {
-                    Farewell::Stopping => stomp::Farewell::Stopping,
-                    Farewell::Removed(_) => stomp::Farewell::Removed,
-                };
-                adapter.shut_down(farewell, commands);
-            }
+            Self::Mqtt(adapter) => adapter.shut_down(farewell, commands),
+            Self::Stomp(adapter) => adapter.shut_down(farewell, commands),
         }
     }
 
@@ -254,7 +169,8 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
             usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * usual.max_packet),
         ),
         seed,
-        ..usual
+        max_session_expiry: u32::try_from(config.limits.max_session_expiry.div_ceil(1_000))
+            .unwrap_or(u32::MAX),
     }
 }
 

@@ -1,16 +1,18 @@
 //! One connection, of a client or a neighbour broker: a stream, a protocol adapter, and the way to the engine loop and back. Reading,
 //! writing, effects and time-outs go on side by side, so a peer that does not read never stops us from reading.
 
-use crate::adapter::{Adapter, Adapters, Farewell, Login};
+use crate::adapter::{Adapter, Adapters};
 use crate::buffer;
 use crate::clock::Clock;
 use crate::engine_loop::Input;
 use crate::login::{Caller, LoginError, Logins, Users, Via};
+use crate::mailbox::{Inbox, mailbox};
 use crate::newcomers::{GiveWay, Newcomer};
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use bytes::{Buf, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
+use postroad_model::login::{Farewell, Login};
 use postroad_wire::Output;
 use std::future::{pending, poll_fn};
 use std::io::{self, IoSlice};
@@ -19,6 +21,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::Sleep;
 
 /// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
 const READS_PER_TURN: usize = 4;
@@ -99,7 +102,7 @@ pub(crate) async fn serve(
     arrival: Option<Arrival>,
     shared: Shared,
 ) -> Option<String> {
-    let (effects, inbox) = mpsc::unbounded_channel();
+    let (effects, inbox) = mailbox();
     if shared.engine.send(Input::Register { conn, effects }).is_err() {
         return adapter.unanswered();
     }
@@ -109,6 +112,7 @@ pub(crate) async fn serve(
         adapter,
         shared,
         inbox,
+        timer: None,
         input: BytesMut::new(),
         output: Output::new(),
         blocked: None,
@@ -136,7 +140,9 @@ struct Connection<S> {
     stream: S,
     adapter: Adapter,
     shared: Shared,
-    inbox: mpsc::UnboundedReceiver<Vec<Effect>>,
+    inbox: Inbox,
+    /// The timer and its time. Each read moves the deadline away, so the timer follows only when it has fired.
+    timer: Option<(u64, Pin<Box<Sleep>>)>,
     input: BytesMut,
     output: Output,
     /// Since when the client has taken nothing of the output, in monotonic milliseconds.
@@ -293,14 +299,18 @@ impl<S: Stream> Connection<S> {
     async fn wait(&mut self, stopping: bool) -> Woken {
         let impatient = self.blocked.map(|since| since.saturating_add(self.patience()));
         let deadline = [self.adapter.next_deadline(), impatient].into_iter().flatten().min();
-        let deadline = deadline.map(|mono| self.shared.clock.instant(mono));
         let (clock, reads) = (self.shared.clock, self.reads());
         let writes = !self.output.is_empty() || self.stream.has_unsent();
-        let stream = &mut self.stream;
+        let (stream, timer) = (&mut self.stream, &mut self.timer);
         let timer = async {
-            match deadline {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
+            let Some(deadline) = deadline else { return pending().await };
+            timer.take_if(|(at, _)| *at > deadline);
+            loop {
+                let set = || (deadline, Box::pin(tokio::time::sleep_until(clock.instant(deadline))));
+                timer.get_or_insert_with(set).1.as_mut().await;
+                if timer.take().is_some_and(|(at, _)| at == deadline) {
+                    return;
+                }
             }
         };
         let client = news_of_client(&mut self.login, &mut self.user, &mut self.arrival);
@@ -382,12 +392,8 @@ impl<S: Stream> Connection<S> {
     }
 
     fn take_effects(&mut self, effects: Vec<Effect>) {
-        let mut next = Some(effects);
-        while let Some(effects) = next {
-            for effect in effects {
-                self.adapter.effect(effect, &mut self.commands);
-            }
-            next = self.inbox.try_recv().ok();
+        for effect in effects {
+            self.adapter.effect(effect, &mut self.commands);
         }
     }
 
@@ -401,7 +407,7 @@ impl<S: Stream> Connection<S> {
             if is_certified {
                 return logins.by_certificate(&request.user, via).ok_or(LoginError::Refused);
             }
-            logins.log_in(&request.user, request.password(), via).await
+            logins.log_in(&request.user, request.password.as_str(), via).await
         }));
     }
 
@@ -409,7 +415,7 @@ impl<S: Stream> Connection<S> {
         self.login = None;
         let login = match result {
             Ok(caller) => {
-                let login = Login::Accepted(Arc::clone(&caller.brokers));
+                let login = Login::Accepted { brokers: Arc::clone(&caller.brokers) };
                 self.user = self.shared.logins.watch().map(|users| (caller, users));
                 login
             }

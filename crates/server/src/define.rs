@@ -1,9 +1,9 @@
 //! The definitions of the configuration file: applied at a start, on SIGHUP and by `config reload`, always in the same way.
 
 use crate::ServeError;
-use crate::engine_loop::EffectSender;
 use crate::http::{AdminError, AdminHandle};
 use crate::login::Users;
+use crate::mailbox::EffectSender;
 use postroad_api::{Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing};
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;

@@ -5,10 +5,11 @@ use crate::clock::Clock;
 use crate::cluster::Part;
 use crate::http::AdminCall;
 use crate::loader::Loader;
+use crate::mailbox::EffectSender;
 use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
-use postroad_engine::{Command, ConnId, Effect, Loaded, RemoteRequest};
+use postroad_engine::{Command, ConnId, Loaded, RemoteRequest};
 use postroad_journal::{Event, Writer};
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeMap;
@@ -24,9 +25,6 @@ const LAST_CHECKPOINT_MS: u64 = 5_000;
 const GOODBYE_MS: u64 = 1_000;
 /// Messages taken from the inbox at once by a engine loop that has waited.
 const INBOX: usize = 256;
-
-/// The way to a connection.
-pub(crate) type EffectSender = mpsc::UnboundedSender<Vec<Effect>>;
 
 /// Inputs of the engine loop.
 #[derive(Debug)]
@@ -359,8 +357,7 @@ impl EngineLoop {
         }
         self.engine.send_ready(|_, route, effects| {
             self.helpers.observer.effects(&effects);
-            // A connection that is just ending has dropped its receiver; its Unregister is on the way.
-            let _ = route.send(effects);
+            route.send(effects);
         });
         while let Some(reply) = self.engine.take_reply() {
             if let Some(call) = self.calls.remove(&reply.number) {

@@ -3,6 +3,7 @@
 
 use crate::connection::{self, Shared};
 use crate::listener::Connections;
+use crate::pieces::{PIECE, Pieces};
 use crate::stream::Stream;
 use crate::wire::{Detached, Wire};
 use bytes::{Buf, Bytes, BytesMut};
@@ -26,7 +27,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 const SUBPROTOCOL: &str = "amqp";
 /// Bytes that go out in one message.
 const MESSAGE: usize = 64 * 1024;
-/// Bytes that a message of the peer may have. It is in memory as a whole before AMQP sees it.
+/// Bytes that a message of a called broker may have. It is in memory as a whole before AMQP sees it.
 const MAX_MESSAGE: usize = 4 * 1024 * 1024;
 /// Bytes that are read at once.
 const READ: usize = 16 * 1024;
@@ -81,9 +82,8 @@ pub(crate) async fn accept(
                 };
                 return connections.leave(conn);
             }
-            let config = Some(config());
-            let socket =
-                WebSocketStream::from_partially_read(stream, read.into(), Role::Server, config).await;
+            let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
+            let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;
             connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
             connections.leave(conn);
         });
@@ -95,24 +95,26 @@ pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String
     let refused = |error: Error| format!("no WebSocket: {error}");
     let mut request = url.into_client_request().map_err(refused)?;
     request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(SUBPROTOCOL));
-    let (socket, _) = client_async_with_config(request, stream, Some(config())).await.map_err(refused)?;
+    let (socket, _) = client_async_with_config(request, Pieces::uncut(stream), Some(config(MAX_MESSAGE)))
+        .await
+        .map_err(refused)?;
     Ok(WebSocket::new(socket, Protocol::Amqp))
 }
 
-fn config() -> WebSocketConfig {
+fn config(largest: usize) -> WebSocketConfig {
     WebSocketConfig::default()
         .read_buffer_size(READ)
         // Everything that is ready comes at once, so there is nothing to wait for.
         .write_buffer_size(0)
         .max_write_buffer_size(4 * MESSAGE)
-        .max_message_size(Some(MAX_MESSAGE))
-        .max_frame_size(Some(MAX_MESSAGE))
+        .max_message_size(Some(largest))
+        .max_frame_size(Some(largest))
 }
 
 /// A WebSocket as a stream of bytes.
 #[derive(Debug)]
 pub(crate) struct WebSocket {
-    socket: WebSocketStream<Wire>,
+    socket: WebSocketStream<Pieces>,
     /// Bytes of the latest message that were not read yet.
     incoming: Bytes,
     /// The peer sends nothing any more.
@@ -127,7 +129,7 @@ pub(crate) struct WebSocket {
 }
 
 impl WebSocket {
-    fn new(socket: WebSocketStream<Wire>, protocol: Protocol) -> Self {
+    fn new(socket: WebSocketStream<Pieces>, protocol: Protocol) -> Self {
         let is_stomp = protocol == Protocol::Stomp;
         Self {
             socket,
@@ -182,7 +184,6 @@ impl Stream for WebSocket {
         while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.incoming = bytes,
-                Some(Ok(Message::Text(text))) if self.is_stomp => self.incoming = text.into(),
                 Some(Ok(Message::Pong(_))) => self.has_answered = self.is_stomp,
                 Some(Ok(Message::Text(_))) => {
                     let text = "AMQP and MQTT come in binary messages, not in text";

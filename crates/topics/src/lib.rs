@@ -9,11 +9,13 @@
 //! This crate must never know channels, settings or brokers.
 
 mod filters;
+mod map;
 mod streams;
 #[cfg(test)]
 mod tests;
 
 pub use filters::Filters;
+pub use map::FilterMap;
 pub use streams::{STREAM, Streams};
 
 /// One level, whatever it is.

@@ -72,7 +72,7 @@ impl Bug {
         match (self, &mut **ask) {
             (Self::HastyWill, SessionAsk::Open(open)) => open.will.iter_mut().for_each(|will| will.delay = 0),
             (Self::ForgottenSession, SessionAsk::Open(open)) => open.expiry = 0,
-            (Self::RetainedForEver, SessionAsk::ForgetRetained { topic }) => topic.push('x'),
+            (Self::RetainedForEver, SessionAsk::ForgetRetained { topic, .. }) => topic.push('x'),
             _ => {}
         }
     }

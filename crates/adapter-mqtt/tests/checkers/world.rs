@@ -163,7 +163,7 @@ impl World {
             for end in self.ends.values_mut() {
                 end.adapter.input(self.now, &mut end.to_broker, &mut commands);
                 if end.adapter.poll_login().is_some() {
-                    end.adapter.login_result(Login::Accepted, &mut commands);
+                    end.adapter.login_result(&Login::Accepted { brokers: Arc::default() }, &mut commands);
                     end.adapter.input(self.now, &mut end.to_broker, &mut commands);
                 }
             }

@@ -159,11 +159,11 @@ impl ReceiverLink {
         &mut self,
         session: &mut Session,
         link: LinkId,
-        mut transfer: Transfer,
+        transfer: &mut Transfer,
         mut payload: Bytes,
     ) -> Result<Option<Event>, Fault> {
         let tag = transfer.delivery_tag.filter(|_| self.current.is_none());
-        let mut current = self.current_for(session, link, &transfer)?;
+        let mut current = self.current_for(session, link, transfer)?;
         if current.ignored {
             transfer.aborted |= !transfer.more;
         }
@@ -186,6 +186,13 @@ impl ReceiverLink {
     }
 }
 
+/// What the user is told of a transfer that is not taken: its transaction must not be committed.
+#[cold]
+fn dropped(transfer: &mut Transfer) -> Option<Event> {
+    let state = transfer.state.take_if(|state| matches!(state, DeliveryState::Transactional { .. }))?;
+    Some(Event::TransactedDropped { state: Box::new(state) })
+}
+
 impl Current {
     /// Fields of the first transfer that a further one repeats have to be the same (part 2, section 2.7.5).
     fn check_goes_on(&self, transfer: &Transfer) -> Result<(), PeerMisbehaved> {
@@ -205,7 +212,7 @@ impl Current {
         &self,
         link: LinkId,
         tag: Option<DeliveryTag>,
-        transfer: Transfer,
+        transfer: &mut Transfer,
         payload: Bytes,
         more: bool,
     ) -> Event {
@@ -216,7 +223,7 @@ impl Current {
             message_format: self.format,
             settled: self.settled,
             rcv_settle_mode: transfer.rcv_settle_mode,
-            state: transfer.state.map(Box::new),
+            state: transfer.state.take().map(Box::new),
             payload,
             more,
             aborted: transfer.aborted,
@@ -276,7 +283,7 @@ impl Connection {
     pub(crate) fn on_transfer(
         &mut self,
         session_id: SessionId,
-        transfer: Transfer,
+        mut transfer: Transfer,
         payload: Bytes,
     ) -> Result<(), Fault> {
         let Some(session) = self.session_mut(session_id) else { return Ok(()) };
@@ -288,15 +295,14 @@ impl Connection {
         let Self { sessions, links, events, .. } = self;
         let Some(session) = sessions.get_mut(session_id.0) else { return Ok(()) };
         let Some(link) = links.get_mut(id.0).filter(|link| link.local != Half::Detached) else {
-            let state = transfer.state.filter(|state| matches!(state, DeliveryState::Transactional { .. }));
-            let dropped = state.map(|state| Event::TransactedDropped { state: Box::new(state) });
-            events.extend(dropped);
+            events.extend(dropped(&mut transfer));
             return Ok(());
         };
         let LinkEnd::Receiver(receiver) = &mut link.end else {
             return Err(Fault::Link(id, PeerMisbehaved::TransferFromReceiver));
         };
-        if let Some(event) = receiver.take(session, id, transfer, payload)? {
+        let taken = receiver.take(session, id, &mut transfer, payload);
+        if let Some(event) = taken.inspect_err(|_| events.extend(dropped(&mut transfer)))? {
             events.push_back(event);
         }
         Ok(())

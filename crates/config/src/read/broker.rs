@@ -137,6 +137,12 @@ pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &
     table.finish();
 }
 
+/// Reads `[mqtt]`.
+pub(super) fn mqtt(mut table: Table<'_>, limits: &mut LimitSettings) {
+    set(&mut limits.max_session_expiry, at_least_one(&mut table, "max_session_expiry"));
+    table.finish();
+}
+
 /// Reads `[interest]`.
 pub(super) fn interest(mut table: Table<'_>, broker: &mut BrokerSettings) {
     set(&mut broker.interest_linger, table.duration("linger"));

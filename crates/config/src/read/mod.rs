@@ -21,16 +21,8 @@ use things::Bases;
 pub(crate) use things::Thing;
 
 /// Tables of features that exist and are not part of this version.
-const LATER: &[&str] = &[
-    "network",
-    "mqtt",
-    "stomp",
-    "queued_pubsub",
-    "transmission_queue",
-    "policy",
-    "virtual_topic",
-    "composite",
-];
+const LATER: &[&str] =
+    &["network", "stomp", "queued_pubsub", "transmission_queue", "policy", "virtual_topic", "composite"];
 
 /// A definition and where its keys were written.
 pub(crate) struct Defined<T> {
@@ -115,6 +107,9 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     }
     if let Some(table) = root.table("limits", "[limits]") {
         broker::limits(table, &mut config.limits, &mut config.broker);
+    }
+    if let Some(table) = root.table("mqtt", "[mqtt]") {
+        broker::mqtt(table, &mut config.limits);
     }
     if let Some(table) = root.table("cluster", "[cluster]") {
         config.cluster = cluster::cluster(table);

@@ -4,6 +4,7 @@
 //! placed again with their next message, and consumers that lost their right are closed at once.
 
 mod neighbours;
+mod sharing;
 
 use crate::admin::{Response, RightOn, RightView};
 use crate::broker::Broker;
@@ -126,6 +127,12 @@ impl State {
         self.access.people.is_some()
     }
 
+    /// Whether a user who once logged in does not exist any more.
+    pub(crate) fn was_deleted(&self, user: &str) -> bool {
+        let is_unknown = self.access.people.as_ref().is_some_and(|people| !people.contains_key(user));
+        is_unknown && self.plain::<UserSettings>(user).is_none()
+    }
+
     /// The facts about a user that rights depend on; `None` if he may do everything.
     fn person<'a>(&'a self, user: &'a str) -> Option<Person<'a>> {
         let groups = self.groups_of(user)?;
@@ -227,7 +234,7 @@ impl State {
         let Some(topics) = object.settings.topics.as_ref().filter(|topics| topics.user != user) else {
             return Ok(());
         };
-        if self.clearance(user, &topics.filter) == Clearance::All {
+        if self.may_have_all(user, &topics.filter) {
             return Ok(());
         }
         let (name, filter) = (&object.name, &topics.filter);
@@ -312,6 +319,15 @@ impl State {
             Place::Topics(filter) => Subject::Topic(before_wildcards(&filter).to_owned()),
             _ if address.name.starts_with("$tmp.") => return None,
             _ => Subject::Queue(address.name.clone()),
+        })
+    }
+
+    /// The thing that a sender needs a right for, also if its address leads nowhere yet.
+    pub(crate) fn subject_written(&self, text: &str, kind: Option<Kind>) -> Subject {
+        let Ok(address) = Address::parse(text, kind) else { return Subject::Queue(text.to_owned()) };
+        self.subject_of(&address, Intent::Put).unwrap_or(match address.kind {
+            Some(Kind::Topic | Kind::Channel) => Subject::Topic(address.name),
+            _ => Subject::Queue(address.name),
         })
     }
 
@@ -466,6 +482,7 @@ impl Broker {
         for (consumer, refusal) in lost {
             self.throw_out(consumer, refusal);
         }
+        self.review_sharers();
         self.review_neighbours();
     }
 }

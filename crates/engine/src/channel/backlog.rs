@@ -137,6 +137,7 @@ impl Broker {
             backlog_count.left.pop_front();
             let created = backlog_count.asked == Asked::One { created: true };
             backlog_count.views.extend(self.object_view(key, created, count.owed));
+            self.storage.watch_indexes();
         }
         Progress::Done
     }

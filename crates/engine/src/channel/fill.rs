@@ -5,6 +5,7 @@ use super::Next;
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::{Position, ReaderKey};
+use crate::effect::Step;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -12,7 +13,7 @@ use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{FilterBinding, NamedObjectSettings, ObjectType, QueueSettings};
-use postroad_record::{MadeBy, Record, StoreDefinition};
+use postroad_record::{MadeBy, Record, StoreDefinition, StoredEvent};
 use postroad_selector::Selector;
 
 /// Events that one task puts into a queue at most.
@@ -22,7 +23,7 @@ impl Broker {
     /// Puts what an object has not looked at into its queue, or into the one that it fills for others; whether there is more to
     /// do.
     pub(super) fn fill_up(&mut self, key: ReaderKey, queue: Option<StoreKey>) -> bool {
-        if queue.is_none() && !self.put_retained(key) {
+        if !self.put_retained(key) {
             return false;
         }
         for _ in 0..FILLED_PER_TASK {
@@ -36,6 +37,7 @@ impl Broker {
             match self.storage.state.next_for(key) {
                 Next::New(id) => {
                     match queue {
+                        Some(queue) if self.storage.waits_for_memory(key, queue) => return false,
                         Some(queue) => self.storage.fill(key, queue, id),
                         None => {
                             let store = self.storage.state.readers.get(key).map(|reader| reader.store);
@@ -108,18 +110,20 @@ impl Storage {
             // Its numbers are dense, because packet ids are made of them.
             event.id = self.state.store(queue).map_or(id, |queue| queue.next_id);
         }
-        let copied = event.id;
-        self.record(Record::Stored { store: queue, event }, durable);
+        self.copy_into(queue, event, after, durable);
         self.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
+    }
+
+    /// Stores a copy of an event in the queue of an object. It leaves the broker no sooner than the event itself, `after` a step.
+    pub(crate) fn copy_into(&mut self, queue: StoreKey, event: StoredEvent, after: Step, durable: bool) {
         let store = &mut self.state.stores[queue];
-        if let Some(copy) = store.log.get_mut(copied) {
-            // The copy leaves the broker no sooner than the event itself would.
-            copy.after = copy.after.max(after);
-        }
-        let leaves = store.log.get(copied).map_or(0, |copy| store.leaves_at(&copy.event));
+        store.last_after = store.last_after.max(after);
+        let leaves = store.leaves_at(&event);
+        self.record(Record::Stored { store: queue, event }, durable);
         if leaves != 0 {
             self.watch_expiry(queue, leaves);
         }
+        self.state.bodies.note_copy();
         self.work.schedule(Task::Dispatch(queue));
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod named_object;
 pub(crate) mod outcome;
 pub(crate) mod page_counts;
 pub(crate) mod reader;
+pub(crate) mod retry;
 
 use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending, Position, Reader, ReaderKey, Readers, Who};
@@ -196,7 +197,8 @@ impl Broker {
             return self.put_or_wait(key, id);
         }
         if let Some(queue) = reader.backlog {
-            if reader.filter.is_none() || self.storage.state.is_here(reader.store, id) {
+            let is_decided = reader.filter.is_none() || self.storage.state.is_here(reader.store, id);
+            if is_decided && !self.storage.waits_for_memory(key, queue) {
                 self.storage.fill(key, queue, id);
             } else {
                 self.storage.look_later(key, id);
@@ -484,7 +486,7 @@ impl Storage {
 
 impl State {
     /// An event is offered to the readers at the tail.
-    fn note_offer(&mut self, key: StoreKey, id: EventId) {
+    pub(crate) fn note_offer(&mut self, key: StoreKey, id: EventId) {
         let now = self.now.wall;
         if let Some(channel) = self.store_mut(key).and_then(|store| store.channel_mut()) {
             channel.offered = id;

@@ -17,7 +17,7 @@ use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{AckPolicy, NamedObjectSettings, ObjectType, Start};
-use postroad_record::{IdRange, MadeBy, Owner, Record};
+use postroad_record::{IdRange, MadeBy, Owner, Record, StoredEvent};
 use std::fmt::Write as _;
 
 /// Stands for the number of a delivery where an event is finished without one: that finishes no earlier event (EX-4).
@@ -332,7 +332,8 @@ impl Broker {
         queue: &Store,
         (created, unread): (bool, u64),
     ) -> ObjectView {
-        let first = queue.log.first().map_or(object.low, |entry| entry.event.id);
+        let oldest = queue.log.oldest();
+        let first = oldest.map_or(object.low, |(id, _)| id);
         ObjectView {
             id: object.id(),
             name: object.name.clone(),
@@ -350,7 +351,7 @@ impl Broker {
             skipped_events: object.skipped,
             redelivered: queue.counters.redelivered_total,
             dead_lettered: queue.counters.dead_lettered_total,
-            oldest_ms: self.storage.state.age_of(queue.log.first()),
+            oldest_ms: oldest.map(|(_, arrived)| self.storage.state.now.wall.saturating_sub(arrived)),
             last_read_time: queue.queue().map(|queue| queue.last_read).filter(|time| *time != 0),
             last_write_time: channel.channel().map(|channel| channel.last_offer).filter(|time| *time != 0),
             consumers: queue.consumers.iter().filter_map(|consumer| self.consumer_view(*consumer)).collect(),
@@ -432,8 +433,7 @@ impl Storage {
         };
         let object = ObjectKey(self.state.next_object);
         let durable = settings.persistent;
-        let topics = settings.topics.clone();
-        let has_queue = match &topics {
+        let has_queue = match &settings.topics {
             Some(topics) => topics.to.is_empty(),
             None => settings.object_type != ObjectType::Exclusive,
         };
@@ -444,10 +444,6 @@ impl Storage {
         self.record(Record::ObjectCreated { object, store, owner, name, settings, low, made_by }, durable);
         // Without a consumer it moves past what it does not want, so that it does not hold it (EX-6).
         let reader = self.state.objects.get(&object)?.reader;
-        let topics = topics.filter(|topics| !topics.filter.is_empty());
-        if let (Some(topics), Some(&queue)) = (topics, self.state.backlogs.get(&object)) {
-            self.fill_with_retained(queue, &topics);
-        }
         self.work.schedule(Task::Feed(reader));
         Some(object)
     }
@@ -633,10 +629,16 @@ impl State {
     /// Whether an event is one that the reader is to have.
     pub(crate) fn reader_matches(&self, key: ReaderKey, id: EventId) -> bool {
         let reader = &self.readers[key];
-        let Some(entry) = self.store(reader.store).and_then(|s| s.log.get(id)) else { return false };
-        let topic = || entry.event.extra.as_ref().and_then(|extra| extra.topic.as_deref());
+        let entry = self.store(reader.store).and_then(|s| s.log.get(id));
+        entry.is_some_and(|entry| self.reader_wants(key, &entry.event))
+    }
+
+    /// The same for an event that need not lie in the reader's channel.
+    pub(crate) fn reader_wants(&self, key: ReaderKey, event: &StoredEvent) -> bool {
+        let reader = &self.readers[key];
+        let topic = || event.extra.as_ref().and_then(|extra| extra.topic.as_deref());
         if reader.is_session() {
-            return reader.who.object().is_some_and(|object| self.session_wants(key, object, &entry.event))
+            return reader.who.object().is_some_and(|object| self.session_wants(key, object, event))
                 && !self.is_withheld(reader, topic().unwrap_or_default());
         }
         if reader
@@ -649,10 +651,10 @@ impl State {
         if reader.topics.is_some() && self.is_withheld(reader, topic().unwrap_or_default()) {
             return false;
         }
-        let Some(filter) = reader.filter_of(id) else { return true };
+        let Some(filter) = reader.filter_of(event.id) else { return true };
         // Where the message is not in memory only those come here who can't wait for it: it counts as wanted.
-        let Some(message) = self.bodies.get(entry.event.body) else { return true };
-        self.bodies.passes(filter, &crate::view::View { message, event: &entry.event })
+        let Some(message) = self.bodies.get(event.body) else { return true };
+        self.bodies.passes(filter, &crate::view::View { message, event })
     }
 }
 

@@ -16,6 +16,7 @@ use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
+use postroad_model::settings::PublisherDedupe;
 use postroad_model::transit::Transit;
 use std::sync::Arc;
 
@@ -64,6 +65,7 @@ impl Admitted {
     pub(crate) fn extra_len(&self) -> usize {
         let envelope = self.envelope.as_ref().and_then(|envelope| envelope.destination.as_ref());
         self.message_id.as_ref().map_or(0, String::len)
+            + self.topic.as_ref().map_or(0, |topic| topic.name.len())
             + envelope.map_or(0, |to| to.store.len() + to.broker.len())
             + self.topic.as_ref().map_or(0, |topic| topic.name.len())
     }
@@ -88,13 +90,13 @@ impl Broker {
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
     pub(crate) fn let_in(&mut self, conn: ConnId, admitted: Admitted, sent: Sent) -> Step {
         let Admitted { store, envelope, facts, due, message_id, report, repeats, topic, retain } = admitted;
-        let key = self.storage.latest_place(store, topic.as_ref());
+        let key = self.storage.latest_place(store, topic.as_ref().map(|topic| &*topic.name));
         if let Some(first) = repeats {
             return self.storage.take_repeated(key, first, &facts, sent);
         }
         let Some(store) = self.storage.state.store(key) else { return Step(0) };
         let is_wanted = due.is_some() || self.storage.state.is_wanted(store, topic.as_ref());
-        let retain = retain && due.is_none() && !store.is_queue();
+        let retain = retain && !store.is_queue();
         if !is_wanted && !retain {
             // Nobody waits for it (RET-2): accepted, not stored.
             return Step(0);
@@ -115,6 +117,8 @@ impl Broker {
             let user = Some(self.user_of(conn).to_owned());
             extra.get_or_insert_default().transit = Some(Arc::new(Transit { user, ..Transit::default() }));
         }
+        // The step of a commit is large enough without copies.
+        let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
         if store.is_hidden {
             extra.get_or_insert_default().topic = Some(name.clone());
         }
@@ -130,7 +134,7 @@ impl Broker {
         if let Some(name) = retained {
             self.retain(&name, body, &facts);
         }
-        if is_wanted {
+        if is_wanted && !(may_skip_log && self.storage.fill_directly(key, body, &facts, &mut extra)) {
             self.store_event(key, body, &facts, extra);
         }
         Step(0)
@@ -179,10 +183,20 @@ impl State {
             return Err(Refusal::new(Code::MissingReplyTo, store.name.to_string(), text));
         }
         let mut facts = self.facts(store, options, message);
-        facts.expires = self.capped(facts.expires, topic.as_ref().map_or(0, |topic| topic.max_expiry));
+        if let Some(topic) = &topic {
+            facts.expires = self.capped(facts.expires, topic.max_expiry);
+            topic.label(&mut message.message);
+        }
         let repeats = self.repeats(store, message.message_id.as_deref());
         if repeats.is_none() {
-            self.key_memory.check(store, message, self.settings.memory)?;
+            if message.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId {
+                self.key_memory.check(store, &message.message, self.settings.memory)?;
+            } else if store.has_publish_keys() {
+                self.check_keys(store, &message.message, &facts)?;
+            }
+            if self.index_memory.is_short() {
+                self.check_backlogs(store, topic.as_ref().map(|topic| &*topic.name))?;
+            }
         }
         let due = self.due_later(message);
         match repeats {
@@ -194,6 +208,10 @@ impl State {
         let message_id = message.message_id.take();
         let retain = message.retain;
         if retain && !store.is_queue() {
+            if due.is_some() {
+                let text = "a delayed publication can't be retained: publish it without one of the two";
+                return Err(Refusal::new(Code::NotSupported, "retain", text));
+            }
             self.check_retained(topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
         }
         Ok(Admitted { store: key, envelope, facts, due, message_id, report, repeats, topic, retain })

@@ -96,12 +96,14 @@ impl Broker {
         if let Some(settings) = self.storage.state.template(address, Intent::Get) {
             return Ok((self.create_from_template(conn, settings).ok_or_else(connection_gone)?, None, None));
         }
+        self.storage.state.check_no_foreign_wildcards(address)?;
         let placed = self.place_for(conn, address, Intent::Get)?;
         let topics = placed.topic.map(|topic| topic.name.to_string());
-        let topics = topics.or_else(|| self.storage.state.begins_with_retained(placed.store, spec));
-        let topics = topics.or_else(|| {
-            self.older_than_channel(conn, placed.store, spec).filter(|_| address.object.is_none())
-        });
+        let topics = topics
+            .or_else(|| self.read_as_topic(conn, placed.store, spec).filter(|_| address.object.is_none()));
+        if topics.is_none() && address.kind == Some(Kind::Topic) {
+            self.storage.state.warn_if_closed(placed.store);
+        }
         Ok((placed.store, Some(address.clone()), topics))
     }
 
@@ -280,6 +282,7 @@ impl Broker {
         if let Some(key) = found {
             self.storage.state.check_claim(key, self.user_of(conn))?;
             if self.storage.state.same_definition(key, store, &wanted) {
+                self.inherit_orphan(key, conn);
                 return Ok(key);
             }
         }

@@ -69,10 +69,21 @@ pub(crate) struct Conn {
     pub(crate) session: Option<SessionKey>,
     /// Its recent searches among retained publications: what they cost, and when the first one was.
     pub(crate) searched: (usize, u64),
+    /// Its latest producers whose stores were deleted. The client may not know yet, and send in a transaction.
+    pub(crate) ended: Vec<ProducerKey>,
+    /// True if its client sends everything again from the first message that found no room. No later one may get in before.
+    pub(crate) stops_when_full: bool,
     latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
 impl Conn {
+    /// The broker has ended the link of a producer.
+    pub(crate) fn note_ended(&mut self, producer: ProducerKey) {
+        const REMEMBERED: usize = 1_024;
+        self.ended.truncate(REMEMBERED - 1);
+        self.ended.insert(0, producer);
+    }
+
     /// A connection without links.
     pub(crate) fn new(client: Client) -> Self {
         Self {
@@ -85,6 +96,8 @@ impl Conn {
             held: false,
             session: None,
             searched: (0, 0),
+            ended: Vec::new(),
+            stops_when_full: false,
             latest_topic: None,
         }
     }

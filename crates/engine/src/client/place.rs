@@ -80,13 +80,11 @@ impl Storage {
             Place::Topic(name) => {
                 self.note_topic(ask, &name);
                 let topic = Some(Arc::new(self.state.topic_to_publish(&name)?));
-                self.state.check_disk(&name)?;
-                Ok(Placed { topic, ..Placed::here(self.topic_log()) })
+                Ok(Placed { topic, ..Placed::here(self.topic_log_for(&name)?) })
             }
             Place::Topics(filter) => {
                 let topic = Some(Arc::new(self.state.topics_to_subscribe(&filter)?));
-                self.state.check_disk(&filter)?;
-                Ok(Placed { topic, ..Placed::here(self.topic_log()) })
+                Ok(Placed { topic, ..Placed::here(self.topic_log_for(&filter)?) })
             }
             Place::Make(kind, name) => {
                 self.topic_of(ask, &name)?;

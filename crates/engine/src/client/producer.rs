@@ -158,8 +158,10 @@ impl Broker {
         let address = target.address();
         let template = address.and_then(|address| self.storage.state.template(address, Intent::Put));
         let is_own = template.is_some() || matches!(target, ProducerTarget::Temporary(_));
-        let placed = match template {
-            Some(settings) => Ok(self.create_from_template(conn, settings).map(Placed::here)),
+        let placed = match template.zip(address) {
+            Some((settings, address)) => self
+                .check_address(conn, address, Right::Send)
+                .map(|_| self.create_from_template(conn, settings).map(Placed::here)),
             None => self.producer_place(conn, target),
         };
         let placed = match placed {

@@ -53,7 +53,7 @@ impl Broker {
         let (conn, link, store) = (producer.conn(), producer.link(), producer.store());
         let (placed, options) = producer.target();
         let spare = (settled && self.storage.state.may_not_arrive(store, &message)).then(|| message.clone());
-        let lost = moved.as_ref().err().cloned();
+        let (lost, durable) = (moved.as_ref().err().cloned(), message.durable);
         let outcome = moved.and_then(|()| self.publish_to(conn, placed, options, message));
         let outcome = match (outcome, spare) {
             (Err(refusal), Some(message)) if self.keep_unresolved(conn, store, &message, &refusal) => {
@@ -73,6 +73,9 @@ impl Broker {
                 self.storage.work.emit(Step(0), Effect::DetachLink { conn, link, refusal });
             }
             Err(refusal) => {
+                if durable && refusal.code.is_for_room() && self.clients.conns[&conn].stops_when_full {
+                    self.close_producer_quietly(key);
+                }
                 let outcome = Publication::Refused(Arc::new(refusal));
                 self.storage
                     .work

@@ -114,20 +114,14 @@ impl Broker {
     pub(crate) fn close_consumer(&mut self, key: ConsumerKey, mode: CloseMode, leftover: Leftover) {
         let before = self.storage.work.step_done();
         let Some(consumer) = self.clients.consumers.get(key) else { return };
-        let (conn, link, source, store) = (consumer.conn, consumer.link, consumer.source, consumer.store);
+        let (conn, link, store, reader) =
+            (consumer.conn, consumer.link, consumer.store, self.left_alone_by(key));
         self.take_back(key, |_| match leftover {
             Leftover::Released => Return::Released,
             Leftover::MaybeSeen => Return::LinkEnded,
         });
         self.link_left(store, Maker::Consumer(key));
-        if mode == CloseMode::Close
-            && self.storage.state.consumers_of(store).is_empty()
-            && let Some(object) = self.storage.state.store(store).and_then(|store| store.backlog_of)
-            && let Some(reader) = self.storage.state.objects.get(&object).map(|object| object.reader)
-        {
-            self.end_subscription(reader);
-        }
-        if let Source::Reader(reader) = source {
+        if let Some(reader) = reader {
             match mode {
                 CloseMode::Detach => {}
                 CloseMode::Close => self.end_subscription(reader),
@@ -136,6 +130,16 @@ impl Broker {
         }
         let after = self.storage.work.step_since(before);
         self.storage.work.emit(after, Effect::LinkClosed { conn, link });
+    }
+
+    /// The reader of the subscription whose last consumer this is.
+    pub(crate) fn left_alone_by(&self, key: ConsumerKey) -> Option<ReaderKey> {
+        let (consumer, state) = (self.clients.consumers.get(key)?, &self.storage.state);
+        if let Source::Reader(reader) = consumer.source {
+            return Some(reader);
+        }
+        let queue = state.store(consumer.store).filter(|queue| queue.consumers.len() == 1)?;
+        Some(state.objects.get(&queue.backlog_of?)?.reader)
     }
 
     /// A closed (not merely detached) consumer ends the durable subscription of its client (AM-6); never a native

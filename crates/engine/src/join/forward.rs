@@ -343,8 +343,8 @@ impl State {
 
     /// The filter that holds for the source event, or arrival, of this number lets it pass (FIL-2, FIL-4).
     pub(crate) fn passes_filter(&self, key: JoinKey, number: u64, event: &StoredEvent) -> bool {
-        if let Some(passes) = self.joins.get(&key).and_then(|join| self.passes_topics(join, event)) {
-            return passes;
+        if let Some(join) = self.joins.get(&key).filter(|join| Some(join.source) == self.topics.log) {
+            return self.passes_topics(join, event);
         }
         let Some(filter) = self.filter_for(key, number) else { return true };
         // A message that can't be read any more goes on, for somebody to see.
@@ -414,7 +414,7 @@ impl State {
             return Forwarded::Stopped(Stop::DiskFull);
         }
         if let Some(store) = self.store_mut(target) {
-            store.waiting.insert(key);
+            store.waiting.insert(Task::Join(key));
         }
         Forwarded::Stopped(Stop::DestinationFull)
     }

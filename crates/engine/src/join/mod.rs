@@ -209,7 +209,7 @@ impl Broker {
             let queue =
                 self.storage.state.queue_of(key).and_then(|queue| self.storage.state.store_mut(queue));
             if let Some(queue) = queue {
-                queue.waiting.insert(key);
+                queue.waiting.insert(Task::Join(key));
             }
             return false;
         }

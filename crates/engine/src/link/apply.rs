@@ -33,7 +33,7 @@ impl Storage {
                 self.state.definitions_changed += 1;
             }
             Record::TopicWanted { filter, broker, via, wanted } => {
-                self.state.apply_wanted(&filter, &(broker, via), wanted.then_some(durable));
+                self.state.apply_wanted(&filter, &(broker, via), wanted, durable);
             }
             Record::FlowMade { flow, queue, to, target, sent, told } => {
                 let mut outflow = Outflow::new(flow, queue, &to, target);

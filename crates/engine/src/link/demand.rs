@@ -155,6 +155,7 @@ impl Engine {
                 Key::Queue(name) => links.demand.learn(name),
                 Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
                 Key::Topic(name) => self.broker.storage.state.topics.distant.look_at(Arc::clone(name)),
+                Key::Awaited(broker) => self.broker.storage.state.topics.distant.look_at_broker(broker),
                 Key::Link(_) => {}
             }
         }

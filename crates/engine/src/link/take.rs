@@ -362,10 +362,7 @@ impl Storage {
     fn flow_target(&mut self, conn: ConnId, target: &str, on_demand: bool) -> Result<StoreKey, Refusal> {
         let address = Address::parse(target, None)?;
         if address.name == TOPICS {
-            if self.state.topics.log.is_none() {
-                self.state.check_disk(TOPICS)?;
-            }
-            return Ok(self.topic_log());
+            return self.topic_log_for(TOPICS);
         }
         if on_demand && self.state.is_name_free(&address.name) && !address.name.starts_with('$') {
             self.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;

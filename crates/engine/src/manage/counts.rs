@@ -49,7 +49,7 @@ impl Engine {
             transmission: store.is_transmission(),
             depth: store.log.len(),
             bytes: store.bytes,
-            oldest: store.log.first().map_or(0, |entry| entry.event.arrived),
+            oldest: store.log.oldest().map_or(0, |(_, arrived)| arrived),
             consumers: self.broker.clients.consumer_count(store),
             in_delivery,
             scheduled: store.schedule.len(),

@@ -3,6 +3,7 @@
 
 use super::stores::selection_range;
 use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
+use crate::channel::retry::Retry;
 use crate::client::admit::Sent;
 use crate::client::consume::parse_selector;
 use crate::client::publish::Facts;
@@ -86,6 +87,14 @@ impl Engine {
         event: &StoredEvent,
         to: &Resend,
     ) -> Result<(), Refusal> {
+        if matches!(to, Resend::Retry)
+            && let Some(object) = self.state().object_of_dead(event)?
+        {
+            let expires = self.state().life_left(event);
+            Retry::new(self.storage(), object).give_back(StoredEvent { expires, ..event.clone() })?;
+            self.broker.take_out(key, &[event.id], Removal::Forwarded);
+            return Ok(());
+        }
         let (sent, address, facts, extra) = match to {
             Resend::Return => {
                 let (report, address) = self.returned(event)?;
@@ -150,11 +159,6 @@ impl State {
         };
         if dead.component.starts_with("subscription:") {
             return Address::parse(&dead.dest, Some(Kind::Queue));
-        }
-        if let Some(object) = &dead.named_object {
-            // All other subscribers of the channel have had it.
-            let text = format!("it was for '{}::{object}' alone: forward it to a queue", dead.dest);
-            return Err(Refusal::new(Code::NotSupported, object, text));
         }
         if let Some(destination) = event.destination() {
             let (name, broker) = (destination.store.clone(), Some(destination.broker.clone()));

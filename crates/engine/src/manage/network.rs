@@ -65,6 +65,7 @@ impl State {
                 Key::Topic(_) => "topic",
                 Key::Channel(_) => "channel",
                 Key::Link(_) => "link",
+                Key::Awaited(_) => "broker",
             },
             name: key.name().to_string(),
             broker: network.name(broker).map_or_else(|| broker.to_string(), |name| name.to_string()),

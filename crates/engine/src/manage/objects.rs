@@ -171,7 +171,12 @@ impl State {
         let of_client = |id: String| if id.is_empty() { Owner::Global } else { Owner::Client(id) };
         let owner = owner.map_or(Owner::Native, of_client);
         let found = self.find_object(store, &owner, name).or_else(|| self.find_volatile(&owner, name));
-        found.filter(|key| self.objects.get(key).is_some_and(|o| o.store == store)).ok_or_else(|| {
+        let reads_it = |key: &ObjectKey| {
+            let object = &self.objects[key];
+            object.store == store
+                || object.settings.topics.as_ref().is_some_and(|topics| topics.filter == channel)
+        };
+        found.filter(reads_it).ok_or_else(|| {
             let known =
                 self.objects.values().filter(|object| object.store == store).map(|object| &*object.name);
             let hint = did_you_mean(nearest(name, known.take(NEIGHBOURS)));

@@ -29,7 +29,12 @@ impl Engine {
         settings.check(&name)?;
         check_dead_event_store(&name, settings.dead_event_store.as_deref())?;
         let key = self.state().channels.get(name.as_str()).copied();
-        self.put_store(key, &name, StoreDefinition::Channel(settings), made_by)
+        let was_topic = self.state().is_network_topic(&name);
+        let mut response = self.put_store(key, &name, StoreDefinition::Channel(settings), made_by)?;
+        if was_topic && let Response::Store(view) = &mut response {
+            view.warnings.extend(self.state().closed_warning(&name));
+        }
+        Ok(response)
     }
 
     /// An operator's queue. With `force` also beside a channel of that name, whose clients then reach the queue.
@@ -159,7 +164,7 @@ impl Engine {
         let store = &self.state().stores[key];
         let name = store.name.to_string();
         if !discard {
-            check_empty(store)?;
+            check_empty(self.state(), store)?;
         }
         self.state().check_changeable(noun_of(store), &name)?;
         for join in joins.iter().filter_map(|join| self.state().joins.get(join)) {
@@ -259,8 +264,13 @@ pub(super) fn check_dead_event_store(name: &str, dead_event_store: Option<&str>)
 }
 
 /// Refuses to delete a store with messages, unless the operator says so.
-fn check_empty(store: &Store) -> Result<(), Refusal> {
-    let (name, count) = (&store.name, store.log.len() + store.schedule.len());
+fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
+    // Shared objects have queues of their own.
+    let readers = store.channel().into_iter().flat_map(|channel| &channel.readers.all);
+    let shared = readers
+        .filter_map(|reader| state.readers[*reader].backlog)
+        .map(|queue| state.stores[queue].log.len());
+    let (name, count) = (&store.name, shared.fold(store.log.len(), u64::max) + store.schedule.len());
     let (code, noun, what) = match store.is_queue() {
         true => (Code::QueueNotEmpty, Noun::Queue, "message"),
         false => (Code::ChannelNotEmpty, Noun::Channel, "event"),

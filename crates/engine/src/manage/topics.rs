@@ -9,6 +9,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
+use postroad_model::definition::AuthoritySettings;
 use postroad_model::definition::{
     BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, StreamSettings, TopicSettings,
 };
@@ -162,6 +163,15 @@ impl State {
 
     /// Warnings about a stream or a topic object (STR-5, STR-8, AU-5).
     pub(super) fn topic_warnings(&self, noun: Noun, name: &str) -> Vec<String> {
+        if let Some(AuthoritySettings { topic, .. }) = self.plain(name).filter(|_| noun == Noun::Authority) {
+            let is_known = topic.is_empty()
+                || self.string_of_object(topic).is_some()
+                || self.channels.contains_key(topic.as_str());
+            let text = format!(
+                "the entry has no effect: no topic object or channel is named '{topic}'. Make one with 'postroad topic create'"
+            );
+            return Vec::from_iter((!is_known).then_some(text));
+        }
         if noun == Noun::Topic {
             let is_ignored = matches!(name, DEFAULT_STREAM | DEFAULT_SUBPOINT)
                 && self.string_of_object(name) == Some("")

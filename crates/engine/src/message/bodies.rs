@@ -161,7 +161,7 @@ impl Bodies {
         let ascending = bodies.windows(2).all(|pair| pair[0].id < pair[1].id);
         let together = number(first.id) == number(last.id);
         let durable = page.len() - rest.len();
-        let frozen = || Frozen { bytes: page[..durable].into(), durable, all_on_disk: true };
+        let frozen = || Frozen { bytes: page[..durable].into(), durable, all_on_disk: true, appended: 0 };
         if !ascending || !together || !self.pages.push(number(first.id), frozen) {
             bodies.iter().for_each(|body| self.restore(body));
             return Ok(());

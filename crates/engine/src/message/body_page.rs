@@ -179,7 +179,7 @@ impl Freeze for BodyPage {
         let durable = bytes.len();
         put_column(self.live().map(|body| u64::from(body.holders)), &mut bytes);
         put_column(self.live().map(|body| u64::from(body.durable_holders)), &mut bytes);
-        Some(Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk: true })
+        Some(Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk: true, appended: 0 })
     }
 
     fn thaw(frozen: &Frozen) -> Self {

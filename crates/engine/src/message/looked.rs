@@ -51,6 +51,11 @@ impl Bodies {
         self.looked.sent.set(self.looked.sent.get() + 1);
     }
 
+    /// Notes that an event was put into the queue of a subscription. That costs about as much as a delivery.
+    pub(crate) fn note_copy(&self) {
+        self.note_delivery();
+    }
+
     /// Whether others are to have their turn.
     pub(crate) fn is_turn_over(&self) -> bool {
         self.have_looked_enough() || self.looked.sent.get() >= DELIVERIES

@@ -4,6 +4,8 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A page that can lie cold.
 pub(crate) trait Freeze: Sized {
@@ -22,6 +24,30 @@ pub(crate) struct Frozen {
     pub durable: usize,
     /// Everything in the page is on disk.
     pub all_on_disk: bool,
+    /// How many bytes at the end were added while the page lay cold.
+    pub appended: usize,
+}
+
+/// Bytes that a full page takes when it is hot, without long texts.
+const HOT_PAGE: u64 = 160 << 10;
+
+/// Bytes by which many tables may have grown since they were last measured. A mere look can make a page hot, so they share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Growth(Arc<AtomicU64>);
+
+impl Growth {
+    pub(crate) fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn add(&self, bytes: u64) {
+        // The engine has one thread.
+        self.0.store(self.get().saturating_add(bytes), Ordering::Relaxed);
+    }
+
+    pub(crate) fn reset(&self) {
+        self.0.store(0, Ordering::Relaxed);
+    }
 }
 
 /// A page.
@@ -46,16 +72,16 @@ impl<P: Freeze + Default> Leaf<P> {
     }
 
     /// The page, to look at. `became_hot` is called if it was cold.
-    fn look(&self, became_hot: impl FnOnce()) -> &P {
+    fn look(&self, became_hot: impl FnOnce(Option<&Frozen>)) -> &P {
         self.used.set(true);
         self.hot.get_or_init(|| {
-            became_hot();
+            became_hot(self.cold.as_ref());
             Box::new(self.cold.as_ref().map_or_else(P::default, P::thaw))
         })
     }
 
     /// The page, to change it. `became_hot` is called if it was cold.
-    fn change(&mut self, became_hot: impl FnOnce()) -> &mut P {
+    fn change(&mut self, became_hot: impl FnOnce(Option<&Frozen>)) -> &mut P {
         self.used.set(true);
         if self.cold.is_some() || self.hot.get().is_none() {
             self.drop_cold(became_hot);
@@ -66,7 +92,7 @@ impl<P: Freeze + Default> Leaf<P> {
 
     #[cold]
     #[inline(never)]
-    fn drop_cold(&mut self, became_hot: impl FnOnce()) {
+    fn drop_cold(&mut self, became_hot: impl FnOnce(Option<&Frozen>)) {
         self.look(became_hot);
         self.cold = None;
     }
@@ -127,19 +153,31 @@ pub(crate) struct Pages<P> {
 /// The numbers of the hot pages, in the order of their turns. So it takes no time to find them among many cold ones: a
 /// long backlog is filled and taken with few of its pages hot. Pages that are gone are passed when it is their turn.
 #[derive(Debug, Default)]
-struct Hot(RefCell<VecDeque<u64>>);
+struct Hot {
+    numbers: RefCell<VecDeque<u64>>,
+    growth: Option<Growth>,
+}
 
 impl Hot {
-    fn add(&self, number: u64) {
+    #[cold]
+    fn add(&self, number: u64, cold: Option<&Frozen>) {
+        if let (Some(growth), Some(cold)) = (&self.growth, cold) {
+            growth.add(HOT_PAGE + cold.bytes.len() as u64);
+        }
         // Nothing else is called while it is borrowed.
-        self.0.borrow_mut().push_back(number);
+        self.numbers.borrow_mut().push_back(number);
     }
 }
 
 impl<P: Freeze + Default> Pages<P> {
     /// No pages, of which `limit` are kept hot.
     pub(crate) const fn new(limit: usize) -> Self {
-        Self { pages: VecDeque::new(), first: 0, hot: Hot(RefCell::new(VecDeque::new())), limit }
+        Self {
+            pages: VecDeque::new(),
+            first: 0,
+            hot: Hot { numbers: RefCell::new(VecDeque::new()), growth: None },
+            limit,
+        }
     }
 
     /// Where the page is, or where it would be. Mostly there are no gaps before it.
@@ -169,7 +207,7 @@ impl<P: Freeze + Default> Pages<P> {
     #[inline]
     pub(crate) fn look(&self, number: u64) -> Option<&P> {
         let at = self.find(number).ok()?;
-        Some(self.pages[at].1.look(|| self.hot.add(number)))
+        Some(self.pages[at].1.look(|cold| self.hot.add(number, cold)))
     }
 
     /// The page with this number, hot or cold.
@@ -188,7 +226,7 @@ impl<P: Freeze + Default> Pages<P> {
     #[inline]
     pub(crate) fn change(&mut self, number: u64) -> Option<&mut P> {
         let at = self.find(number).ok()?;
-        Some(self.pages[at].1.change(|| self.hot.add(number)))
+        Some(self.pages[at].1.change(|cold| self.hot.add(number, cold)))
     }
 
     /// The page with this number, made if it is not there, to put something into.
@@ -198,7 +236,7 @@ impl<P: Freeze + Default> Pages<P> {
             self.note_first();
             at
         });
-        self.pages[at].1.change(|| self.hot.add(number))
+        self.pages[at].1.change(|cold| self.hot.add(number, cold))
     }
 
     /// Puts a page that was read back behind all others; false if it does not belong there.
@@ -236,7 +274,7 @@ impl<P: Freeze + Default> Pages<P> {
     /// The pages from this number on, with their numbers, ascending.
     pub(crate) fn from(&self, number: u64) -> impl Iterator<Item = (u64, &P)> {
         let at = self.find(number).unwrap_or_else(|at| at);
-        self.pages.range(at..).map(|(number, leaf)| (*number, leaf.look(|| self.hot.add(*number))))
+        self.pages.range(at..).map(|(number, leaf)| (*number, leaf.look(|cold| self.hot.add(*number, cold))))
     }
 
     /// The pages from this number on with their numbers, whether they are hot or not, ascending.
@@ -251,17 +289,41 @@ impl<P: Freeze + Default> Pages<P> {
         Some(&mut self.pages[at].1)
     }
 
+    /// Pages that become hot count there from now on.
+    pub(crate) fn count_in(&mut self, growth: Growth) {
+        self.hot.growth = Some(growth);
+    }
+
+    /// Bytes of the hot pages, and of the cold ones.
+    pub(crate) fn memory(&self, of_hot: impl Fn(&P) -> u64) -> (u64, u64) {
+        self.pages.iter().fold((0, 0), |(hot, cold), (_, leaf)| {
+            let frozen = size_of::<Leaf<P>>() + leaf.cold.as_ref().map_or(0, |frozen| frozen.bytes.len());
+            (hot + leaf.if_hot().map_or(0, &of_hot), cold + frozen as u64)
+        })
+    }
+
+    /// Cools every page that can lie cold, used or not.
+    pub(crate) fn cool_all(&mut self) {
+        for number in self.hot.numbers.take() {
+            let Some(leaf) = self.leaf_mut(number) else { continue };
+            leaf.used.set(false);
+            if leaf.cool() {
+                self.hot.numbers.get_mut().push_back(number);
+            }
+        }
+    }
+
     /// Gives a few hot pages their turn, if there are more than are kept.
     pub(crate) fn cool(&mut self) {
         // Pages that can't be cooled must not hold up a turn of the engine.
         const TURNS: usize = 64;
         for _ in 0..TURNS {
-            if self.hot.0.get_mut().len() <= self.limit {
+            if self.hot.numbers.get_mut().len() <= self.limit {
                 return;
             }
-            let Some(number) = self.hot.0.get_mut().pop_front() else { return };
+            let Some(number) = self.hot.numbers.get_mut().pop_front() else { return };
             if self.leaf_mut(number).is_some_and(Leaf::cool) {
-                self.hot.0.get_mut().push_back(number);
+                self.hot.numbers.get_mut().push_back(number);
             }
         }
     }
@@ -281,7 +343,7 @@ mod tests {
         fn freeze(&self) -> Option<Frozen> {
             // Odd ones stay hot.
             let bytes = self.0.is_multiple_of(2).then(|| vec![self.0].into_boxed_slice())?;
-            Some(Frozen { bytes, durable: 1, all_on_disk: true })
+            Some(Frozen { bytes, durable: 1, all_on_disk: true, appended: 0 })
         }
 
         fn thaw(frozen: &Frozen) -> Self {

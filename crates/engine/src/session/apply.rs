@@ -140,7 +140,7 @@ impl Session {
         if self.left != 0 {
             say(SessionChange::Left { at: self.left });
         }
-        for (filter, &options) in &self.filters {
+        for (filter, &options) in self.filters.iter() {
             say(SessionChange::Subscribed { filter: filter.clone(), options });
         }
         for (&id, &checksum) in &self.taken {

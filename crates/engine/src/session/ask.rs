@@ -61,6 +61,8 @@ pub enum SessionAsk {
     ForgetRetained {
         /// The topic.
         topic: String,
+        /// The packet id and checksum of a message of QoS 2: a repeated one removes nothing.
+        packet: Option<(u16, u32)>,
     },
     /// The client leaves in order. `Command::Disconnect` follows.
     Leave {
@@ -80,6 +82,8 @@ pub struct OpenSession {
     pub expiry: u32,
     /// The message that is published if the client is lost.
     pub will: Option<Box<Will>>,
+    /// No message is taken behind a durable one that found no room: the connection ends, and the client sends them all again.
+    pub stops_when_full: bool,
 }
 
 /// A topic filter that a client subscribes to.

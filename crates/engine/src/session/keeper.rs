@@ -1,11 +1,11 @@
 //! Begin and end of sessions: a client comes, comes back, takes over from an earlier connection, leaves, or is lost.
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::publish::Facts;
 use crate::command::{Client, ConnId, LinkNo};
 use crate::effect::Effect;
 use crate::session::Session;
-use crate::session::apply::is_elsewhere;
 use crate::session::ask::{OpenSession, SessionAsk, SessionEvent};
 use crate::state::State;
 use crate::work::Task;
@@ -53,7 +53,7 @@ impl<'a> SessionKeeper<'a> {
             SessionAsk::Release { id } => self.release((conn, key), id),
             SessionAsk::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),
             SessionAsk::Complete { id } => self.complete((conn, key), id),
-            SessionAsk::ForgetRetained { topic } => self.forget_retained(conn, &topic),
+            SessionAsk::ForgetRetained { topic, packet } => self.forget_retained((conn, key), &topic, packet),
             SessionAsk::Leave { expiry, with_will } => self.leave(key, expiry, with_will),
         }
     }
@@ -104,6 +104,7 @@ impl<'a> SessionKeeper<'a> {
         }
         if let Some(conn) = self.broker.clients.conns.get_mut(&conn) {
             conn.session = Some(session);
+            conn.stops_when_full = open.stops_when_full;
         }
         let Some(state) = self.session(session) else { return };
         let filters = state.filters.iter().map(|(filter, options)| (filter.clone(), *options)).collect();
@@ -135,9 +136,11 @@ impl<'a> SessionKeeper<'a> {
     fn check_open(&mut self, conn: ConnId, client: &Client, open: &OpenSession) -> Result<(), Refusal> {
         let sessions = &self.broker.storage.state.sessions;
         let session = sessions.by_client.get(&client.id).and_then(|key| sessions.all.get(key));
-        if session.is_some_and(|session| session.user != client.user)
-            && self.broker.storage.state.knows_users()
-        {
+        let state = &self.broker.storage.state;
+        let is_taken = |session: &Session| {
+            session.user != client.user && !state.was_deleted(&session.user) && state.is_whole(session)
+        };
+        if state.knows_users() && session.is_some_and(is_taken) {
             let text = format!("the client id '{}' belongs to another user: choose another one", client.id);
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
         }
@@ -155,11 +158,10 @@ impl<'a> SessionKeeper<'a> {
 
     /// A client comes back to its session. Whether it goes on with it: else it is over.
     fn resume(&mut self, key: SessionKey, client: &Client, clean: bool) -> bool {
-        let has_queue = self.queue_of(key).is_some();
-        let Some(session) = self.session(key) else { return false };
-        // An operator may have deleted its queue. The client must learn that it has to subscribe again.
-        let is_whole = has_queue || session.filters.keys().all(|filter| is_elsewhere(filter));
-        let goes_on = !clean && session.expiry > 0 && is_whole;
+        let state = &self.broker.storage.state;
+        let session = &state.sessions.all[&key];
+        let is_own = session.user == client.user || !state.knows_users();
+        let goes_on = !clean && session.expiry > 0 && is_own && state.is_whole(session);
         if let Some(old) = session.conn {
             let text = format!("another connection has the client id '{}' now", client.id);
             let refusal = Refusal::new(Code::Stolen, client.id.clone(), text);
@@ -235,12 +237,20 @@ impl<'a> SessionKeeper<'a> {
         self.change(key, SessionChange::Will { will: None });
         let client = self.session(key).map(|session| session.client.clone()).unwrap_or_default();
         let Will { topic, message, annotations, durable, retain, ttl_ms, .. } = *will;
-        let message = match Message::from_stored(message, annotations) {
+        let mut message = match Message::from_stored(message, annotations) {
             Ok(message) => message,
             Err(error) => return tracing::error!(%client, %topic, %error, "a will can't be read"),
         };
         let user = self.session(key).map(|session| session.user.clone()).unwrap_or_default();
         let state = self.state();
+        if state.was_deleted(&user) {
+            return tracing::warn!(%client, %topic, %user, "a will was not published: its user was deleted");
+        }
+        let allowed = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone()));
+        match allowed.and_then(|()| state.topic_to_publish(&topic)) {
+            Ok(place) => place.label(&mut message),
+            Err(refusal) => return report_will(&client, &topic, &refusal),
+        }
         let report = state.reports_for(&user, ReportOptions::default(), &message).unwrap_or_default();
         let expires = if ttl_ms == 0 { 0 } else { state.now.wall.saturating_add(ttl_ms) };
         let facts = Facts { durable, priority: 4, expires, stays_on_disk: false };
@@ -260,14 +270,24 @@ impl<'a> SessionKeeper<'a> {
         );
         self.state().bodies.release(body, false);
         if let Err(refusal) = published {
-            tracing::warn!(%client, %topic, code = %refusal.code, error = %refusal, "a will was not published");
+            report_will(&client, &topic, &refusal);
         }
     }
 
-    fn forget_retained(&mut self, conn: ConnId, topic: &str) {
+    fn forget_retained(
+        &mut self,
+        (conn, key): (ConnId, SessionKey),
+        topic: &str,
+        packet: Option<(u16, u32)>,
+    ) {
+        let taken = &self.state().sessions.all[&key].taken;
+        let is_repeated = packet.is_some_and(|(id, checksum)| taken.get(&id) == Some(&checksum));
         let address = Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() };
         // The message itself is refused, too, and that is told.
-        if self.broker.check_address(conn, &address, Right::Send).is_ok() {
+        if !is_repeated
+            && self.broker.check_address(conn, &address, Right::Send).is_ok()
+            && self.state().topic_to_publish(topic).is_ok()
+        {
             self.broker.forget_retained(topic);
         }
         self.tell(conn, SessionEvent::Forgotten);
@@ -340,4 +360,8 @@ impl<'a> SessionKeeper<'a> {
         }
         self.watch(key);
     }
+}
+
+fn report_will(client: &str, topic: &str, refusal: &Refusal) {
+    tracing::warn!(%client, %topic, code = %refusal.code, error = %refusal, "a will was not published");
 }

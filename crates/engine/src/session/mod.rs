@@ -25,6 +25,7 @@ use crate::state::State;
 use postroad_model::id::{ObjectKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{FilterOptions, Owner, SessionKey, Will};
+use postroad_topics::FilterMap;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +71,7 @@ pub(crate) struct Session {
     expiry: u32,
     /// When it lost its connection; 0: it has one, or had one when the broker ended.
     left: WallMs,
-    filters: BTreeMap<String, FilterOptions>,
+    filters: FilterMap<FilterOptions>,
     /// Packet ids of messages of QoS 2 that the client has not released, with their checksums.
     taken: BTreeMap<u16, u32>,
     /// Packet ids that the broker has to release.
@@ -105,9 +106,10 @@ pub(crate) fn check_not_session(name: &str) -> Result<(), Refusal> {
     ))
 }
 
-/// Bytes that a filter takes.
+/// Bytes that a filter takes. A long one weighs in the indexes of the session and its adapter, too.
 fn memory_of(filter: &str) -> u64 {
-    FILTER + crate::topic::filter_cost(filter)
+    let cost = crate::topic::filter_cost(filter);
+    FILTER + cost + cost.saturating_sub(1 << 10)
 }
 
 impl Session {
@@ -135,6 +137,12 @@ impl State {
     pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&BTreeMap<String, FilterOptions>> {
         let Owner::Client(client) = owner else { return None };
         Some(&self.sessions.all.get(self.sessions.by_client.get(client)?)?.filters)
+    }
+
+    /// False if an operator has deleted the queue of a session. Then its client has to subscribe again, and its id is free.
+    fn is_whole(&self, session: &Session) -> bool {
+        self.session_object(session).is_some()
+            || session.filters.keys().all(|filter| apply::is_elsewhere(filter))
     }
 
     /// The named object of a client's session, if that has subscriptions.

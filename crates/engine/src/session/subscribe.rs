@@ -8,14 +8,13 @@ use crate::session::keeper::{LINK, SessionKeeper};
 use crate::session::{OBJECT, Session};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
-use crate::work::Task;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::name::check_topic_filter;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, RedeliverySettings};
-use postroad_record::{FilterOptions, MadeBy, Owner, Record, SessionChange, SessionKey, StoredEvent};
+use postroad_record::{FilterOptions, MadeBy, Owner, SessionChange, SessionKey, StoredEvent};
 
 /// Filters that one session may have.
 const FILTERS: usize = 5_000;
@@ -157,14 +156,10 @@ impl SessionKeeper<'_> {
             let store = storage.state.store(queue)?;
             let (number, persistent) = (store.next_id, !store.in_memory);
             let event = StoredEvent { id: number, ..event };
-            storage.record(Record::Stored { store: queue, event }, persistent && on_disk);
-            if let Some(copy) = storage.state.store_mut(queue).and_then(|queue| queue.log.get_mut(number)) {
-                copy.after = copy.after.max(after);
-            }
+            storage.copy_into(queue, event, after, persistent && on_disk);
             added = Some((added.map_or(number, |(first, _)| first), number));
             storage.work.end_long_step();
         }
-        storage.work.schedule(Task::Dispatch(queue));
         added
     }
 }
@@ -189,14 +184,10 @@ impl State {
             return false;
         }
         let is_own = extra.publisher.as_ref() == Some(client);
-        let wants = |options: &FilterOptions| {
+        let wants = |options: FilterOptions| {
             !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
         };
-        session.wants_all(is_own)
-            || session
-                .filters
-                .iter()
-                .any(|(filter, options)| wants(options) && postroad_topics::matches(filter, topic))
+        session.wants_all(is_own) || session.filters.matching(topic).any(wants)
     }
 
     /// Whether so many messages wait for a client that those of QoS 0 are left out.

@@ -38,6 +38,7 @@ impl Engine {
             Item::Record(record) => self.storage().apply(record, true),
         })?;
         self.broker.storage.state.bodies.cool();
+        self.storage().watch_indexes();
         Ok(())
     }
 
@@ -70,6 +71,7 @@ impl Engine {
         }
         self.broker.storage.state.crashed = !continues;
         self.storage().resume_after_replay();
+        self.storage().measure_indexes();
     }
 }
 
@@ -142,6 +144,7 @@ impl Storage {
             | Record::ObjectBound { .. }
             | Record::ObjectDeleted { .. }
             | Record::ObjectMoved { .. }
+            | Record::ObjectOwes { .. }
             | Record::ObjectSkipped { .. }) => self.apply_object(object),
             join @ (Record::JoinCreated { .. }
             | Record::JoinAltered { .. }
@@ -280,6 +283,7 @@ impl Storage {
                 self.set_object(object, name, settings, low, done);
             }
             Record::ObjectBound { object, selector, from } => self.apply_object_bound(object, selector, from),
+            Record::ObjectOwes { object, event } => self.state.apply_owes(object, event),
             Record::ObjectDeleted { object } => self.drop_object(object),
             Record::ObjectMoved { object, low, done } => self.apply_object_moved(object, low, done),
             Record::ObjectSkipped { object, total } => {

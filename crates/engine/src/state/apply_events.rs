@@ -18,10 +18,10 @@ impl Storage {
     pub(crate) fn apply_stored(&mut self, key: StoreKey, event: StoredEvent, durable: bool) {
         let size = self.state.bodies.hold(event.body, durable);
         let under_way = self.work.step_under_way();
-        self.state.topics.note_stored(key, &event);
         let Some(store) = self.state.store_mut(key) else { return };
         let id = event.id;
-        store.next_id = store.next_id.max(id.saturating_add(1));
+        let next = store.next_id;
+        store.next_id = next.max(id.saturating_add(1));
         store.bytes += size;
         store.counters.stored_total += 1;
         if durable {
@@ -33,7 +33,29 @@ impl Storage {
         }
         store.index(&event, durable);
         let after = store.last_after;
-        store.log.push(Entry { event, on_disk: durable, after, failed: 0, counted: 0, hold: Hold::Ready });
+        let is_plain = event.extra.is_none() && store.backlog_of.is_none();
+        let entry = Entry { event, on_disk: durable, after, failed: 0, counted: 0, hold: Hold::Ready };
+        if is_plain {
+            store.log.push(entry);
+        } else {
+            self.push_weighed(key, entry, next);
+        }
+    }
+
+    /// Adds an event that may take much memory, or have thousands of copies. `next` was the store's next id.
+    #[inline(never)]
+    fn push_weighed(&mut self, key: StoreKey, entry: Entry, next: EventId) {
+        self.state.topics.note_stored(key, &entry.event);
+        let store = &mut self.state.stores[key];
+        let gap = entry.event.id.checked_sub(next);
+        let bytes = store.weigh(&entry.event, gap.unwrap_or(0));
+        if store.backlog_of.is_some() && gap.is_some() {
+            store.log.append(entry);
+        } else {
+            store.log.push(entry);
+        }
+        self.state.stores.growth.add(bytes);
+        self.watch_indexes();
     }
 
     pub(crate) fn apply_arrived(
@@ -85,6 +107,9 @@ impl State {
         let Some(store) = self.store_mut(key) else { return };
         for PagedEvent { event, .. } in &events {
             store.take_back_origin(event);
+            if event.extra.is_some() {
+                store.weigh(event, 0);
+            }
             store.index(event, true);
         }
     }

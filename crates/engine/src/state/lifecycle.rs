@@ -94,6 +94,9 @@ impl Broker {
         }
         for (producer, conn, link) in self.producers_of(key) {
             self.close_producer_quietly(producer);
+            if let Some(conn) = self.clients.conns.get_mut(&conn) {
+                conn.note_ended(producer);
+            }
             let refusal = Refusal::new(Code::Deleted, name.clone(), format!("'{name}' was deleted"));
             self.storage
                 .work

@@ -18,6 +18,7 @@ use crate::message::bodies::Bodies;
 use crate::session::Sessions;
 use crate::slots::Slots;
 use crate::store::Store;
+use crate::store::index_memory::IndexMemory;
 use crate::store::job::Job;
 use crate::store::key_memory::KeyMemory;
 use crate::store::stores::Stores;
@@ -45,6 +46,8 @@ pub(crate) struct State {
     pub(crate) bodies: Bodies,
     /// The memory of message-ids and publish keys.
     pub(crate) key_memory: KeyMemory,
+    /// The memory of the indexes of events.
+    pub(crate) index_memory: IndexMemory,
     pub(crate) objects: Table<ObjectKey, Object>,
     pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
     pub(crate) next_object: u32,
@@ -101,6 +104,7 @@ impl State {
             channels: BTreeMap::new(),
             bodies: Bodies::default(),
             key_memory: KeyMemory::default(),
+            index_memory: IndexMemory::default(),
             objects: Table::default(),
             object_names: BTreeMap::new(),
             next_object: 0,

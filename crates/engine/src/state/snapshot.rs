@@ -341,7 +341,7 @@ fn visit_memory(store: &Store, now: u64, visit: &mut dyn FnMut(Record)) {
 /// The events of a store on disk, page by page.
 fn visit_event_pages(store: &Store, visit: &mut dyn FnMut(Record)) {
     for leaf in store.log.leaves() {
-        if let Some(frozen) = leaf.if_cold().filter(|frozen| frozen.all_on_disk) {
+        if let Some(frozen) = leaf.if_cold().filter(|frozen| frozen.all_on_disk && frozen.appended == 0) {
             let page = Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]);
             visit(Record::EventPage { store: store.key, page });
             continue;

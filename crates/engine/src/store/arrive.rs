@@ -76,8 +76,20 @@ impl Broker {
         let mut values = Vec::new();
         if store.has_publish_keys() {
             let state = &self.storage.state;
+            if let Some(message) = state.bodies.get(parcel.body)
+                && let Err(refusal) = state.check_keys(store, message, &facts)
+            {
+                return Arrival::NoRoom(refusal);
+            }
             let copy = state.event(store.next_id, parcel.body, &facts, None);
             values = state.values_for_room(store, state.bodies.get(parcel.body), &copy);
+        }
+        // One that waits holds up all behind it, so parcels are taken for as long as possible.
+        if self.storage.state.index_memory.is_full() {
+            let topic = parcel.extra.as_ref().and_then(|extra| extra.topic.as_deref());
+            if let Err(refusal) = self.storage.state.check_backlogs(store, topic) {
+                return Arrival::NoRoom(refusal);
+            }
         }
         if let Err(refusal) = self.make_room(target, durable, &values) {
             return Arrival::NoRoom(refusal);

@@ -334,8 +334,8 @@ impl Storage {
     pub(crate) fn room_in(&mut self, key: StoreKey) {
         let store = &mut self.state.stores[key];
         let waiting = std::mem::take(&mut store.waiting);
-        for join in waiting {
-            self.work.schedule(Task::Join(join));
+        for task in waiting {
+            self.work.schedule(task);
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::store::event_log::Hold;
 use crate::work::Task;
 use bytes::Bytes;
 use postroad_model::address::{Address, Options};
+use postroad_model::definition::Right;
 use postroad_model::id::{EventId, JoinKey, StoreKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
@@ -31,16 +32,7 @@ const RETRIED: &str = "dead-lettered after room was made";
 /// Whether a refusal ends the link of a sender that gets no other answer: it is for a right, for space or
 /// for a bad topic, so the sender keeps the message. All others mean that the address does not resolve.
 const fn ends_the_link(code: Code) -> bool {
-    matches!(
-        code,
-        Code::NotAuthorized
-            | Code::QueueFull
-            | Code::ChannelFull
-            | Code::JoinSpoolFull
-            | Code::DiskFull
-            | Code::LimitReached
-            | Code::BadTopic
-    )
+    code.is_for_room() || matches!(code, Code::NotAuthorized | Code::BadTopic)
 }
 
 /// Whether an event is a dead letter because its time was over.
@@ -71,8 +63,10 @@ impl Broker {
             Some(entry) => self.storage.state.known_as(store, &entry.event),
             None => source.name.clone(),
         };
-        let component = format!("{}:{known_as}", if source.is_queue() { "queue" } else { "channel" });
-        let named_object = self.storage.state.object_behind(store).map(|(object, _)| object.name.clone());
+        let object = self.storage.state.object_behind(store).map(|(object, _)| object);
+        let component =
+            object.map_or_else(|| format!("queue:{known_as}"), |object| object.component(&known_as));
+        let named_object = object.map(|object| object.name.clone());
         let target = self.storage.state.dead_letter_target(&queue.settings.redelivery, &known_as);
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations: None };
         if self.dead_letter_copy(key, id, &target, &cause) {
@@ -96,7 +90,7 @@ impl Broker {
         let named_object = Some(state.name.clone());
         let name = &self.storage.state.stores[store].name;
         let target = self.storage.state.dead_letter_target(&state.settings.redelivery, name);
-        let component = format!("channel:{name}");
+        let component = state.component(name);
         let annotations = self.storage.state.added_at_reader(key, id).map(|added| added.section.clone());
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations };
         if self.dead_letter_copy(store, id, &target, &cause) {
@@ -298,6 +292,14 @@ impl Broker {
     ) -> bool {
         if ends_the_link(refusal.code) || address.len() > MAX_ADDRESS {
             return false;
+        }
+        // The size is looked at behind the right. Any other refusal may have come before it.
+        let subject = self.storage.state.subject_written(address, message.to_kind);
+        if refusal.code != Code::MsgTooBig
+            && self.storage.state.check_right(self.user_of(conn), Right::Send, &subject).is_err()
+        {
+            // An answer to somebody who has left is dropped, and its link goes on.
+            return refusal.code == Code::TempGone;
         }
         let (dead_store, size) = (self.storage.dead_letter_queue(), message.message.len() as u64);
         let store = &self.storage.state.stores[dead_store];

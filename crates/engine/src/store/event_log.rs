@@ -2,15 +2,17 @@
 //! uses lies cold as a whole (ADR 0005).
 
 use crate::effect::Step;
-use crate::message::page::{Frozen, Leaf, Pages};
-use crate::store::event_page::EventPage;
+use crate::message::page::{Frozen, Growth, Leaf, Pages};
+use crate::store::event_page::{EventPage, append};
 use crate::table::missing;
-use postroad_model::id::{EventId, FlowKey};
+use postroad_model::id::{EventId, FlowKey, WallMs};
 use postroad_model::refusal::Code;
-use postroad_record::{PAGE as SLOTS, PageError, PagedEvent, StoredEvent, take_events};
+use postroad_record::{PAGE as SLOTS, PageError, PagedEvent, StoredEvent, first_event, take_events};
 use std::ops::{Index, IndexMut};
 
 const PAGE: u64 = SLOTS as u64;
+/// Bytes that an event takes in a hot page, without its extra facts.
+pub(crate) const SLOT: u64 = size_of::<Option<Entry>>() as u64;
 /// Hot pages of a store that are kept: where it is filled, where it is read, where it is acknowledged.
 const HOT_PAGES: usize = 4;
 /// Further ones at most, while many messages are under way.
@@ -75,12 +77,23 @@ impl EventLog {
         self.len
     }
 
-    /// Adds an event; its id must be above all that were added before.
+    /// Adds an event.
     pub(crate) fn push(&mut self, entry: Entry) {
         let id = entry.event.id;
         self.begin_page(id / PAGE);
         let is_new = self.pages.make(id / PAGE).put(index(id), entry);
         self.len += u64::from(is_new);
+    }
+
+    /// Adds an event whose id is above all others. A page that lies cold stays so: nobody is reading there.
+    pub(crate) fn append(&mut self, entry: Entry) {
+        match self.pages.leaf_mut(entry.event.id / PAGE).and_then(Leaf::if_cold_mut) {
+            Some(page) => {
+                append(page, &entry);
+                self.len += 1;
+            }
+            None => self.push(entry),
+        }
     }
 
     /// Adds a page of events that a checkpoint kept; their ids must be above all that were added before. The events, in
@@ -95,7 +108,7 @@ impl EventLog {
         let ascending = events.windows(2).all(|pair| pair[0].event.id < pair[1].event.id);
         let together = events.last().is_some_and(|paged| paged.event.id / PAGE == number);
         let durable = bytes.len() - rest.len();
-        let frozen = || Frozen { bytes: bytes[..durable].into(), durable, all_on_disk: true };
+        let frozen = || Frozen { bytes: bytes[..durable].into(), durable, all_on_disk: true, appended: 0 };
         if !ascending || !together || !self.pages.push(number, frozen) {
             return Err(PageError::MISPLACED);
         }
@@ -148,6 +161,14 @@ impl EventLog {
     #[must_use]
     pub(crate) fn first(&self) -> Option<&Entry> {
         self.first_from(0)
+    }
+
+    /// The id of the oldest event, and when it arrived. Cold pages stay cold.
+    pub(crate) fn oldest(&self) -> Option<(EventId, WallMs)> {
+        self.leaves().find_map(|leaf| match leaf.if_cold() {
+            Some(page) => first_event(&page.bytes),
+            None => leaf.peek(|page| page.from(0).next().map(|entry| (entry.event.id, entry.event.arrived))),
+        })
     }
 
     /// The events from an id on, in ascending order.
@@ -222,6 +243,24 @@ impl EventLog {
             .keep_hot(HOT_PAGES + usize::try_from(leaving / PAGE).map_or(0, |pages| pages.min(BUSY_PAGES)));
     }
 
+    /// Pages that become hot count there from now on.
+    pub(crate) fn count_in(&mut self, growth: Growth) {
+        self.pages.count_in(growth);
+    }
+
+    /// Bytes of the hot pages and of the cold ones, if the extra facts of an event take so many.
+    pub(crate) fn memory(&self, extra: u64) -> (u64, u64) {
+        self.pages.memory(|page| page.slots.capacity() as u64 * SLOT + u64::from(page.live) * extra)
+    }
+
+    /// Cools all pages.
+    pub(crate) fn cool_all(&mut self) {
+        if let Some(last) = self.pages.last().filter(|&last| self.is_empty_page(last)) {
+            self.pages.remove(last);
+        }
+        self.pages.cool_all();
+    }
+
     /// Cools pages that nobody uses.
     pub(crate) fn cool(&mut self) {
         self.pages.cool();
@@ -289,7 +328,10 @@ pub(crate) mod tests {
             let mut id = start;
             for gap in gaps {
                 id += gap;
-                log.push(entry(id, 4));
+                if id % 97 == 0 {
+                    log.cool_all();
+                }
+                log.append(entry(id, 4));
                 model.insert(id, ());
             }
             for at in removals {
@@ -299,6 +341,8 @@ pub(crate) mod tests {
                 prop_assert!(log.get(id).is_none());
             }
             prop_assert_eq!(log.len(), model.len() as u64);
+            log.cool_all();
+            prop_assert_eq!(log.oldest().map(|(id, _)| id), model.keys().next().copied());
             let mut ids = Vec::new();
             log.for_each(|e| ids.push(e.event.id));
             prop_assert_eq!(&ids, &model.keys().copied().collect::<Vec<_>>());

@@ -133,39 +133,66 @@ impl Hold {
     }
 }
 
+/// Bytes that may be appended to any cold page before it is packed anew.
+const APPENDED: usize = 1_024;
+
+/// Adds an event to a page that stays cold. The page is packed anew whenever it has doubled.
+pub(crate) fn append(page: &mut Frozen, entry: &Entry) {
+    let (mut bytes, added) = (std::mem::take(&mut page.bytes).into_vec(), pack(&[entry]).bytes);
+    bytes.reserve_exact(added.len());
+    bytes.extend_from_slice(&added);
+    page.bytes = bytes.into_boxed_slice();
+    page.appended += added.len();
+    if page.appended > APPENDED.max(page.durable) {
+        *page = pack(&EventPage::thaw(page).from(0).collect::<Vec<_>>());
+    }
+}
+
+fn pack(entries: &[&Entry]) -> Frozen {
+    let mut bytes = Vec::with_capacity(128);
+    put_entries(entries, &mut bytes);
+    let durable = bytes.len();
+    put_column(entries.iter().map(|entry| u64::from(entry.on_disk)), &mut bytes);
+    put_column(entries.iter().map(|entry| entry.after.0), &mut bytes);
+    put_column(entries.iter().map(|entry| entry.hold.to_numbers().0), &mut bytes);
+    put_column(entries.iter().map(|entry| entry.hold.to_numbers().1), &mut bytes);
+    let all_on_disk = entries.iter().all(|entry| entry.on_disk);
+    Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk, appended: 0 }
+}
+
+/// Takes the events that were packed together from the front.
+fn unpack(rest: &mut &[u8], page: &mut EventPage) {
+    // Invariant: these bytes were made by `pack`, or were read back with success before they were kept.
+    let events = take_events(rest).expect("a frozen page reads back");
+    let count = events.len();
+    // A page of a checkpoint ends with the durable columns: then every event is as it was restored.
+    let mut column = || take_column(rest, count);
+    let running = column().zip(column()).zip(column().zip(column()));
+    page.slots.reserve(count);
+    for (at, event) in events.into_iter().enumerate() {
+        let mut entry = Entry::restored(event);
+        if let Some(((on_disk, after), (kinds, values))) = &running {
+            entry.on_disk = on_disk[at] != 0;
+            entry.after = Step(after[at]);
+            entry.hold = Hold::of_numbers(kinds[at], values[at]);
+        }
+        let slot = entry.event.id % PAGE as u64;
+        #[allow(clippy::cast_possible_truncation)] // below PAGE
+        page.put(slot as usize, entry);
+    }
+}
+
 impl Freeze for EventPage {
     fn freeze(&self) -> Option<Frozen> {
-        let entries: Vec<&Entry> = self.slots.iter().flatten().collect();
-        let mut bytes = Vec::new();
-        put_entries(&entries, &mut bytes);
-        let durable = bytes.len();
-        put_column(entries.iter().map(|entry| u64::from(entry.on_disk)), &mut bytes);
-        put_column(entries.iter().map(|entry| entry.after.0), &mut bytes);
-        put_column(entries.iter().map(|entry| entry.hold.to_numbers().0), &mut bytes);
-        put_column(entries.iter().map(|entry| entry.hold.to_numbers().1), &mut bytes);
-        let all_on_disk = entries.iter().all(|entry| entry.on_disk);
-        Some(Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk })
+        Some(pack(&self.slots.iter().flatten().collect::<Vec<_>>()))
     }
 
     fn thaw(frozen: &Frozen) -> Self {
-        let mut rest = &*frozen.bytes;
-        // Invariant: these bytes were made by `freeze`, or were read back with success before they were kept.
-        let events = take_events(&mut rest).expect("a frozen page reads back");
-        let count = events.len();
-        // A page of a checkpoint ends with the durable columns: then every event is as it was restored.
-        let mut column = || take_column(&mut rest, count);
-        let running = column().zip(column()).zip(column().zip(column()));
-        let mut page = Self { slots: Vec::with_capacity(count), ..Self::default() };
-        for (at, event) in events.into_iter().enumerate() {
-            let mut entry = Entry::restored(event);
-            if let Some(((on_disk, after), (kinds, values))) = &running {
-                entry.on_disk = on_disk[at] != 0;
-                entry.after = Step(after[at]);
-                entry.hold = Hold::of_numbers(kinds[at], values[at]);
-            }
-            let slot = entry.event.id % PAGE as u64;
-            #[allow(clippy::cast_possible_truncation)] // below PAGE
-            page.put(slot as usize, entry);
+        let (mut packed, mut appended) = frozen.bytes.split_at(frozen.bytes.len() - frozen.appended);
+        let mut page = Self::default();
+        unpack(&mut packed, &mut page);
+        while !appended.is_empty() {
+            unpack(&mut appended, &mut page);
         }
         page
     }

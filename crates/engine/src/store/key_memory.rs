@@ -1,12 +1,15 @@
 //! A limit for the message-ids and publish keys that stores remember. Publishers choose them, and they stay in memory when
 //! their messages lie on disk or are gone.
 
+use crate::client::publish::Facts;
+use crate::state::State;
 use crate::store::Store;
 use crate::store::stores::Stores;
+use crate::view::View;
 use crate::work::Now;
-use postroad_model::message::Incoming;
+use postroad_model::id::BodyId;
+use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::PublisherDedupe;
 use std::cell::Cell;
 
 /// Bytes that an entry of a map takes besides its text.
@@ -28,14 +31,25 @@ pub(crate) struct KeyMemory {
     sent: Cell<u64>,
 }
 
+impl State {
+    /// Refuses an event with a new value of a publish key, while the limit is reached. One that replaces others adds nothing.
+    pub(crate) fn check_keys(&self, store: &Store, message: &Message, facts: &Facts) -> Result<(), Refusal> {
+        self.key_memory.check(store, message, self.settings.memory).or_else(|refusal| {
+            let event = &self.event(store.next_id, BodyId(0), facts, None);
+            let values = store.publish_key_values(&View { message, event });
+            if values.chunks(1).any(|value| store.replaced_by(value).is_empty()) {
+                Err(refusal)
+            } else {
+                Ok(())
+            }
+        })
+    }
+}
+
 impl KeyMemory {
-    /// Refuses a message of which its store would remember something, while the limit is reached.
-    pub(crate) fn check(&self, store: &Store, message: &Incoming, memory: u64) -> Result<(), Refusal> {
-        let has_id = message.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId;
-        if !has_id && !store.has_publish_keys() {
-            return Ok(());
-        }
-        self.sent.set(self.sent.get() + 2 * (ENTRY + u64::from(message.message.selectable_bytes())));
+    /// Counts a message of which its store remembers something, and refuses it while the limit is reached.
+    pub(crate) fn check(&self, store: &Store, message: &Message, memory: u64) -> Result<(), Refusal> {
+        self.sent.set(self.sent.get() + 2 * (ENTRY + u64::from(message.selectable_bytes())));
         if self.counted <= memory.max(LEAST) {
             return Ok(());
         }

@@ -6,6 +6,7 @@ pub(crate) mod copies;
 pub(crate) mod dead_letter;
 pub(crate) mod event_log;
 pub(crate) mod event_page;
+pub(crate) mod index_memory;
 pub(crate) mod job;
 pub(crate) mod key_memory;
 pub(crate) mod keys;
@@ -25,6 +26,7 @@ use crate::queue::Queue;
 use crate::state::apply::first_id;
 use crate::store::copies::Copies;
 use crate::store::event_log::{Entry, EventLog, Hold};
+use crate::store::index_memory::Weight;
 use crate::store::keys::Keys;
 use crate::store::lifetimes::Lifetimes;
 use crate::store::message_ids::MessageIds;
@@ -33,6 +35,7 @@ use crate::store::schedule::Schedule;
 use crate::store::sent_marks::SentMarks;
 use crate::store::temporary::Temporary;
 use crate::topic::{RETAINED, TOPICS};
+use crate::work::Task;
 use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};
@@ -82,6 +85,8 @@ pub(crate) struct Store {
     pub deleted: bool,
     /// Its events.
     pub log: EventLog,
+    /// The memory that each of them takes.
+    pub weight: Weight,
     /// The id of the next event.
     pub next_id: EventId,
     /// The id behind the newest event that was ever on disk.
@@ -140,8 +145,8 @@ pub(crate) struct Store {
     pub archives_out: BTreeSet<JoinKey>,
     /// Joins that are blocked and let the publishers wait (`on_block`).
     pub held_up_by: BTreeSet<JoinKey>,
-    /// Joins that wait for room here.
-    pub waiting: BTreeSet<JoinKey>,
+    /// Joins and subscriptions that wait for room here.
+    pub waiting: BTreeSet<Task>,
     /// Links that send to it.
     pub producers: BTreeSet<ProducerKey>,
     /// Consumers and browsers.
@@ -208,6 +213,7 @@ impl Store {
             temporary: None,
             deleted: false,
             log: EventLog::default(),
+            weight: Weight::default(),
             next_id: first,
             durable_next: first,
             reserved_below: 0,

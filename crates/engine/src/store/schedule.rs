@@ -187,22 +187,25 @@ impl Broker {
     }
 
     fn store_due(&mut self, key: StoreKey, number: u64, scheduled: Scheduled) -> bool {
-        let store = &self.storage.state.stores[key];
+        let target = self
+            .storage
+            .latest_place(key, scheduled.event.extra.as_ref().and_then(|extra| extra.topic.as_deref()));
+        let store = &self.storage.state.stores[target];
         if store.has_publish_keys() && !self.read_due(key) {
             return false;
         }
         let Scheduled { event, on_disk, .. } = scheduled;
-        let store = &self.storage.state.stores[key];
+        let store = &self.storage.state.stores[target];
         let needed = self.storage.state.is_needed(store);
         let extra = event.extra.map(|extra| extra_when_due(store, *extra)).filter(|extra| !extra.is_empty());
         // Its message must not go between the two records.
         self.storage.state.bodies.hold(event.body, false);
         self.storage.unschedule(key, &[number], Unscheduling::Due);
         if needed {
-            self.storage.prove_identity(key);
+            self.storage.prove_identity(target);
             let (durable, priority, expires) = (event.durable, event.priority, event.expires);
             let facts = Facts { durable, priority, expires, stays_on_disk: on_disk };
-            self.store_event(key, event.body, &facts, extra.map(Box::new));
+            self.store_event(target, event.body, &facts, extra.map(Box::new));
         }
         self.storage.state.bodies.release(event.body, false);
         true

@@ -2,6 +2,7 @@
 //! numbers behind that nobody has: each takes a pointer, and nothing once there are millions, which only damage could name
 //! out of turn.
 
+use crate::message::page::Growth;
 use crate::store::Store;
 use crate::table::missing;
 use postroad_model::id::{EventId, StoreKey, StoreUid};
@@ -25,6 +26,8 @@ pub(crate) struct Stores {
     of_first_use: usize,
     /// One above the highest number that a store ever had.
     end: u32,
+    /// The growth of their indexes.
+    pub(crate) growth: Growth,
 }
 
 impl Stores {
@@ -49,7 +52,8 @@ impl Stores {
     }
 
     /// Puts a store in the place of its number.
-    pub(crate) fn insert(&mut self, store: Store) {
+    pub(crate) fn insert(&mut self, mut store: Store) {
+        store.log.count_in(self.growth.clone());
         let (key, at) = (store.key, store.key.0 as usize);
         self.end = self.end.max(key.0.saturating_add(1));
         self.of_first_use += usize::from(store.made_by == MadeBy::FirstUse);

@@ -12,12 +12,12 @@ fn settings_of(broker: &Broker, link: &str) -> LinkSettings {
     (*broker.engine.broker.storage.state.links.named(link).unwrap().settings).clone()
 }
 
-fn enable(broker: &mut Broker, link: &str, enabled: bool) {
+pub(super) fn enable(broker: &mut Broker, link: &str, enabled: bool) {
     let settings = LinkSettings { enabled, ..settings_of(broker, link) };
     define(broker, link, Definition::Link(Box::new(settings)));
 }
 
-fn pass(net: &mut Network, seconds: u64) {
+pub(super) fn pass(net: &mut Network, seconds: u64) {
     for _ in 0..seconds {
         net.wait(1_000);
         net.settle();

@@ -185,6 +185,7 @@ fn publish(
 
 fn spec(source: &str, how: u8) -> ConsumerSpec {
     ConsumerSpec {
+        skips_retained: false,
         source: ConsumerSource::Address(Address::parse(source, None).unwrap()),
         selector: (how & 3 == 3).then(|| "k = 1 OR k = 2".to_owned()),
         no_local: false,

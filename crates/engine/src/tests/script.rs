@@ -22,6 +22,7 @@
 //! topic NAME topic_string=a/b publish=disabled      stream NAME topic_string=xyz      subscription NAME topic=a/# to=q
 //! command q Publish Topic=a RegOpt=Local data=1 reply=r v1     a message that a queued program puts on the queue of a stream
 //! purge c [1..3] [filter="..."]           purge c::d ...             delete c [cascade] [force], c::d, a->b [drain]
+//! retry [STUCK]                           all dead letters go back; so many can't
 //! pause a->b       resume a->b            alter a->b filter="..."
 //! sync off|on|N    crash    restart [checkpoint]       wait MS     disk full|free
 //! LINE => CODE                            the line must be refused with this code
@@ -31,7 +32,7 @@
 
 use super::broker::{Broker, Fate};
 use super::{Draft, body_text};
-use crate::admin::{Request, Response, Selection, StoreKind};
+use crate::admin::{Request, Resend, Response, Selection, StoreKind};
 use crate::command::{CloseMode, ConsumerSource, ConsumerSpec, IfOther, Leftover, Settlement, TxnEnd};
 use crate::{Command, ConnId, LinkNo, ProducerTarget};
 use postroad_amqp_codec::Value;
@@ -137,6 +138,7 @@ fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
         }
         "stored" | "owed" => expect_listed(broker, verb, &rest, at),
         "view" => expect_view(broker, &rest, at),
+        "retry" => retry(broker, &rest, at),
         "purge" => purge(broker, &rest),
         "delete" => delete(broker, &rest),
         "pause" | "resume" | "alter" => change_join(broker, verb, &rest),
@@ -145,6 +147,13 @@ fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
             Ok(())
         }
     }
+}
+
+fn retry(broker: &mut Broker, rest: &[&str], at: &str) -> Done {
+    let request = Request::Resend { queue: "DLQ".into(), selection: Selection::default(), to: Resend::Retry };
+    let Response::Resent { stuck, .. } = broker.ask(request)? else { panic!("{at}") };
+    assert_eq!(stuck.len().to_string(), *rest.first().unwrap_or(&"0"), "{at}\n{stuck:?}");
+    Ok(())
 }
 
 fn happen(broker: &mut Broker, verb: &str, rest: &[&str], at: &str) {
@@ -312,6 +321,7 @@ fn drafts(word: &str) -> Vec<Draft> {
 fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
     let (name, address) = (rest[0], Address::parse(rest[1], None).unwrap());
     let spec = ConsumerSpec {
+        skips_retained: false,
         source: ConsumerSource::Address(address),
         selector: option(rest, "selector").map(str::to_owned),
         no_local: rest.contains(&"no_local"),

@@ -395,3 +395,68 @@ fn retained_publications_have_a_limit_and_leave_room_for_links() {
     let state = &broker.engine.broker.storage.state;
     assert_eq!(state.topics.remembered, 0, "all of it was counted off");
 }
+
+#[test]
+fn retained_publications_pass_selectors_and_leave_named_objects_alone() {
+    check(
+        "channel c
+         object c::w type=shared
+         publish c 1 2{retain,color=B}
+         publish topic://d 3{retain,color=R}
+         consume W c::w
+         got W = 1 2
+         consume A topic://# selector=\"color = 'R'\"
+         publish topic://d 4{color=R}
+         got A = 3 4",
+    );
+}
+
+#[test]
+fn a_topic_that_gets_its_channel_later_keeps_what_is_retained_or_delayed() {
+    super::script::check_with(
+        postroad_model::settings::BrokerSettings {
+            auto_create_channels: vec!["#".into()],
+            ..Broker::settings()
+        },
+        "publish topic://t 1{retain} 2{delay=100}
+         publish topic://u 3{delay=100}
+         publish topic://t x{retain,delay=100} => NOT_SUPPORTED
+         consume A topic://t durable=S conn=X
+         consume B topic://u
+         got A = 1
+         ack A 1
+         detach A
+         wait 100
+         got B = 3
+         consume A topic://t durable=S conn=X
+         got A = 2",
+    );
+}
+
+#[test]
+fn publications_keep_their_order_whether_they_skip_the_log_or_not() {
+    let mut broker = check("consume A topic://t/# durable=S conn=X\ndetach A\npublish topic://t 1 2");
+    let state = broker.engine.state();
+    assert_eq!(state.stores[state.topics.log.unwrap()].counters.stored_total, 0);
+    continue_with(
+        &mut broker,
+        "begin T
+         publish topic://t 3 txn=T
+         commit T
+         publish topic://t 4
+         crash
+         publish topic://t 5
+         restart checkpoint
+         publish topic://t 6
+         consume A topic://t/# durable=S conn=X
+         got A = 1..6",
+    );
+}
+
+#[test]
+fn a_subscription_with_wildcards_expires_as_its_terminus_says() {
+    let attach = "consume A topic://t/# durable=S conn=X expiry=link-detach";
+    for end in ["cut X", "expire A"] {
+        check(&format!("{attach}\n{end}\npublish topic://t 1\n{attach}\ngot A ="));
+    }
+}

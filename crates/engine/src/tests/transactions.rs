@@ -399,3 +399,16 @@ fn open_transactions_have_a_limit_together() {
         "each is counted until its transaction ends"
     );
 }
+
+#[test]
+fn a_send_that_crosses_the_deletion_of_its_queue_spoils_the_commit() {
+    let mut broker = check("queue debit\nqueue credit\nbegin T\npublish debit 1 txn=T");
+    let address = postroad_model::address::Address::parse("credit", None).unwrap();
+    let producer = broker.producer("pub", crate::ProducerTarget::Address(address)).unwrap();
+    let key = broker.producers[&producer].key;
+    continue_with(&mut broker, "delete credit force");
+    broker.producers.get_mut(&producer).unwrap().key = key;
+    broker.within = broker.txns["T"].number;
+    broker.publish(&producer, super::Draft::new("1").incoming());
+    continue_with(&mut broker, "commit T => TXN_ROLLED_BACK\nstored debit =");
+}

@@ -13,7 +13,7 @@ use crate::topic::settings::before_wildcards;
 use crate::work::Task;
 use postroad_model::definition::{Crossing, DestinationKind};
 use postroad_model::id::StoreKey;
-use postroad_network::{Key, Value, Wanted};
+use postroad_network::{Key, Network, Value, Wanted};
 use postroad_record::{MadeBy, StoredEvent};
 use postroad_topics::Streams;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,15 @@ pub(crate) struct Abroad {
     told: BTreeMap<Arc<str>, BTreeSet<String>>,
     /// For which filters each name was told, and whether these have durable subscriptions.
     names: BTreeMap<String, BTreeMap<Arc<str>, bool>>,
+}
+
+/// The subscriptions of a filter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Interest {
+    None,
+    Volatile,
+    /// At least one is durable.
+    Durable,
 }
 
 impl Abroad {
@@ -74,8 +83,8 @@ impl Abroad {
     }
 
     /// Says otherwise what is wanted of a filter; the names of which others are to be told something new.
-    fn tell(&mut self, filter: &Arc<str>, wanted: Option<bool>) -> BTreeSet<String> {
-        let names = wanted.map_or_else(BTreeSet::new, |_| self.streams.told(filter));
+    fn tell(&mut self, filter: &Arc<str>, wanted: Interest) -> BTreeSet<String> {
+        let names = if wanted == Interest::None { BTreeSet::new() } else { self.streams.told(filter) };
         let before = self.told.remove(filter).unwrap_or_default();
         for name in before.difference(&names) {
             if let Some(filters) = self.names.get_mut(name) {
@@ -83,7 +92,10 @@ impl Abroad {
             }
         }
         for name in &names {
-            self.names.entry(name.clone()).or_default().insert(Arc::clone(filter), wanted == Some(true));
+            self.names
+                .entry(name.clone())
+                .or_default()
+                .insert(Arc::clone(filter), wanted == Interest::Durable);
         }
         let touched = before.union(&names).cloned().collect();
         if !names.is_empty() {
@@ -170,10 +182,47 @@ impl State {
         abroad.due.extend(channels);
     }
 
+    /// Whether a name is a plain topic, with subscribers here or at a linked broker.
+    pub(crate) fn is_network_topic(&self, name: &str) -> bool {
+        let is_plain =
+            self.channels.get(name).is_none_or(|key| self.stores[*key].made_by == MadeBy::FirstUse);
+        let is_wanted = |network: &Network| network.is_wanted(&Key::Topic(self.topics.abroad.outward(name)));
+        is_plain
+            && (self.topics.abroad.told.contains_key(name)
+                || self.links.network.as_ref().is_some_and(is_wanted))
+    }
+
+    /// The warning for an operator who has defined a channel for such a topic.
+    pub(crate) fn closed_warning(&self, name: &str) -> Option<String> {
+        (!self.is_switched_on(&self.stores[self.channels[name]])).then(|| {
+            format!(
+                "'{name}' is a topic of linked brokers, and their publications don't reach a defined channel: join it, or set can_send \
+                 there and can_receive here"
+            )
+        })
+    }
+
+    /// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.
+    pub(crate) fn warn_if_closed(&mut self, key: StoreKey) {
+        let store = &self.stores[key];
+        if store.is_queue() || store.made_by == MadeBy::FirstUse || self.links.table.is_empty() {
+            return;
+        }
+        let is_meant =
+            self.is_switched_on(store) || !store.came_from.is_empty() || !self.goes_abroad(&store.name);
+        if !is_meant && self.topics.closed.insert(key) {
+            tracing::warn!(
+                channel = %store.name,
+                "a client subscribes to a topic that is a defined channel: publications of linked brokers reach it only by a join, or \
+                 with can_send there and can_receive here"
+            );
+        }
+    }
+
     /// Whether subscribers here want publications of other brokers, and whether one of them is durable.
-    fn wants_from_abroad(&self, filter: &str) -> Option<bool> {
+    fn wants_from_abroad(&self, filter: &str) -> Interest {
         if !self.goes_abroad(before_wildcards(filter)) {
-            return None;
+            return Interest::None;
         }
         let (all, durable) = self.topics.abroad.subscriptions.get(filter).copied().unwrap_or_default();
         let channel = self.channels.get(filter).and_then(|key| self.store(*key));
@@ -181,17 +230,21 @@ impl State {
         let readers = channel.and_then(|store| Some((&store.channel()?.readers, store.joins_out.len())));
         let read = readers.is_some_and(|(readers, joins)| readers.all.len() > joins);
         let kept = readers.is_some_and(|(readers, _)| readers.objects > 0);
-        (all > 0 || read).then_some(durable > 0 || kept)
+        match (all > 0 || read, durable > 0 || kept) {
+            (false, _) => Interest::None,
+            (true, false) => Interest::Volatile,
+            (true, true) => Interest::Durable,
+        }
     }
 
-    /// Whether a publication goes to the neighbour of a join; `None` for a join of a channel.
-    pub(crate) fn passes_topics(&self, join: &Join, event: &StoredEvent) -> Option<bool> {
-        self.store(join.source).filter(|store| store.is_hidden)?;
-        let extra = event.extra.as_ref()?;
-        let topic = extra.topic.as_ref()?;
-        let is_wanted =
-            !extra.is_local && self.topics.filters.has(topic, &join.reader) && self.goes_abroad(topic);
-        Some(is_wanted && join.interested.as_ref().is_none_or(|to| self.lets_topic_pass(to, topic)))
+    /// Whether a publication goes to the neighbour of a join that reads `$topics`.
+    pub(crate) fn passes_topics(&self, join: &Join, event: &StoredEvent) -> bool {
+        let may_leave = event.extra.as_ref().filter(|extra| !extra.is_local);
+        may_leave.and_then(|extra| extra.topic.as_ref()).is_some_and(|topic| {
+            self.topics.filters.has(topic, &join.reader)
+                && self.goes_abroad(topic)
+                && join.interested.as_ref().is_none_or(|to| self.lets_topic_pass(to, topic))
+        })
     }
 
     /// Whether a publication may go to a neighbour. Its subscribers' filters may match more than the links let through.

@@ -2,6 +2,7 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
+use crate::channel::named_object::Object;
 use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::join::forward::PATH_LENGTH;
@@ -9,11 +10,12 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
+use crate::store::event_log::Entry;
 use crate::work::Task;
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Form;
-use postroad_model::id::{BodyId, EventId, ObjectKey};
+use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::TopicReader;
@@ -30,38 +32,23 @@ impl Broker {
     /// Puts an event of `$topics` into the queue that its reader fills. False if nothing can take it now: the reader stays
     /// before it.
     pub(crate) fn put_into(&mut self, key: ReaderKey, id: EventId) -> bool {
-        let Some(reader) = self.storage.state.readers.get(key) else { return true };
-        let Some(object) = reader.who.object().and_then(|object| self.storage.state.objects.get(&object))
-        else {
-            return true;
-        };
-        let (log, object_key, durable) = (reader.store, object.key, object.settings.persistent);
-        let Some(topics) = object.settings.topics.clone() else { return true };
-        let Some(entry) = self.storage.state.store(log).and_then(|store| store.log.get(id)) else {
-            return true;
-        };
-        let (event, on_disk) = (entry.event.clone(), entry.on_disk);
-        if !self.deliver(object_key, &topics, &event) {
-            let now = self.storage.state.now.mono;
-            self.storage.work.wake_at(now.saturating_add(RETRY_MS), Task::Feed(key));
+        let state = &self.storage.state;
+        let (object, topics) = state.subscription_of(key);
+        // What an earlier reader did with the event may have removed it.
+        let Some(entry) = state.stores[object.store].log.get(id) else { return true };
+        let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
+        if !self.deliver_or_wait(key, object, &topics.clone(), &entry.event.clone()) {
             return false;
         }
-        if self.storage.state.objects.contains_key(&object_key) {
-            let moved = Record::ObjectMoved { object: object_key, low: id + 1, done: Vec::new() };
-            self.storage.record(moved, durable && on_disk);
+        if self.storage.state.objects.contains_key(&object) {
+            self.storage.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
         }
         true
     }
 
     /// Puts an event of `$topics` into a queue, where a reader could not at first.
     pub(crate) fn put_or_wait(&mut self, key: ReaderKey, id: EventId) {
-        if !self
-            .storage
-            .state
-            .readers
-            .get(key)
-            .is_some_and(|reader| self.storage.state.is_here(reader.store, id))
-        {
+        if !self.storage.state.is_here(self.storage.state.readers[key].store, id) {
             self.storage.fall_behind(key, id);
             self.storage.work.schedule(Task::Feed(key));
         } else if !self.put_into(key, id) {
@@ -71,66 +58,82 @@ impl Broker {
 
     /// A subscription is to get what is retained of its topics, before anything newer; how many that are.
     pub(crate) fn deliver_retained(&mut self, key: ObjectKey) -> usize {
-        let object = self.storage.state.objects.get(&key);
-        let Some(topics) = object.and_then(|object| object.settings.topics.clone()) else { return 0 };
-        let mut ids: Vec<EventId> = self.storage.state.retained_for(&topics).collect();
+        let state = &mut self.storage.state;
+        let reader = state.objects[&key].reader;
+        let mut ids: Vec<EventId> = state.retained_for(state.subscription_of(reader).1).collect();
         ids.sort_unstable();
-        let count = ids.len();
-        let reader = self.storage.state.objects.get(&key).map(|object| object.reader);
-        if let Some(reader) = reader {
-            if let Some(state) = self.storage.state.readers.get_mut(reader) {
-                state.retained.extend(ids);
-            }
-            self.storage.work.schedule(Task::Feed(reader));
-        }
-        count
+        state.readers[reader].retained.extend(&ids);
+        self.storage.work.schedule(Task::Feed(reader));
+        ids.len()
     }
 
     /// Puts the retained publications into its queue for which a reader was asked; false if it has to wait.
     pub(crate) fn put_retained(&mut self, key: ReaderKey) -> bool {
-        let Some(log) = self.storage.state.topics.retained else { return true };
-        while let Some(reader) = self.storage.state.readers.get(key) {
-            let (Some(&id), Some(object)) = (reader.retained.front(), reader.who.object()) else {
-                return true;
-            };
+        // A delivery ends a subscription whose time is over, or whose queue is gone.
+        while let Some(&id) = self.storage.state.readers.get(key).and_then(|reader| reader.retained.front()) {
+            // Invariant: the ids come from that channel, which is never deleted.
+            let log = self.storage.state.topics.retained.expect("retained publications have a channel");
             if !self.load_or_wait(log, id, Task::Feed(key)) {
                 return false;
             }
-            let event = self
-                .storage
-                .state
-                .store(log)
-                .and_then(|log| log.log.get(id))
-                .map(|entry| entry.event.clone());
-            let topics =
-                self.storage.state.objects.get(&object).and_then(|object| object.settings.topics.clone());
-            if let (Some(topics), Some(event)) = (topics, event)
-                && !self.deliver(object, &topics, &event)
-            {
-                let now = self.storage.state.now.mono;
-                self.storage.work.wake_at(now.saturating_add(RETRY_MS), Task::Feed(key));
+            if !self.put_one_retained(key, log, id) {
                 return false;
             }
             if let Some(reader) = self.storage.state.readers.get_mut(key) {
                 reader.retained.pop_front();
             }
+            if self.storage.state.bodies.is_turn_over() || self.storage.work.is_step_long() {
+                self.storage.work.schedule(Task::Feed(key));
+                return false;
+            }
         }
         true
     }
 
+    fn put_one_retained(&mut self, key: ReaderKey, log: StoreKey, id: EventId) -> bool {
+        let state = &self.storage.state;
+        // A newer one may have replaced it.
+        let entry = state.stores[log].log.get(id).filter(|entry| state.reader_wants(key, &entry.event));
+        let Some(Entry { event, after, on_disk, .. }) = entry.cloned() else { return true };
+        let (object, topics) = state.subscription_of(key);
+        let Some(queue) = state.readers[key].backlog else {
+            return self.deliver_or_wait(key, object.key, &topics.clone(), &event);
+        };
+        self.storage.copy_into(queue, event, after, on_disk && object.settings.persistent);
+        true
+    }
+
+    /// Delivers a publication. False if its reader has to try again later.
+    fn deliver_or_wait(
+        &mut self,
+        key: ReaderKey,
+        object: ObjectKey,
+        topics: &TopicReader,
+        event: &StoredEvent,
+    ) -> bool {
+        if self.storage.state.index_memory.is_full()
+            && let Ok(placed) = self.storage.queue_to_fill(&topics.to)
+            && self.storage.waits_for_memory(key, placed.store)
+        {
+            return false;
+        }
+        let delivered = self.deliver(object, topics, event);
+        if !delivered {
+            self.storage.work.wake_at(self.storage.state.now.mono.saturating_add(RETRY_MS), Task::Feed(key));
+        }
+        delivered
+    }
+
     /// Puts a publication into the queue of a subscription, or makes it a dead letter. False if neither has room.
     fn deliver(&mut self, object: ObjectKey, topics: &TopicReader, event: &StoredEvent) -> bool {
-        let is_over = topics.until != 0 && topics.until <= self.storage.state.now.wall;
-        let refusal = match self.put_publication(topics, event) {
-            _ if is_over => return self.end_queued(object, "its time is over"),
-            Ok(()) => return true,
-            Err(refusal) => refusal,
-        };
+        if topics.until != 0 && topics.until <= self.storage.state.now.wall {
+            return self.end_queued(object, "its time is over");
+        }
+        let Err(refusal) = self.put_publication(topics, event) else { return true };
         if matches!(refusal.code, Code::TempGone) {
             return self.end_queued(object, "its temporary queue is gone");
         }
-        let name =
-            self.storage.state.objects.get(&object).map_or_else(String::new, |object| object.name.clone());
+        let name = self.storage.state.objects[&object].name.clone();
         let cause = Cause {
             code: refusal.code,
             text: refusal.message,
@@ -143,9 +146,8 @@ impl Broker {
     }
 
     fn end_queued(&mut self, object: ObjectKey, reason: &str) -> bool {
-        if let Some(object) = self.storage.state.objects.get(&object) {
-            tracing::info!(subscription = %object.name, reason, "a queued program's subscription ends");
-        }
+        let subscription = &self.storage.state.objects[&object].name;
+        tracing::info!(%subscription, reason, "a queued program's subscription ends");
         self.delete_object_now(object);
         true
     }
@@ -201,6 +203,13 @@ impl Storage {
 }
 
 impl State {
+    /// The subscription of a reader of `$topics` that is no join.
+    fn subscription_of(&self, key: ReaderKey) -> (&Object, &TopicReader) {
+        // Invariant: such a reader is made with a named object that has these settings.
+        let object = &self.objects[&self.readers[key].who.object().expect("the reader is a named object's")];
+        (object, object.settings.topics.as_deref().expect("the object subscribes to topics"))
+    }
+
     /// Refuses a subscription into a topic. Its queue need not exist yet.
     pub(crate) fn check_no_topic(&self, to: &str) -> Result<(), Refusal> {
         match self.subject_of(&Address::parse(to, Some(Kind::Queue))?, Intent::Put) {

@@ -3,6 +3,8 @@
 //! For each neighbour that leads to some there is a join from `$topics` here to `$topics` there, with the filters of all of them.
 //! So lost connections, order and duplicates are the join's business. The network's table forgets a broker that is away, and is empty
 //! after a start. So the filters of durable subscriptions are on disk here, until their own broker says that they have ended.
+//! A broker that is gone for good says nothing. So each broker tells for whom it keeps filters, and a way ends when the next
+//! broker on it has given up: that begins where the link is deleted.
 
 use crate::engine::Engine;
 use crate::link::interest::INTEREST_JOIN;
@@ -14,7 +16,7 @@ use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
 use postroad_model::settings::JoinSettings;
-use postroad_network::Key;
+use postroad_network::{Key, Value, Wanted};
 use postroad_record::{MadeBy, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,6 +40,9 @@ pub(crate) struct Distant {
     due: BTreeSet<Arc<str>>,
     undecided: BTreeSet<Arc<str>>,
     all_due: bool,
+    /// How many durable ways lead to each broker, and the brokers of which others have not been told that.
+    awaited: BTreeMap<String, u32>,
+    untold: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +69,18 @@ impl Distant {
     /// A broker said something new about a filter.
     pub(crate) fn look_at(&mut self, filter: Arc<str>) {
         self.due.insert(filter);
+    }
+
+    /// Another broker has begun or ceased to keep publications for this one.
+    pub(crate) fn look_at_broker(&mut self, broker: &str) {
+        self.all_due |= self.awaited.contains_key(broker);
+    }
+
+    fn count_way(&mut self, broker: &str, begins: bool) {
+        let before = self.awaited.remove(broker).unwrap_or(0);
+        let count = if begins { before + 1 } else { before - 1 };
+        self.awaited.extend((count > 0).then(|| (broker.to_owned(), count)));
+        self.untold.extend((before == 0 || count == 0).then(|| broker.to_owned()));
     }
 
     /// Links have changed.
@@ -111,15 +128,13 @@ impl Engine {
             topics.distant.due.extend(told.chain(topics.distant.wanted.keys()).cloned());
         }
         let storage = self.storage();
-        if storage.state.disk_full {
-            return false;
-        }
         for _ in 0..FILTERS_PER_TURN {
-            let Some(filter) = storage.state.topics.distant.due.pop_first() else { return false };
+            let Some(filter) = storage.state.topics.distant.due.pop_first() else { break };
             Follower { storage, filter }.follow();
             storage.work.end_long_step();
         }
-        true
+        storage.state.tell_awaited();
+        !storage.state.topics.distant.due.is_empty()
     }
 
     fn review_topic_joins(&mut self) {
@@ -163,7 +178,17 @@ impl Follower<'_> {
             let way = (broker, via);
             match self.use_of(&way) {
                 Some(used) => used.replaced = None,
-                None => self.storage.record(record(&self.filter, way, true), durable),
+                None => {
+                    // Until the disk has room, the way is in memory. Each tick makes it anew.
+                    let waits = durable && self.storage.state.disk_full;
+                    self.storage
+                        .state
+                        .topics
+                        .distant
+                        .undecided
+                        .extend(waits.then(|| Arc::clone(&self.filter)));
+                    self.storage.record(record(&self.filter, way, true), durable && !waits);
+                }
             }
         }
     }
@@ -190,8 +215,8 @@ impl Follower<'_> {
         heard.into_iter().collect()
     }
 
-    fn fate(&mut self, way @ (broker, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
-        let links = &mut self.storage.state.links;
+    fn fate(&mut self, way @ (_, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
+        let links = &self.storage.state.links;
         match heard {
             _ if !links.may_lead_to(via) => Fate::Ends,
             Some(heard) if heard.durable != durable => Fate::Ends,
@@ -200,15 +225,23 @@ impl Follower<'_> {
             // While its link is down, publications come that others have sent this way only.
             Some(heard) if heard.via.is_none() || !links.is_connected(via) => Fate::Stays,
             Some(_) => self.fate_of_replaced(way),
-            None => match links
-                .network
-                .as_mut()
-                .and_then(|network| network.broker(broker).map(|id| network.is_complete(id)))
-            {
-                None => Fate::Stays,
-                Some(false) => Fate::Undecided,
-                Some(true) => Fate::Ends,
-            },
+            None => self.fate_of_unheard(way),
+        }
+    }
+
+    /// The table does not have the filter of a durable way. Its broker decides, or in its absence the neighbour.
+    fn fate_of_unheard(&mut self, (broker, via): &Way) -> Fate {
+        let Some(network) = self.storage.state.links.network.as_mut() else { return Fate::Stays };
+        let Some(decides) = network.broker(broker).or_else(|| network.broker(via)) else {
+            return Fate::Stays;
+        };
+        let awaiting = network.wanting(&Key::Awaited(broker.as_str().into()));
+        if awaiting.iter().any(|demand| demand.broker == decides) {
+            Fate::Stays
+        } else if network.is_complete(decides) {
+            Fate::Ends
+        } else {
+            Fate::Undecided
         }
     }
 
@@ -266,16 +299,31 @@ impl Storage {
 }
 
 impl State {
-    /// A way begins, durable or not, or ends (`None`).
-    pub(crate) fn apply_wanted(&mut self, filter: &str, way: &Way, durable: Option<bool>) {
-        let ways = self.topics.distant.wanted.entry(filter.into()).or_default();
-        let existed = ways.remove(way).is_some();
-        ways.extend(durable.map(|durable| (way.clone(), Use { durable, replaced: None })));
-        if ways.is_empty() {
-            self.topics.distant.wanted.remove(filter);
+    /// Tells the network for which brokers publications are kept here.
+    fn tell_awaited(&mut self) {
+        let Some(network) = self.links.network.as_mut() else { return };
+        let distant = &mut self.topics.distant;
+        for broker in std::mem::take(&mut distant.untold) {
+            let value = distant.awaited.contains_key(&broker).then(|| Value::Wanted(Wanted::new(0, [])));
+            network.set(Key::Awaited(broker.into()), value, self.now.mono);
         }
-        if existed != durable.is_some() {
-            self.file_wanted(filter, &way.1, !existed);
+    }
+
+    /// A way begins, durable or not, or ends.
+    pub(crate) fn apply_wanted(&mut self, filter: &str, way: &Way, wanted: bool, durable: bool) {
+        let distant = &mut self.topics.distant;
+        let ways = distant.wanted.entry(filter.into()).or_default();
+        let before = ways.remove(way);
+        ways.extend(wanted.then(|| (way.clone(), Use { durable, replaced: None })));
+        if ways.is_empty() {
+            distant.wanted.remove(filter);
+        }
+        let is_kept = wanted && durable;
+        if before.is_some_and(|used| used.durable) != is_kept {
+            distant.count_way(&way.0, is_kept);
+        }
+        if before.is_some() != wanted {
+            self.file_wanted(filter, &way.1, wanted);
         }
     }
 

@@ -4,11 +4,12 @@
 //! There is no tree in memory. A publication is stored in the channel of its topic, if there is one. If a subscription has a
 //! filter that matches, it is also stored in the channel `$topics`, in the same step. Each such subscription is a named object
 //! there whose reader puts what it wants into a queue: its own, or one that an operator or a queued program named. So a
-//! publisher makes nothing, and no subscriber can make a publish fail.
+//! publisher makes nothing, and waits for no subscriber.
 
 pub(crate) mod abroad;
 pub(crate) mod command;
 pub(crate) mod deliver;
+mod direct;
 mod distant;
 mod look;
 mod options;
@@ -24,6 +25,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::abroad::Abroad;
 use postroad_model::id::{EventId, StoreKey};
+use postroad_model::refusal::Refusal;
 use postroad_model::settings::{ChannelSettings, Retention, StoreType};
 use postroad_record::{MadeBy, StoreDefinition};
 use postroad_topics::Filters;
@@ -73,6 +75,8 @@ pub(crate) struct Topics {
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.
     unheard: BTreeSet<Arc<str>>,
+    /// Defined channels whose subscribers get nothing from linked brokers, as the log told.
+    closed: BTreeSet<StoreKey>,
 }
 
 impl Storage {
@@ -88,6 +92,17 @@ impl Storage {
             ..ChannelSettings::default()
         };
         self.state.topics.log.unwrap_or_else(|| self.make_hidden(TOPICS, settings))
+    }
+
+    /// The same for somebody who uses a topic. A full disk keeps no subscriber from its backlog.
+    ///
+    /// # Errors
+    /// `DISK_FULL`, if the channel has to be made.
+    pub(crate) fn topic_log_for(&mut self, topic: &str) -> Result<StoreKey, Refusal> {
+        if self.state.topics.log.is_none() {
+            self.state.check_disk(topic)?;
+        }
+        Ok(self.topic_log())
     }
 
     fn make_hidden(&mut self, name: &str, settings: ChannelSettings) -> StoreKey {

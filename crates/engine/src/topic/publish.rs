@@ -9,6 +9,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::origins::Verdict;
 use crate::topic::settings::TopicPlace;
+use postroad_model::definition::Noun;
 use postroad_model::id::{BodyId, EventId, Origin, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, MadeBy, Record, StoredEvent};
@@ -31,8 +32,11 @@ impl Broker {
         extra: Extra,
         retain: bool,
     ) -> Result<(), Refusal> {
-        let TopicPlace { name, max_expiry } = self.storage.state.topic_to_publish(topic)?;
+        let TopicPlace { name, max_expiry, .. } = self.storage.state.topic_to_publish(topic)?;
         let facts = Facts { expires: self.storage.state.capped(facts.expires, max_expiry), ..facts.clone() };
+        if self.storage.state.index_memory.is_full() && self.storage.state.topics.filters.any(topic) {
+            return Err(self.storage.state.index_memory.refusal(topic));
+        }
         if retain {
             self.storage.state.check_retained(&name)?;
             self.retain(&name, body, &facts);
@@ -50,6 +54,9 @@ impl Broker {
             return Ok(());
         }
         let (key, durable) = (store.key, store.keeps_on_disk(facts.durable));
+        if let Some(message) = self.storage.state.bodies.get(body).filter(|_| store.has_publish_keys()) {
+            self.storage.state.check_keys(store, message, &facts)?;
+        }
         let event = self.storage.state.event(store.next_id, body, &facts, None);
         let values = self.storage.state.values_for_room(store, self.storage.state.bodies.get(body), &event);
         self.make_room(key, durable, &values)?;
@@ -104,8 +111,13 @@ impl Broker {
         refuses: bool,
     ) -> Result<(), Refusal> {
         if refuses {
+            let what = if self.storage.state.queues.contains_key(topic) {
+                "a queue"
+            } else {
+                "an alias or a remote queue"
+            };
             let text = format!(
-                "nobody subscribes to the topic '{topic}', so the message would go nowhere. '{topic}' is a queue: send to it as a \
+                "nobody subscribes to the topic '{topic}', so the message would go nowhere. '{topic}' is {what}: send to it as a \
                  queue"
             );
             return Err(Refusal::new(Code::ChannelNotFound, topic.to_string(), text));
@@ -127,9 +139,9 @@ impl Broker {
 
 impl Storage {
     /// The channel where a publication goes whose topic had none when it was placed; meanwhile one may have been made.
-    pub(crate) fn latest_place(&self, key: StoreKey, topic: Option<&Arc<TopicPlace>>) -> StoreKey {
+    pub(crate) fn latest_place(&self, key: StoreKey, topic: Option<&str>) -> StoreKey {
         let channel = topic.filter(|_| self.state.topics.log == Some(key));
-        channel.and_then(|topic| self.state.channels.get(&topic.name)).copied().unwrap_or(key)
+        channel.and_then(|topic| self.state.channels.get(topic)).copied().unwrap_or(key)
     }
 }
 
@@ -138,7 +150,10 @@ impl State {
     pub(crate) fn unheard(&self, placed: &Placed) -> Option<Arc<str>> {
         let topic = &placed.topic.as_ref()?.name;
         let goes_nowhere = self.topics.log == Some(placed.store) && !self.topics.filters.any(topic);
-        (goes_nowhere && self.queues.contains_key(topic)).then(|| Arc::clone(topic))
+        let is_defined = |noun| self.definitions.contains_key(&(noun, topic.to_string()));
+        (goes_nowhere
+            && (self.queues.contains_key(topic) || is_defined(Noun::Alias) || is_defined(Noun::Remote)))
+        .then(|| Arc::clone(topic))
     }
 
     /// Where a publication of a neighbour goes: into the channel that first use made for its topic, if there is one. A channel that

@@ -13,7 +13,7 @@ use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, StoreType, TopicReader};
-use postroad_record::{Extra, Record, Removal, StoredEvent};
+use postroad_record::{Extra, Removal, StoredEvent};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -32,6 +32,9 @@ impl Broker {
         let Some((spent, since)) = self.clients.conns.get_mut(&conn).map(|conn| &mut conn.searched) else {
             return Ok(());
         };
+        if state.index_memory.is_full() && state.topics.candidates(filter).nth(1).is_some() {
+            return Err(state.index_memory.refusal(filter));
+        }
         if state.now.mono >= since.saturating_add(LOOKS_MS) {
             (*spent, *since) = (0, state.now.mono);
         }
@@ -96,10 +99,7 @@ impl Storage {
         for id in ids {
             let Some(entry) = self.state.store(log).and_then(|log| log.log.get(id)) else { continue };
             let (event, on_disk, after) = (entry.event.clone(), entry.on_disk, entry.after);
-            self.record(Record::Stored { store: queue, event }, persistent && on_disk);
-            if let Some(copy) = self.state.store_mut(queue).and_then(|queue| queue.log.get_mut(id)) {
-                copy.after = copy.after.max(after);
-            }
+            self.copy_into(queue, event, after, persistent && on_disk);
         }
     }
 }

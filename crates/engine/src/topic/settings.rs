@@ -3,11 +3,13 @@
 use crate::client::place::Placed;
 use crate::state::State;
 use crate::topic::Topics;
+use postroad_amqp_codec::Symbol;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{
     BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, Reach, SYSTEM_PREFIX, Switch,
     TopicSettings,
 };
+use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_topics::{ANY, ONE, below, upwards};
@@ -23,6 +25,17 @@ pub(crate) struct TopicPlace {
     pub(crate) name: Arc<str>,
     /// The longest time to live in milliseconds; 0 for none.
     pub(crate) max_expiry: u64,
+    /// The content type of publications that are bytes and name none.
+    content_type: Option<Symbol>,
+}
+
+impl TopicPlace {
+    /// Gives a publication the content type of its topic, if it needs one.
+    pub(crate) fn label(&self, message: &mut Message) {
+        if let Some(labelled) = self.content_type.as_ref().and_then(|kind| message.labelled(kind)) {
+            *message = labelled;
+        }
+    }
 }
 
 impl State {
@@ -48,6 +61,9 @@ impl State {
 
     /// Settings for those who publish to a topic.
     pub(crate) fn topic_to_publish(&self, topic: &str) -> Result<TopicPlace, Refusal> {
+        if !self.has_topic_settings() {
+            return Ok(TopicPlace { name: topic.into(), max_expiry: 0, content_type: None });
+        }
         if let Some((Switch::Disabled, object)) = self.topic_setting(topic, |settings| settings.publish) {
             let topic = shorten(topic);
             let text =
@@ -56,7 +72,9 @@ impl State {
         }
         let max_expiry =
             self.topic_setting(topic, |settings| settings.max_expiry).map_or(0, |(most, _)| most);
-        Ok(TopicPlace { name: topic.into(), max_expiry })
+        let content_type = self.topic_setting(topic, |settings| settings.content_type.clone());
+        let content_type = content_type.and_then(|(kind, _)| Symbol::new(kind.as_str()).ok());
+        Ok(TopicPlace { name: topic.into(), max_expiry, content_type })
     }
 
     /// Settings for those who subscribe to a filter: it stands where its first wildcard is.
@@ -77,7 +95,22 @@ impl State {
             );
             return Err(Refusal::new(Code::SubscribeInhibited, filter, text));
         }
-        Ok(TopicPlace { name: filter.into(), max_expiry: 0 })
+        Ok(TopicPlace { name: filter.into(), max_expiry: 0, content_type: None })
+    }
+
+    /// Refuses a filter as ActiveMQ writes it: it would be one topic here, and its subscriber would get nothing.
+    pub(crate) fn check_no_foreign_wildcards(&self, address: &Address) -> Result<(), Refusal> {
+        let name = address.name.as_str();
+        let is_foreign = !name.contains('/') && name.split('.').any(|level| matches!(level, "*" | ">"));
+        if !is_foreign || address.kind != Some(Kind::Topic) || self.channels.contains_key(name) {
+            return Ok(());
+        }
+        let name = shorten(name);
+        let ours = name.replace('.', "/").replace('*', ONE).replace('>', ANY);
+        let text = format!(
+            "'{name}' has wildcards of ActiveMQ: subscribe to '{ours}', and publish with / between the levels"
+        );
+        Err(Refusal::new(Code::BadTopic, name, text))
     }
 
     /// Whether any topic object says something, so that settings have to be looked up.

@@ -2,7 +2,6 @@
 
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
-use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::filter_cost;
 use postroad_model::definition::{Noun, SubscriptionSettings};
@@ -29,7 +28,29 @@ impl Broker {
         spec: &ConsumerSpec,
         selector: Option<&Selector>,
     ) -> Result<ObjectKey, Refusal> {
+        if spec.skips_retained {
+            return self.find_or_subscribe(conn, filter, spec, selector);
+        }
         self.charge_retained(conn, filter)?;
+        let new = ObjectKey(self.storage.state.next_object);
+        let key = self.find_or_subscribe(conn, filter, spec, selector)?;
+        if key == new && selector.is_some() {
+            // Their messages may have to be read first.
+            self.deliver_retained(key);
+        } else if key == new {
+            let (queue, topics) = (self.storage.state.backlogs[&key], reader_of(filter, self.user_of(conn)));
+            self.storage.fill_with_retained(queue, &topics);
+        }
+        Ok(key)
+    }
+
+    fn find_or_subscribe(
+        &mut self,
+        conn: ConnId,
+        filter: &str,
+        spec: &ConsumerSpec,
+        selector: Option<&Selector>,
+    ) -> Result<ObjectKey, Refusal> {
         let log = self.storage.topic_log();
         if let Some(sharing) = &spec.sharing {
             return self.shared_object(conn, log, sharing, spec, selector, Some(filter));
@@ -51,15 +72,20 @@ impl Broker {
         object.ok_or_else(|| Refusal::new(Code::IllegalState, filter, "the connection is gone"))
     }
 
-    /// The topic of a consumer's subscription, if that was made before the topic had this channel. It goes on as it is.
-    pub(crate) fn older_than_channel(
+    /// The name of a channel, if a consumer subscribes to it in `$topics`: a new subscription that begins with a retained
+    /// publication, or one that is there already.
+    pub(crate) fn read_as_topic(
         &self,
         conn: ConnId,
         channel: StoreKey,
         spec: &ConsumerSpec,
     ) -> Option<String> {
         let state = &self.storage.state;
-        let name = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref())?;
+        let store = Some(&state.stores[channel]).filter(|store| !store.is_queue())?;
+        let has_retained = !spec.browse && !spec.skips_retained && state.is_retained(&store.name);
+        let Some(name) = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref()) else {
+            return has_retained.then(|| store.name.to_string());
+        };
         let owner = match &spec.sharing {
             Some(sharing) if sharing.global => Owner::Global,
             _ => Owner::Client(self.clients.conns.get(&conn)?.client.id.clone()),
@@ -69,8 +95,16 @@ impl Broker {
         } else {
             state.find_volatile(&owner, name)
         };
-        let filter = &state.objects.get(&key?)?.settings.topics.as_ref()?.filter;
-        (state.channels.get(filter.as_str()) == Some(&channel)).then(|| filter.clone())
+        let is_topic = match key {
+            Some(key) => state.objects[&key]
+                .settings
+                .topics
+                .as_ref()
+                .is_some_and(|topics| *topics.filter == *store.name),
+            // On a defined channel it is a position, which operators can move.
+            None => has_retained && store.made_by == MadeBy::FirstUse && !store.in_memory,
+        };
+        is_topic.then(|| store.name.to_string())
     }
 
     /// Makes the object of a subscription that an operator defined, or another one if its settings have changed.
@@ -140,14 +174,5 @@ impl Storage {
             let (filter, durable) = (topics.filter.clone(), object.settings.persistent);
             self.note_topics(&filter, begins, durable);
         }
-    }
-}
-
-impl State {
-    /// The queue of `$topics` if a consumer of this topic is to have its retained publication first.
-    pub(crate) fn begins_with_retained(&self, store: StoreKey, spec: &ConsumerSpec) -> Option<String> {
-        let is_private = spec.durable.is_none() && spec.sharing.is_none() && !spec.browse;
-        let store = self.store(store).filter(|store| is_private && !store.is_queue())?;
-        self.is_retained(&store.name).then(|| store.name.to_string())
     }
 }

@@ -93,10 +93,22 @@ impl<'a> Coordinator<'a> {
         }
     }
 
+    /// The producer's store was deleted while a message of a transaction was on its way (TX-3).
+    fn sent_too_late(&mut self, key: ProducerKey, txn: TxnNo) {
+        let conns = &self.engine.broker.clients.conns;
+        let is_its = |(conn, open): &&(ConnId, TxnNo)| *open == txn && conns[conn].ended.contains(&key);
+        if let Some(&(conn, _)) = self.engine.transactions.open.keys().find(is_its) {
+            let text = "a message of the transaction was sent to a queue or channel that had been deleted";
+            self.spoil(conn, txn, Refusal::new(Code::TxnRolledBack, "transaction", text));
+        }
+    }
+
     /// Takes a message that is sent in a transaction.
     fn publish(&mut self, key: ProducerKey, tag: u64, message: Incoming, settled: bool, txn: TxnNo) {
         let moved = self.engine.broker.place_again(key);
-        let Some(producer) = self.engine.broker.clients.producers.get_mut(key) else { return };
+        let Some(producer) = self.engine.broker.clients.producers.get_mut(key) else {
+            return self.sent_too_late(key, txn);
+        };
         producer.note_received();
         let (conn, link, (placed, options)) = (producer.conn(), producer.link(), producer.target());
         if let Err(refusal) = &moved {

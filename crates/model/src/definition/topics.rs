@@ -60,6 +60,8 @@ pub struct TopicSettings {
     /// The longest time to live of publications there and below.
     #[schemars(extend("x-unit" = "ms"))]
     pub max_expiry: Option<u64>,
+    /// The content type of publications there and below that are bytes and name none, as all of MQTT 3.1.1.
+    pub content_type: Option<String>,
 }
 
 impl TopicSettings {
@@ -78,7 +80,14 @@ impl Settings for TopicSettings {
     const NOUN: Noun = Noun::Topic;
 
     fn conflicts(&self) -> Vec<Fault> {
-        bad_topic("topic_string", &self.topic_string, false).into_iter().collect()
+        let is_good = |kind: &String| {
+            kind.len() <= 255 && kind.contains('/') && kind.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+        };
+        let content_type =
+            self.content_type.as_ref().filter(|kind| !is_good(kind)).map(|_| {
+                Fault::new("content_type", "is no media type", "write one such as application/json")
+            });
+        bad_topic("topic_string", &self.topic_string, false).into_iter().chain(content_type).collect()
     }
 }
 

@@ -94,6 +94,7 @@ names! {
     Session,
     StoreUndeleted,
     TopicWanted,
+    ObjectOwes,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -188,6 +189,7 @@ pub(super) fn samples() -> Vec<Record> {
         via: "B".into(),
         wanted: true,
     });
+    records.push(Record::ObjectOwes { object, event: 5 });
     records
 }
 

@@ -2,7 +2,8 @@
 
 use crate::clock::Clock;
 use crate::cluster::post::Post;
-use crate::engine_loop::{EffectSender, EngineLoopError};
+use crate::engine_loop::EngineLoopError;
+use crate::mailbox::EffectSender;
 use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Progress, TICK_MS, Unchanged};
 use postroad_durable::DurableEngine;

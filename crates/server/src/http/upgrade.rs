@@ -57,7 +57,10 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     let served = || {
         SUBPROTOCOLS.into_iter().filter(|(_, protocol)| gate.protocol.is_none_or(|only| only == *protocol))
     };
-    let chosen = served().find(|(name, _)| asks(request.headers(), name));
+    // Pages that make their own WebSocket for STOMP often name no subprotocol.
+    let unnamed = served().filter(|(name, _)| *name == "stomp").map(|(_, protocol)| (None, protocol));
+    let mut offers = served().map(|(name, protocol)| (Some(name), protocol)).chain(unnamed);
+    let chosen = offers.find(|(name, _)| asks(request.headers(), *name));
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY);
     let Some((key, (subprotocol, protocol))) = key.zip(chosen) else {
         let subprotocol = served().map(|(name, _)| name).collect::<Vec<_>>().join("' or '");
@@ -84,14 +87,14 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     let headers = [
         (header::CONNECTION, "upgrade"),
         (header::UPGRADE, "websocket"),
-        (header::SEC_WEBSOCKET_PROTOCOL, subprotocol),
         (header::SEC_WEBSOCKET_ACCEPT, &accept),
     ];
-    (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
+    let subprotocol = subprotocol.map(|name| [(header::SEC_WEBSOCKET_PROTOCOL, name)]);
+    (StatusCode::SWITCHING_PROTOCOLS, subprotocol, headers).into_response()
 }
 
 /// Whether the request is for what is served here (RFC 6455, section 4.2.1).
-fn asks(headers: &HeaderMap, subprotocol: &str) -> bool {
+fn asks(headers: &HeaderMap, subprotocol: Option<&str>) -> bool {
     let names = |name: HeaderName, word: &str| {
         let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(word))
@@ -99,7 +102,10 @@ fn asks(headers: &HeaderMap, subprotocol: &str) -> bool {
     names(header::CONNECTION, "upgrade")
         && names(header::UPGRADE, "websocket")
         && names(header::SEC_WEBSOCKET_VERSION, "13")
-        && names(header::SEC_WEBSOCKET_PROTOCOL, subprotocol)
+        && match subprotocol {
+            Some(name) => names(header::SEC_WEBSOCKET_PROTOCOL, name),
+            None => !headers.contains_key(header::SEC_WEBSOCKET_PROTOCOL),
+        }
 }
 
 /// Without logins, a page of another site could use an operator's browser to connect.

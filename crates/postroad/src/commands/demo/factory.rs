@@ -3,9 +3,10 @@
 use super::machine::Machine;
 use super::members::{free_port, run_broker};
 use super::network::{Network, faults, link_from};
+use super::programs::{Jms, Mosquitto, Process};
 use super::say;
 use postroad_amqp_codec::message::Body;
-use postroad_client::{Delivery, Receiver, ReceiverOptions};
+use postroad_client::{Delivery, ReceiverOptions};
 use postroad_config::Definition;
 use postroad_model::settings::QueueSettings;
 use postroad_proxy::{Line, Proxy};
@@ -13,7 +14,6 @@ use std::cell::RefCell;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Child;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -24,7 +24,7 @@ const UP_AGAIN: u64 = 7;
 const KILL_AGAIN: u64 = 8;
 const END: u64 = 10;
 /// How long the last events may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(90);
 
 const INTRODUCTION: &str = "\
 A machine publishes events over MQTT, with QoS 2, to the broker at the plant. A program at the head office reads them
@@ -39,38 +39,46 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
     let mut network = Network::new()?;
     let office =
         [Definition::new("plant", &link_from("plant")), Definition::new("EVENTS", &QueueSettings::default())];
-    let line = Proxy::start(network.start("hq", office.into())?)?;
+    let hq = network.start("hq", office.into())?;
+    let line = Proxy::start(hq)?;
     let folder = network.folder().of("plant")?;
     let [mqtt, http] = [free_port()?, free_port()?].map(|(_, port)| port);
     std::fs::write(folder.join("postroad.toml"), plant(mqtt, http, line.address()))?;
-    let mut broker = Killed { process: run_broker(&folder, http, &[])?, http };
+    let mut broker = Process(run_broker(&folder, http, &[])?);
+    let (jms, mut mosquitto) = (Jms::start(&folder, hq)?, Mosquitto::start(mqtt)?);
+    say(match mosquitto {
+        Some(_) => "The machine is mosquitto_pub.",
+        None => "The machine is a built-in client. Install mosquitto_pub to see that in its place.",
+    })?;
+    say(match jms {
+        Some(_) => "The office runs a JMS program.\n",
+        None => {
+            "The office runs a built-in client. With Java, and Qpid JMS in CLASSPATH, it runs a JMS program.\n"
+        }
+    })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (mut machine, received) = (Machine::default(), RefCell::new(Vec::new()));
-    let outcome = runtime.block_on(async {
-        let client = network.client("hq").await?;
-        let receiver = client.receiver("EVENTS", ReceiverOptions::default()).await?;
+    let received = RefCell::new(Vec::new());
+    let sent = runtime.block_on(async {
         let until = Instant::now() + Duration::from_secs(END);
         let finished = async {
-            machine.work(mqtt, until).await;
-            // The last events are still on their way to the office.
-            let (mut before, mut quiet) = (0, 0);
-            while quiet < 10 {
+            let sent = match &mut mosquitto {
+                Some(mosquitto) => mosquitto.work(until).await?,
+                None => Machine::default().work(mqtt, until).await,
+            };
+            while !received.borrow().contains(&sent) {
                 sleep(Duration::from_millis(100)).await;
-                let now = received.borrow().len();
-                quiet = if now == before { quiet + 1 } else { 0 };
-                before = now;
             }
+            Ok(sent)
         };
-        let show = async { tokio::join!(finished, watch(&line, &folder, &mut broker, until)).1 };
+        let show = async { tokio::try_join!(finished, watch(&line, (&folder, http), &mut broker, until)) };
         tokio::select! {
             shown = timeout(Duration::from_secs(END) + PATIENCE, show) => shown.map_err(|_| "the events do not arrive")?,
-            read = read(&receiver, &received) => read,
+            read = read(&network, jms, &received) => read.and(Err("the office has lost its broker".into())),
         }
     });
-    drop(broker);
+    drop((mosquitto, broker));
     network.stop()?;
-    outcome?;
-    report(&machine, &received.borrow())
+    report(sent?.0, &received.borrow())
 }
 
 /// The configuration of the broker at the plant.
@@ -80,35 +88,16 @@ fn plant(mqtt: u16, http: u16, office: SocketAddr) -> String {
          [[listener]]\nprotocol = \"mqtt\"\naddress = \"127.0.0.1:{mqtt}\"\n\
          [[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:{http}\"\n\
          [[link]]\nname = \"hq\"\nto = \"hq\"\naddress = [\"amqp://{office}\"]\nbackoff = {{ first = \"100ms\", max = \"300ms\" }}\n\
+         [[topic]]\nname = \"line\"\ncontent_type = \"text/plain\"\n\
          [[subscription]]\nname = \"events\"\ntopic = \"line/+/events\"\nto = \"EVENTS@hq\"\n"
     )
-}
-
-/// A broker in a process of its own, which ends with the demonstration.
-struct Killed {
-    process: Child,
-    http: u16,
-}
-
-impl Killed {
-    fn kill(&mut self) -> std::io::Result<()> {
-        self.process.kill()?;
-        self.process.wait().map(drop)
-    }
-}
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        // One that has ended is ended.
-        let _ = self.kill();
-    }
 }
 
 /// Makes everything fail that can, and says so.
 async fn watch(
     line: &Proxy,
-    folder: &Path,
-    broker: &mut Killed,
+    (folder, http): (&Path, u16),
+    broker: &mut Process,
     until: Instant,
 ) -> Result<(), Box<dyn Error>> {
     let began = until - Duration::from_secs(END);
@@ -126,11 +115,11 @@ async fn watch(
             UP_AGAIN => line.set(Line::Up),
             KILL | KILL_AGAIN => {
                 broker.kill()?;
-                let (folder, http) = (folder.to_owned(), broker.http);
+                let folder = folder.to_owned();
                 let started = tokio::task::spawn_blocking(move || {
-                    run_broker(&folder, http, &[]).map_err(|error| error.to_string())
+                    run_broker(&folder, http, &[]).map(Process).map_err(|error| error.to_string())
                 });
-                broker.process = started.await??;
+                *broker = started.await??;
             }
             _ => {}
         }
@@ -139,12 +128,24 @@ async fn watch(
 }
 
 /// The program at the office.
-async fn read(receiver: &Receiver, received: &RefCell<Vec<u64>>) -> Result<(), Box<dyn Error>> {
+async fn read(
+    network: &Network,
+    jms: Option<Jms>,
+    received: &RefCell<Vec<u64>>,
+) -> Result<(), Box<dyn Error>> {
+    if let Some(mut jms) = jms {
+        while let Some(event) = jms.events.recv().await {
+            received.borrow_mut().push(event.parse()?);
+        }
+        return Ok(());
+    }
+    let client = network.client("hq").await?;
+    let receiver = client.receiver("EVENTS", ReceiverOptions::default()).await?;
     while let Some(delivery) = receiver.recv().await? {
         received.borrow_mut().push(number_of(&delivery)?);
         receiver.accept(delivery.number..=delivery.number)?;
     }
-    Err("the office has lost its broker".into())
+    Ok(())
 }
 
 fn number_of(delivery: &Delivery) -> Result<u64, Box<dyn Error>> {
@@ -154,13 +155,11 @@ fn number_of(delivery: &Delivery) -> Result<u64, Box<dyn Error>> {
     }
 }
 
-fn report(machine: &Machine, received: &[u64]) -> Result<(), Box<dyn Error>> {
-    let [missing, doubled, late] = faults(machine.sent, received);
+fn report(sent: u64, received: &[u64]) -> Result<(), Box<dyn Error>> {
+    let [missing, doubled, late] = faults(sent, received);
     say(&format!(
-        "\nThe machine published {} events over {} connections. The office got {}: {missing} missing, {doubled} doubled, {late} out \
+        "\nThe machine published {sent} events. The office got {}: {missing} missing, {doubled} doubled, {late} out \
          of order.",
-        machine.sent,
-        machine.connections,
         received.len()
     ))?;
     if missing + doubled + late > 0 {

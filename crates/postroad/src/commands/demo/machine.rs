@@ -11,9 +11,11 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, interval, sleep};
 
 /// The topic of its events.
-const TOPIC: &str = "line/4/events";
+pub(super) const TOPIC: &str = "line/4/events";
+/// The name of its session.
+pub(super) const CLIENT_ID: &str = "press-7";
 /// How often it publishes.
-const PACE: Duration = Duration::from_millis(5);
+pub(super) const PACE: Duration = Duration::from_millis(5);
 /// How long it waits before it connects again.
 const REST: Duration = Duration::from_millis(50);
 /// Events that may be unfinished.
@@ -25,28 +27,26 @@ const LIMIT: usize = 1 << 16;
 #[derive(Debug, Default)]
 pub(super) struct Machine {
     /// Events that were published; their numbers begin at 1.
-    pub(super) sent: u64,
-    /// How often it had to connect.
-    pub(super) connections: u64,
+    sent: u64,
     /// Unfinished events by packet ids, and whether the broker has them.
     open: BTreeMap<u16, (u64, bool)>,
 }
 
 impl Machine {
-    /// Publishes until a time, over one connection after the other, and then finishes what is open.
-    pub(super) async fn work(&mut self, port: u16, until: Instant) {
+    /// Publishes until a time, over one connection after the other, and then finishes what is open. How many events that were.
+    pub(super) async fn work(&mut self, port: u16, until: Instant) -> u64 {
         while Instant::now() < until || !self.open.is_empty() {
             // Whatever ends a connection, the machine tries again.
             if self.work_connected(port, until).await.is_err() {
                 sleep(REST).await;
             }
         }
+        self.sent
     }
 
     async fn work_connected(&mut self, port: u16, until: Instant) -> io::Result<()> {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
         stream.set_nodelay(true)?;
-        self.connections += 1;
         let (mut input, mut output, mut pace) = (BytesMut::new(), BytesMut::new(), interval(PACE));
         write(&connect(), &mut output)?;
         // In the order in which they were published.
@@ -103,7 +103,7 @@ fn connect() -> Packet {
         version: Version::V3,
         clean: false,
         keep_alive: 10,
-        client_id: "press-7".into(),
+        client_id: CLIENT_ID.into(),
         will: None,
         user: None,
         password: None,

@@ -7,6 +7,7 @@ mod machine;
 mod members;
 mod mesh;
 mod network;
+mod programs;
 mod sites;
 mod streams;
 

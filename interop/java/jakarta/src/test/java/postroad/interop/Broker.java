@@ -194,7 +194,7 @@ final class Broker {
         return "/api/v1/" + kind + "/" + URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20");
     }
 
-    private static String binary() {
+    static String binary() {
         String given = System.getenv("POSTROAD_BIN");
         return given != null ? given : Path.of("../../../target/debug/postroad").toAbsolutePath().toString();
     }

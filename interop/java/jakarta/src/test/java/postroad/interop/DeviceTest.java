@@ -25,6 +25,7 @@ import org.eclipse.paho.mqttv5.common.packet.UserProperty;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** Machines with Paho at a plant, and JMS programs at another site (docs/behaviour/mqtt.md). */
 class DeviceTest extends JmsTest {
@@ -108,6 +109,20 @@ class DeviceTest extends JmsTest {
         String selector = "JMSCorrelationID = '" + command.getJMSMessageID() + "'";
         assertEquals("stopped", text(session.createConsumer(answers, selector)));
         Spec.proves("MQTT-4");
+    }
+
+    @Test
+    @Timeout(240)
+    void mosquittoPubReachesAJmsProgramAtAnotherSiteThroughKillsAndACut() throws Exception {
+        ProcessBuilder demo = new ProcessBuilder(Broker.binary(), "demo", "factory").redirectErrorStream(true);
+        demo.environment().put("CLASSPATH", System.getProperty("java.class.path"));
+        Process running = demo.start();
+        String said = new String(running.getInputStream().readAllBytes(), UTF_8);
+        assertEquals(0, running.waitFor(), said);
+        for (String part : List.of("is mosquitto_pub.", "The office runs a JMS program.", ": 0 missing, 0 doubled, 0 out of order")) {
+            assertTrue(said.contains(part), said);
+        }
+        Spec.proves("MQTT-6");
     }
 
     @Test

@@ -1,0 +1,212 @@
+//! Limits for the indexes of events. One publication may be an event in thousands of subscriptions, and has its topic in each.
+//!
+//! Above the limit for hot pages, stores cool all their pages in turn. Cold pages mostly take a few bytes for an event, but topics
+//! that differ stay whole. So the cold pages of subscriptions have limits, too, at which publications are refused.
+
+use crate::channel::reader::ReaderKey;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::store::event_log::SLOT;
+use crate::work::Task;
+use postroad_model::id::StoreKey;
+use postroad_model::name::shorten;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_record::{Extra, PAGE, StoredEvent};
+
+/// Hot and cold pages may each take a quarter of `[limits] memory`, and at least so many bytes.
+const LEAST_HOT: u64 = 32 << 20;
+const LEAST_COLD: u64 = 72 << 20;
+/// Bytes by which the indexes may always grow before they are measured again.
+const LEAST_GROWTH: u64 = 8 << 20;
+/// Milliseconds between two measurements while memory is short.
+const MEASURE_MS: u64 = 1_000;
+/// A queue whose events take more bytes than this has a backlog.
+const BACKLOG: u64 = 8 << 10;
+
+/// The result of the last measurement.
+#[derive(Debug, Default)]
+pub(crate) struct IndexMemory {
+    level: Level,
+    /// Bytes of the cold pages of subscriptions.
+    cold: u64,
+    /// The next measurement is due at this value of [`State::index_growth`].
+    due: u64,
+    /// The store whose pages are cooled next.
+    turn: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    #[default]
+    Enough,
+    /// Two thirds of the limit are taken: no publication may add to a backlog.
+    Short,
+    /// No publication is taken for any subscription. Those that were taken wait in their channel.
+    Full,
+}
+
+/// The largest event of a store since it was last empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Weight {
+    /// Bytes of its extra facts.
+    extra: u64,
+    has_topics: bool,
+}
+
+impl Store {
+    /// Notes an event that comes so many ids behind the last one. The bytes that it may add.
+    pub(crate) fn weigh(&mut self, event: &StoredEvent, mut gap: u64) -> u64 {
+        if self.log.len() == 0 {
+            (self.weight, gap) = (Weight::default(), 0);
+        }
+        if let Some(extra) = &event.extra {
+            let texts = [extra.topic.as_deref(), extra.publisher.as_deref(), extra.origin_store.as_deref()];
+            let bytes = size_of::<Extra>() + texts.into_iter().flatten().map(str::len).sum::<usize>();
+            self.weight.extra = self.weight.extra.max(bytes as u64);
+            self.weight.has_topics |= extra.topic.is_some();
+        }
+        self.weight.extra + SLOT * if gap < PAGE as u64 { gap + 1 } else { 1 }
+    }
+
+    fn index_bytes(&self) -> (u64, u64) {
+        self.log.memory(self.weight.extra)
+    }
+
+    const fn has_backlog(&self) -> bool {
+        self.log.len().saturating_mul(SLOT + self.weight.extra) > BACKLOG
+    }
+}
+
+impl Storage {
+    /// Measures the indexes if they may have reached a limit.
+    #[inline]
+    pub(crate) fn watch_indexes(&mut self) {
+        if self.state.index_growth() > self.state.index_memory.due {
+            self.measure_indexes();
+        }
+    }
+
+    /// Cools what is too much, and finds out whether publications must be refused. False: nothing is left to do.
+    #[cold]
+    pub(crate) fn measure_indexes(&mut self) -> bool {
+        let state = &mut self.state;
+        let quarter = state.settings.memory / 4;
+        let hot_room = state.cool_down_to(quarter.max(LEAST_HOT));
+        let (cold, largest) = state.cold_publications();
+        let full = quarter.max(LEAST_COLD);
+        let short = full / 3 * 2;
+        let level = match cold {
+            _ if cold > full => Level::Full,
+            _ if cold > short => Level::Short,
+            _ => Level::Enough,
+        };
+        state.stores.growth.reset();
+        let room = hot_room.min(short.saturating_sub(cold)).max(LEAST_GROWTH);
+        let due = state.index_growth().saturating_add(room);
+        let IndexMemory { level: before, turn, .. } = state.index_memory;
+        if level > before {
+            tracing::warn!(
+                mib = cold >> 20, %largest,
+                "backlogs of subscriptions fill their memory: publications are refused. Consume or delete them, or raise [limits] memory"
+            );
+        }
+        state.index_memory = IndexMemory { level, cold, due, turn };
+        if level > Level::Enough && !self.work.replaying {
+            self.work.wake_at(next_measurement(state), Task::MeasureIndexes);
+        }
+        false
+    }
+
+    /// Whether a reader has to wait before it adds to a queue. It is woken when it may go on.
+    pub(crate) fn waits_for_memory(&mut self, reader: ReaderKey, queue: StoreKey) -> bool {
+        let waits = self.state.index_memory.is_full() && self.state.stores[queue].has_backlog();
+        if waits {
+            self.state.stores[queue].waiting.insert(Task::Feed(reader));
+            self.work.wake_at(next_measurement(&self.state), Task::Feed(reader));
+        }
+        waits
+    }
+}
+
+/// All who ask within a second get the same time, so that their timers are one.
+const fn next_measurement(state: &State) -> u64 {
+    (state.now.mono / MEASURE_MS + 1).saturating_mul(MEASURE_MS)
+}
+
+impl IndexMemory {
+    /// Whether subscriptions with a backlog take nothing more.
+    pub(crate) fn is_full(&self) -> bool {
+        self.level == Level::Full
+    }
+
+    /// Whether some publications are refused.
+    pub(crate) fn is_short(&self) -> bool {
+        self.level > Level::Enough
+    }
+
+    /// The refusal of what would add to the backlogs. It names none: they belong to other users.
+    pub(crate) fn refusal(&self, topic: &str) -> Refusal {
+        let text = format!(
+            "backlogs of subscriptions take {} MiB of memory, which is their limit: consume or delete them, or raise memory under \
+             [limits]. The broker's log names the largest",
+            self.cold >> 20
+        );
+        Refusal::new(Code::LimitReached, shorten(topic), text)
+    }
+}
+
+impl State {
+    /// Rises at least as fast as the bytes of all indexes. Plain events count by the numbers of their messages.
+    fn index_growth(&self) -> u64 {
+        self.stores.growth.get().wrapping_add(self.bodies.end().0.wrapping_mul(SLOT))
+    }
+
+    /// Cools stores in turn until the hot pages take no more than `limit`. The bytes that are left of it.
+    fn cool_down_to(&mut self, limit: u64) -> u64 {
+        let mut hot: u64 = self.stores.iter().map(|store| store.index_bytes().0).sum();
+        for mut turn in [self.index_memory.turn, 0] {
+            while hot > limit
+                && let Some(store) = self.stores.first_from(StoreKey(turn))
+            {
+                hot -= store.index_bytes().0;
+                store.log.cool_all();
+                turn = store.key.0.wrapping_add(1);
+                self.index_memory.turn = turn;
+            }
+        }
+        limit.saturating_sub(hot)
+    }
+
+    /// Bytes of the cold pages with publications, and the store with most of them. Retained ones have a limit of their own.
+    fn cold_publications(&self) -> (u64, String) {
+        let (mut all, mut largest) = (0, (0, ""));
+        for store in self.stores.iter().filter(|store| Some(store.key) != self.topics.retained_log()) {
+            if store.weight.has_topics || store.backlog_of.is_some() {
+                let (_, cold) = store.index_bytes();
+                all += cold;
+                largest = largest.max((cold, &*store.name));
+            }
+        }
+        (all, shorten(largest.1))
+    }
+
+    /// Refuses a publication for whose subscriptions there is no memory. Ask only while memory is short.
+    ///
+    /// # Errors
+    /// `LIMIT_REACHED`
+    #[cold]
+    pub(crate) fn check_backlogs(&self, store: &Store, topic: Option<&str>) -> Result<(), Refusal> {
+        if store.is_queue() {
+            return Ok(());
+        }
+        let (topic, mut wanting) = (topic.filter(|_| store.is_hidden).unwrap_or(&store.name), Vec::new());
+        self.topics.filters.matches(topic, &mut wanting);
+        let is_refused = |key: &ReaderKey| {
+            let reader = &self.readers[*key];
+            let waits = |queue| self.stores[queue].has_backlog();
+            self.index_memory.is_full() || reader.backlog.is_some_and(waits)
+        };
+        if wanting.iter().any(is_refused) { Err(self.index_memory.refusal(topic)) } else { Ok(()) }
+    }
+}

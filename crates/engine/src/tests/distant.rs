@@ -1,0 +1,118 @@
+//! Subscribers of topics at other brokers, while disks are full, ways change and brokers leave.
+
+use super::Draft;
+use super::detours::{enable, pass};
+use super::links::define;
+use super::network::Network;
+use super::script::continue_with;
+use crate::admin::Request;
+use crate::{Command, ProducerTarget};
+use postroad_model::address::Address;
+use postroad_model::definition::{Definition, LinkSettings, Noun};
+use postroad_testkit::proves;
+
+const SUBSCRIBE: &str = "consume S topic://t/# durable=S credit=99";
+
+/// Three brokers in a row.
+fn row() -> Network {
+    let mut net = Network::new(&["a", "b", "c"]);
+    net.link(0, "b", 1, LinkSettings::default());
+    net.link(1, "c", 2, LinkSettings::default());
+    net.settle();
+    net
+}
+
+fn at(net: &mut Network, broker: usize, script: &str) {
+    continue_with(&mut net.brokers[broker], script);
+    net.settle();
+}
+
+/// To how many neighbours the first broker sends publications.
+fn ways(net: &Network) -> usize {
+    let mut readers = Vec::new();
+    net.brokers[0].engine.state().topics.filters.matches("t/x", &mut readers);
+    readers.len()
+}
+
+#[test]
+fn a_broker_with_a_full_disk_follows_new_subscribers_and_keeps_them_later() {
+    let mut net = row();
+    at(&mut net, 0, "disk full");
+    at(&mut net, 2, SUBSCRIBE);
+    pass(&mut net, 2);
+    at(&mut net, 0, "disk free\npublish topic://t/x 1");
+    pass(&mut net, 2);
+    at(&mut net, 2, "got S = 1");
+    net.crash(0);
+    assert_eq!(ways(&net), 1);
+}
+
+#[test]
+fn subscribers_at_a_full_disk_get_their_backlog_and_what_needs_no_disk() {
+    let mut net = row();
+    at(&mut net, 1, &format!("{SUBSCRIBE}\ndetach S"));
+    at(&mut net, 0, "publish topic://t/x 1");
+    at(&mut net, 1, &format!("disk full\n{SUBSCRIBE}\ngot S = 1"));
+    net.cut();
+    pass(&mut net, 10);
+    at(&mut net, 0, "publish topic://t/x 2{mem}");
+    at(&mut net, 1, "got S = 2");
+}
+
+#[test]
+fn the_ways_to_a_broker_end_everywhere_when_its_link_is_deleted() {
+    let mut net = row();
+    at(&mut net, 2, SUBSCRIBE);
+    enable(&mut net.brokers[1], "c", false);
+    for crashed in [1, 0, 1] {
+        net.crash(crashed);
+        net.cut();
+        pass(&mut net, 80);
+        assert_eq!(ways(&net), 1, "it is only away");
+    }
+    net.brokers[1].ask(Request::DeleteDefinition { noun: Noun::Link, name: "c".into() }).unwrap();
+    pass(&mut net, 3);
+    assert_eq!(ways(&net), 0);
+    proves("HI-9");
+}
+
+#[test]
+fn publications_wait_while_a_link_has_not_learned_its_neighbour() {
+    let mut net = Network::new(&["a", "b"]);
+    net.link(0, "uplink", 1, LinkSettings::default());
+    let settings = &net.brokers[0].engine.state().links.named("uplink").unwrap().settings;
+    let nameless = LinkSettings { to: String::new(), ..LinkSettings::clone(settings) };
+    define(&mut net.brokers[0], "uplink", Definition::Link(Box::new(nameless)));
+    at(&mut net, 1, SUBSCRIBE);
+    pass(&mut net, 10);
+    enable(&mut net.brokers[0], "uplink", false);
+    net.crash(0);
+    net.cut();
+    pass(&mut net, 3);
+    at(&mut net, 0, "publish topic://t/x 1");
+    enable(&mut net.brokers[0], "uplink", true);
+    pass(&mut net, 10);
+    at(&mut net, 1, "got S = 1");
+}
+
+#[test]
+fn an_old_way_ends_only_when_it_has_taken_what_came_while_both_were_used() {
+    let mut net = row();
+    at(&mut net, 2, SUBSCRIBE);
+    net.link(0, "c", 2, LinkSettings::default());
+    pass(&mut net, 1);
+    assert_eq!(ways(&net), 2);
+    // The joins stand still behind this publication.
+    let first = &mut net.brokers[0];
+    let name =
+        first.producer("P", ProducerTarget::Address(Address::parse("topic://t/x", None).unwrap())).unwrap();
+    let (producer, message) = (first.producers[&name].key.unwrap(), Box::new(Draft::new("1").incoming()));
+    first.handle(Command::Publish { producer, tag: 0, message, settled: true, txn: None });
+    first.engine.set_disk_full(true);
+    pass(&mut net, 10);
+    assert_eq!(ways(&net), 2);
+    at(&mut net, 0, "disk free");
+    pass(&mut net, 70);
+    assert_eq!(ways(&net), 1);
+    at(&mut net, 2, "got S = 1");
+}
