@@ -71,6 +71,17 @@ impl Importer<'_> {
             self.reading.container(set);
             children(set).filter(|entry| tag(*entry) == "ChannelEntry").for_each(|entry| self.channel(entry));
         }
+        for set in children(realm).filter(|set| tag(*set) == "QueueSet") {
+            self.reading.container(set);
+            for entry in children(set) {
+                let name = entry.descendants().find_map(|part| part.attribute("name")).unwrap_or_default();
+                let note = format!(
+                    "queues are not imported: define a [[queue]] for '{}'",
+                    crate::account::shown(name)
+                );
+                self.reading.whole(entry, Fate::Missing, &note);
+            }
+        }
     }
 
     fn channel(&mut self, entry: Element<'_>) {

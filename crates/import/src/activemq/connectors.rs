@@ -49,6 +49,7 @@ impl Importer<'_> {
                 self.reading.attribute(connector, "uri", fate, &note);
                 if fate != Fate::Missing {
                     options.read(&uri);
+                    self.other_options(connector, &uri);
                 }
             }
             self.reading.known(connector, CONNECTOR);
@@ -63,6 +64,25 @@ impl Importer<'_> {
         }
         if let Some(size) = options.message_size {
             self.out.table(Head::Broker).set("max_message_size", show_size(size.clamp(1, 1 << 30)));
+        }
+    }
+
+    /// Accounts for the options of a connector that become no setting.
+    fn other_options(&mut self, connector: Element<'_>, uri: &Uri) {
+        let mut notes = Vec::new();
+        for (name, value) in &uri.options {
+            let why = match name.trim_start_matches("transport.") {
+                "maximumConnections" | "wireFormat.maxFrameSize" => continue,
+                "needClientAuth" if !value.eq_ignore_ascii_case("false") => {
+                    self.has_logins = true;
+                    "name the clients' authority in [tls] client_ca, and define each as a [[user]] with certificate = true"
+                }
+                _ => "a listener has no such setting; see [limits] and [tls]",
+            };
+            notes.push(format!("option {}: {why}", crate::account::shown(name)));
+        }
+        if !notes.is_empty() {
+            self.reading.note(connector, Fate::Missing, &notes.join(". "));
         }
     }
 

@@ -105,6 +105,8 @@ struct Importer<'o> {
     link_users: BTreeSet<String>,
     /// Other machines can connect.
     is_reachable: bool,
+    /// ActiveMQ did not let everybody in.
+    has_logins: bool,
 }
 
 impl<'o> Importer<'o> {
@@ -124,6 +126,7 @@ impl<'o> Importer<'o> {
             links: BTreeMap::new(),
             link_users: BTreeSet::new(),
             is_reachable: false,
+            has_logins: false,
         }
     }
 

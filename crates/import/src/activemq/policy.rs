@@ -4,7 +4,7 @@ use super::{DEAD_LETTERS, Importer};
 use crate::Fate;
 use crate::xml::{Element, Known, children, tag};
 use postroad_model::name::queue_pattern_matches;
-use postroad_model::settings::QueueSettings;
+use postroad_model::settings::{QueueSettings, RedeliverySettings};
 
 /// Settings for the queues that match a pattern.
 pub(super) struct Policy {
@@ -83,7 +83,7 @@ const ENTRY: &[Known] = &[
     (
         &["timeBeforeDispatchStarts", "consumersBeforeDispatchStarts"],
         Fate::Missing,
-        "the first consumer gets messages at once",
+        "set consumers_before_dispatch and delay_before_dispatch of the queue",
     ),
 ];
 
@@ -208,16 +208,20 @@ impl Importer<'_> {
             match tag(strategy) {
                 "individualDeadLetterStrategy" => {
                     settings.redelivery.dead_letter_per_source = true;
-                    self.reading.note(strategy, Fate::Taken, "dead_letter_per_source");
-                    let as_ours = strategy.attribute("queuePrefix") == Some("DLQ.");
+                    self.reading.note(
+                        strategy,
+                        Fate::Changed,
+                        "dead_letter_per_source: the dead letters of queue X are in ActiveMQ.DLQ.X",
+                    );
+                    let as_ours = strategy.attribute("queuePrefix") == Some("ActiveMQ.DLQ.");
                     let fate = if as_ours { Fate::Taken } else { Fate::Changed };
                     self.reading.attribute(
                         strategy,
                         "queuePrefix",
                         fate,
-                        "the dead letters of queue X are in DLQ.X",
+                        "the dead letters of queue X are in ActiveMQ.DLQ.X",
                     );
-                    let note = "the dead letters of queue X are in DLQ.X";
+                    let note = "the dead letters of queue X are in ActiveMQ.DLQ.X";
                     self.reading.attribute(strategy, "queueSuffix", Fate::Changed, note);
                 }
                 "sharedDeadLetterStrategy" => self.shared_dead_letters(strategy, settings),
@@ -264,10 +268,7 @@ impl Importer<'_> {
     /// The settings of a queue: of the most specific policy that matches.
     pub(super) fn settings_of(&self, queue: &str) -> QueueSettings {
         let matching = self.policies.iter().filter(|policy| queue_pattern_matches(&policy.pattern, queue));
-        let literal = |policy: &&Policy| {
-            let wild = policy.pattern.find(['*', '>']);
-            (wild.is_none(), wild.unwrap_or(policy.pattern.len()))
-        };
+        let literal = |policy: &&Policy| specificity(&policy.pattern);
         let mut settings =
             matching.max_by_key(literal).map_or(&self.queue_base, |policy| &policy.settings).clone();
         for own in [&mut settings.expiry_queue, &mut settings.redelivery.dead_letter_queue] {
@@ -298,12 +299,12 @@ impl Importer<'_> {
             for name in ["fallbackToDeadLetter", "sendToDlqIfMaxRetriesExceeded"] {
                 self.reading.attribute(plugin, name, Fate::Needless, note);
             }
-            for element in plugin.descendants().skip(1).filter(Element::is_element) {
-                self.reading.container(element);
-                if tag(element) == "redeliveryPolicy" {
-                    self.redelivery_policy(element);
-                }
-            }
+            let mut entries: Vec<_> = plugin.descendants().skip(1).filter(Element::is_element).collect();
+            entries.iter().for_each(|element| self.reading.container(*element));
+            entries.retain(|element| tag(*element) == "redeliveryPolicy" && !element.has_attribute("topic"));
+            // The most specific one comes last, and wins.
+            entries.sort_by_key(|entry| entry.attribute("queue").map(specificity));
+            entries.into_iter().for_each(|entry| self.redelivery_policy(entry));
         }
     }
 
@@ -312,6 +313,8 @@ impl Importer<'_> {
         let mut settings =
             queue.as_deref().map_or_else(|| self.queue_base.clone(), |queue| self.settings_of(queue));
         let redelivery = &mut settings.redelivery;
+        // A policy inherits nothing from a wider one.
+        copy_attempts(&self.original.redelivery, redelivery);
         let reading = &mut self.reading;
         if let Some(count) = reading.number(entry, "maximumRedeliveries", -1..=i32::MAX - 1) {
             redelivery.max_delivery_attempts = if count < 0 { -1 } else { count + 1 };
@@ -341,6 +344,11 @@ impl Importer<'_> {
         }
         reading.attribute(entry, "useExponentialBackOff", Fate::Taken, "redelivery_multiplier");
         reading.attribute(entry, "queue", Fate::Taken, "the queue's settings");
+        for policy in &mut self.policies {
+            if queue.as_ref().is_none_or(|pattern| queue_pattern_matches(pattern, &policy.pattern)) {
+                copy_attempts(redelivery, &mut policy.settings.redelivery);
+            }
+        }
         match queue {
             Some(pattern) => {
                 self.policies.retain(|policy| policy.pattern != pattern);
@@ -349,6 +357,19 @@ impl Importer<'_> {
             None => self.queue_base = settings,
         }
     }
+}
+
+fn specificity(pattern: &str) -> (bool, usize) {
+    let wild = pattern.find(['*', '>']);
+    (wild.is_none(), wild.unwrap_or(pattern.len()))
+}
+
+/// Copies the settings that a `redeliveryPolicy` decides.
+const fn copy_attempts(from: &RedeliverySettings, to: &mut RedeliverySettings) {
+    to.max_delivery_attempts = from.max_delivery_attempts;
+    to.redelivery_delay = from.redelivery_delay;
+    to.max_redelivery_delay = from.max_redelivery_delay;
+    to.redelivery_multiplier = from.redelivery_multiplier;
 }
 
 fn tag_of_parent(element: Element<'_>) -> &str {

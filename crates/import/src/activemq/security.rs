@@ -18,7 +18,7 @@ const PLUGINS: &[Known] = &[
             "shiroPlugin",
         ],
         Fate::Missing,
-        "define the users as [[user]] with their groups, and a password or certificate = true; without users everybody is let in",
+        "define the users as [[user]] with their groups, and a password or certificate = true",
     ),
     (
         &["statisticsBrokerPlugin", "loggingBrokerPlugin"],
@@ -43,6 +43,9 @@ impl Importer<'_> {
         for block in children(broker).filter(|block| tag(*block) == "plugins") {
             self.reading.container(block);
             for plugin in children(block) {
+                // A Java object may be anything, also a login.
+                self.has_logins |= tag(plugin).contains("Authentication")
+                    || matches!(tag(plugin), "shiroPlugin" | "bean" | "ref");
                 if tag(plugin) == "simpleAuthenticationPlugin" {
                     self.users(plugin, children(block).any(|other| tag(other) == "authorizationPlugin"));
                 } else if tag(plugin) == "authorizationPlugin" {
@@ -188,8 +191,13 @@ impl Importer<'_> {
         })
     }
 
-    /// Lets everybody in where ActiveMQ did.
+    /// Lets everybody in where ActiveMQ did, and nowhere else.
     pub(super) fn security(&mut self) {
+        if self.has_logins && self.out.count(Head::User) == 0 {
+            let user = self.out.add(Head::User);
+            user.comment("The users of ActiveMQ are not in its file. Until you define them, only this administrator is let in.");
+            user.set("name", "admin").set("password_file", "secrets/admin");
+        }
         if self.is_reachable && self.out.count(Head::User) == 0 {
             let table = self.out.table(Head::Security);
             table.comment("As before, everybody who reaches a listener is let in. Better: remove this, and define a [[user]].");

@@ -140,7 +140,11 @@ impl Objects {
         let is_mode = |parameter: &&Parameter| MODES.contains(&parameter.keyword.as_str());
         for parameter in rest.iter().filter(|parameter| !is_mode(parameter)) {
             let attribute = attribute(parameter, &subject);
-            if let Some(old) = object.attributes.insert(synonym(&parameter.keyword), attribute) {
+            // SHARE and NOSHARE are one attribute.
+            let keyword = &parameter.keyword;
+            let opposite = keyword.strip_prefix("NO").map_or_else(|| format!("NO{keyword}"), str::to_owned);
+            let opposite = object.attributes.remove(&opposite);
+            if let Some(old) = object.attributes.insert(synonym(keyword), attribute).or(opposite) {
                 note(accountant, &old, Fate::Needless, &format!("line {} changes it", parameter.line));
             }
         }

@@ -6,7 +6,7 @@ use crate::Fate;
 use crate::document::Head;
 use postroad_model::address::Address;
 use postroad_model::definition::{Reach, StreamSettings, SubscriptionSettings, Switch, TopicSettings};
-use postroad_model::name::{check_broker_name, normalise_channel_name};
+use postroad_model::name::{check_broker_name, check_channel_name, normalise_channel_name};
 use postroad_model::settings::{ChannelSettings, Retention};
 use postroad_selector::Selector;
 
@@ -112,7 +112,7 @@ impl Importer {
         Ok(())
     }
 
-    /// A subscription that puts messages into a queue is a join, unless it has wildcards.
+    /// A subscription that puts messages into a queue is a join, if its topic can be the name of a channel.
     pub(super) fn subscription(&mut self, object: Object) {
         match self.join(&object) {
             Ok(note) => self.whole(object, Fate::Taken, note),
@@ -143,7 +143,7 @@ impl Importer {
         let filter = Some(object.text("SELECTOR").to_owned()).filter(|text| !text.trim().is_empty());
         let broker = Some(manager.to_owned()).filter(|_| !is_here);
         let to = Address { name: queue.to_owned(), broker, ..Address::default() };
-        if topic.split('/').any(|level| matches!(level, "+" | "#")) {
+        if check_channel_name(&topic).is_err() {
             if let Some(Err(error)) = filter.as_deref().map(Selector::parse) {
                 return Err(format!("the selector does not parse: {error}"));
             }

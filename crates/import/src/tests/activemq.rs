@@ -261,3 +261,27 @@ fn what_is_no_configuration_is_refused_with_its_line() {
         assert_eq!(fault(activemq(text, &options())), (line, message.to_owned()), "{text}");
     }
 }
+
+#[test]
+fn a_closed_broker_stays_closed() {
+    for (option, plugin) in [("?needClientAuth=true", ""), ("", "<jaasAuthenticationPlugin/>")] {
+        let source = format!(
+            "<broker><plugins>{plugin}</plugins><transportConnectors>
+             <transportConnector uri='amqp+ssl://0.0.0.0:5671{option}'/></transportConnectors></broker>"
+        );
+        let imported = activemq(&source, &options()).unwrap();
+        assert_eq!(checked(&imported).security.mode, postroad_config::SecurityMode::Secure);
+        assert!(entries(&imported, Fate::Missing).concat().contains("certificate = true"));
+    }
+}
+
+#[test]
+fn the_default_redelivery_holds_for_queues_with_another_policy() {
+    let source = "<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue='A'/></policyEntries></policyMap>
+        </destinationPolicy><plugins><redeliveryPlugin><redeliveryPolicy queue='B' maximumRedeliveries='2'/>
+        <redeliveryPolicy maximumRedeliveries='-1'/></redeliveryPlugin></plugins></broker>";
+    let text = tables(&activemq(source, &options()).unwrap());
+    let attempts: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix("max_delivery_attempts = ")).collect();
+    assert_eq!(attempts, ["-1", "3"], "{text}");
+}

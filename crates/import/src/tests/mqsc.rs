@@ -290,3 +290,10 @@ fn a_dump_of_a_queue_manager_is_imported_whole() {
     assert!(missing[0].starts_with("line 54: SET AUTHREC"), "{missing:?}");
     proves("IMP-4");
 }
+
+#[test]
+fn a_keyword_replaces_its_opposite_and_a_topic_may_have_blanks() {
+    let script = "DEFINE QL(A) NOSHARE\nALTER QL(A) SHARE\nDEFINE SUB(S) TOPICSTR('Top Stories') DEST(A)";
+    let text = tables(&mqsc(script, &options()).unwrap());
+    assert!(!text.contains("exclusive") && text.contains("[[subscription]]"), "{text}");
+}
