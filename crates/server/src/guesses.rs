@@ -4,7 +4,9 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
 
 /// The pause behind the first failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -14,7 +16,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Failures are forgotten after such a time without another one.
 const MEMORY: Duration = Duration::from_secs(60);
-/// The users of one address fall into so many groups: whoever tries names at random must not fill the memory.
+/// The users of one address fall into so many groups: whoever tries names at random is slowed down, too.
 const GROUPS: u64 = 16;
 /// Addresses and groups that are remembered.
 const REMEMBERED: usize = 16_384;
@@ -25,6 +27,7 @@ pub(crate) struct Guesses {
     failed: HashMap<(IpAddr, u64), Failed>,
     /// Its keys are drawn at random, so nobody can choose a name that falls into the group of another.
     hasher: RandomState,
+    turns: [Arc<Mutex<()>>; 32],
 }
 
 #[derive(Debug)]
@@ -45,18 +48,30 @@ impl Failed {
 }
 
 impl Guesses {
-    fn key(&self, address: IpAddr, user: &str) -> (IpAddr, u64) {
+    /// Failures count for the name and for its group. Another user's login ends the group's pause, but not the name's.
+    fn keys(&self, address: IpAddr, user: &str) -> [(IpAddr, u64); 2] {
         let address = match address.to_canonical() {
             // One machine has as many addresses of its network as it likes.
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
             address @ IpAddr::V4(_) => address,
         };
-        (address, self.hasher.hash_one(user) % GROUPS)
+        let name = self.hasher.hash_one(user);
+        [(address, name | GROUPS), (address, name % GROUPS)]
+    }
+
+    /// The lock under which a user's password is compared. Otherwise many guesses could begin before the first has failed.
+    pub(crate) fn turn_of(&self, user: &str) -> Arc<Mutex<()>> {
+        let [byte, ..] = self.hasher.hash_one(user).to_le_bytes();
+        Arc::clone(&self.turns[usize::from(byte) % self.turns.len()])
     }
 
     /// A login begins: how long it has to wait, or `None` if it is not to be looked at.
     pub(crate) fn begin(&mut self, now: Instant, address: IpAddr, user: &str) -> Option<Duration> {
-        let key = self.key(address, user);
+        let [name, group] = self.keys(address, user);
+        Some(self.wait_of(now, name)?.max(self.wait_of(now, group)?))
+    }
+
+    fn wait_of(&mut self, now: Instant, key: (IpAddr, u64)) -> Option<Duration> {
         let Some(failed) = self.failed.get_mut(&key) else { return Some(Duration::ZERO) };
         if now.duration_since(failed.last) >= MEMORY {
             self.failed.remove(&key);
@@ -74,6 +89,10 @@ impl Guesses {
 
     /// A login failed. Gives how many were not looked at since the last one that failed.
     pub(crate) fn failed(&mut self, now: Instant, address: IpAddr, user: &str) -> u64 {
+        self.keys(address, user).into_iter().map(|key| self.count(now, key)).sum()
+    }
+
+    fn count(&mut self, now: Instant, key: (IpAddr, u64)) -> u64 {
         if self.failed.len() >= REMEMBERED {
             self.failed.retain(|_, failed| now.duration_since(failed.last) < MEMORY);
         }
@@ -82,7 +101,7 @@ impl Guesses {
             self.failed.clear();
         }
         let new = Failed { count: 0, last: now, next: now, unchecked: 0 };
-        let failed = self.failed.entry(self.key(address, user)).or_insert(new);
+        let failed = self.failed.entry(key).or_insert(new);
         failed.count = failed.count.saturating_add(1);
         failed.last = now;
         failed.next = failed.next.max(now + failed.pause());
@@ -91,7 +110,9 @@ impl Guesses {
 
     /// A login succeeded: whoever it was knows the password.
     pub(crate) fn succeeded(&mut self, address: IpAddr, user: &str) {
-        self.failed.remove(&self.key(address, user));
+        for key in self.keys(address, user) {
+            self.failed.remove(&key);
+        }
     }
 }
 
@@ -112,6 +133,14 @@ mod tests {
         assert_eq!(guesses.begin(now, HERE, "jo"), None);
         assert_eq!(guesses.failed(now, HERE, "jo"), 2, "those that were not looked at");
         assert_eq!(guesses.begin(now + MEMORY, HERE, "jo"), Some(Duration::ZERO));
+    }
+
+    #[test]
+    fn logins_of_other_users_do_not_end_the_pause() {
+        let (mut guesses, now) = (Guesses::default(), Instant::now());
+        guesses.failed(now, HERE, "admin");
+        (0..1_000).for_each(|device| guesses.succeeded(HERE, &device.to_string()));
+        assert_eq!(guesses.begin(now, HERE, "admin"), Some(FIRST_PAUSE));
     }
 
     #[test]

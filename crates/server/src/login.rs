@@ -9,9 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+/// Every refusal takes this long. Comparing a password takes far less, so the time does not show whether a user exists.
+const REFUSAL: Duration = Duration::from_millis(100);
 
 /// Somebody who was let in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -294,11 +297,19 @@ impl Logins {
     /// [`LoginError`]; it does not tell whether the user exists.
     pub async fn log_in(&self, user: &str, password: &str, via: Via) -> Result<Caller, LoginError> {
         let address = via.peer.ip();
+        let came = Instant::now();
+        let mut turn = Some(self.guesses(|guesses| guesses.turn_of(user)).lock_owned().await);
         let wait = self.guesses(|guesses| guesses.begin(Instant::now().into_std(), address, user));
-        let wait = wait.ok_or(LoginError::TooMany)?;
+        let Some(wait) = wait else {
+            drop(turn);
+            tokio::time::sleep_until(came + REFUSAL).await;
+            return Err(LoginError::TooMany);
+        };
         if !wait.is_zero() {
+            turn = None;
             tokio::time::sleep(wait).await;
         }
+        let began = Instant::now();
         let known = self.users.borrow().known.get(user).cloned();
         let (reason, brokers) = match known {
             Some(known) if !known.password.is(password).await => (Some("wrong password"), Arc::default()),
@@ -323,9 +334,11 @@ impl Logins {
             self.guesses(|guesses| guesses.succeeded(address, user));
             return Ok(Caller { user: user.to_owned(), brokers, via });
         };
-        let unchecked = self.guesses(|guesses| guesses.failed(Instant::now().into_std(), address, user));
+        let unchecked = self.guesses(|guesses| guesses.failed(began.into_std(), address, user));
         let Via { protocol, peer } = via;
         tracing::warn!(user, %peer, protocol = protocol.as_str(), reason, unchecked, "login refused");
+        drop(turn);
+        tokio::time::sleep_until(began + REFUSAL).await;
         Err(LoginError::Refused)
     }
 
@@ -390,6 +403,18 @@ mod tests {
         // The file's users are there still, and its word counts.
         logins.know(Users::made([("jo".to_owned(), user(0).1)]));
         assert!(logins.log_in("jo", "right", via(2)).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_takes_the_same_time_for_every_name() {
+        let logins = logins(SecurityMode::Secure);
+        let made = UserSettings { password: crate::passwords::keep("secret"), ..UserSettings::default() };
+        logins.know(Users::made([("made".to_owned(), made)]));
+        for (address, user) in (1..).zip(["jo", "made", "nobody"]) {
+            let began = Instant::now();
+            assert_eq!(logins.log_in(user, "guess", via(address)).await, Err(LoginError::Refused));
+            assert_eq!(began.elapsed(), REFUSAL, "{user}");
+        }
     }
 
     /// Guessing took as long as an answer takes: thousands of passwords a second.
