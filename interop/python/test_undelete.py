@@ -1,5 +1,7 @@
 """Deleted queues and channels come back with their messages."""
 
+import re
+
 import pytest
 
 from harness import eventually, proves
@@ -49,13 +51,73 @@ def test_a_name_that_was_used_again(broker):
     assert broker.connect().receiver("rescued").accept(1) == ["first"] and broker.depth("jobs", "queues") == 0
 
 
-def test_a_channel_keeps_its_events_although_its_readers_are_gone(broker):
-    broker.channels("orders", retention="interest")
+@pytest.mark.parametrize("restart", [None, "kill", "stop"])
+def test_readers_go_on_where_they_stood(broker, restart):
+    broker.channels("orders", retention="interest", type="persistent")
+    broker.queues("copy", type="persistent")
     broker.object("orders", "billing")
-    broker.connect().sender("orders").send_all(["a", "b"])
-    must(broker.cli("channel", "delete", "orders", "--discard"))
-    assert "retention is now 'log'" in must(broker.cli("undelete", "orders")).stderr
-    assert [message.body for message in broker.contents("orders")] == ["a", "b"]
+    broker.object("orders", "workers", type="shared")
+    broker.join("orders", "copy", name="j")
+    client = broker.connect()
+    client.sender("orders").send_all("abc")
+    assert client.receiver("orders::billing").accept(2) + client.receiver("orders::workers").accept(1) == list("aba")
+    client.close()
+    must(broker.cli("channel", "delete", "orders", "--discard", "--cascade"))
+    if restart:
+        broker.restart(restart)
+    assert must(broker.cli("undelete", "orders")).stderr == ""
+    if restart:
+        broker.restart(restart)
+    client = broker.connect()
+    client.sender("orders").send("d")
+    for address, rest in [("orders::billing", "cd"), ("orders::workers", "bcd"), ("copy", "abcd")]:
+        assert client.receiver(address).accept(len(rest)) == list(rest)
+    client.close()
+    eventually(lambda: broker.api.must("GET", "status")["messages"], 0)
+    proves("UND-3")
+
+
+@pytest.mark.parametrize("order", [["copy", "orders"], ["orders", "copy"]])
+def test_a_join_catches_up_when_both_its_ends_are_back(broker, order):
+    broker.channels("orders")
+    broker.queues("copy")
+    broker.join("orders", "copy")
+    for body, kind, name in [("before", "queue", "copy"), ("meanwhile", "channel", "orders")]:
+        broker.connect().sender("orders").send(body)
+        broker.settled()
+        must(broker.cli(kind, "delete", name, "--discard", "--cascade"))
+    for name in order:
+        must(broker.cli("undelete", name))
+    assert broker.connect().receiver("copy").accept(2) == ["before", "meanwhile"]
+
+
+def test_a_join_sends_the_events_that_waited_for_its_link(make_broker):
+    a, b = make_broker(), make_broker(name="B")
+    a.channels("orders")
+    b.queues("copy")
+    a.link(b)
+    a.join("orders", "copy@B")
+    a.connect().sender("orders").send("crossed")
+    eventually(lambda: b.depth("copy", "queues"), 1)
+    must(a.cli("link", "stop", "B"))
+    a.connect().sender("orders").send("waited")
+    for command in ["channel delete orders --discard --cascade", "undelete orders", "link start B"]:
+        must(a.cli(*command.split()))
+    assert b.connect().receiver("copy").accept(2) == ["crossed", "waited"]
+
+
+def test_a_client_that_subscribed_again_loses_no_backlog(broker):
+    def subscribe():
+        broker.channels("orders", retention="interest")
+        with broker.connect("shop") as client:
+            client.receiver("orders", name="all", durable=True)
+
+    subscribe()
+    broker.connect().sender("orders").send("old")
+    must(broker.cli("channel", "delete", "orders", "--discard", "--force"))
+    subscribe()
+    [name] = re.findall(r"undeleted-\w+", must(broker.cli("undelete", "orders", "--as", "rescued")).stderr)
+    assert broker.connect().receiver(f"rescued::{name}").accept(1) == ["old"]
 
 
 def test_it_goes_for_good_after_its_time(make_broker):

@@ -14,6 +14,7 @@ mod codec;
 mod columns;
 mod dead_letter;
 mod event;
+mod kept;
 mod origins;
 mod pages;
 mod session;
@@ -24,6 +25,7 @@ pub use codec::{BodyRef, DecodeError, Item, append, append_body, decode_step, re
 pub use columns::{put_column, put_number, take_column, take_number};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
+pub use kept::{KeptJoin, KeptObject, KeptReader};
 pub use origins::{IdBlock, Ids, KnownOrigins};
 pub use pages::{
     BodyPlace, FramePlace, PAGE, PageError, PagedEvent, StoredBody, put_bodies, put_events, take_bodies,
@@ -134,7 +136,7 @@ pub enum Place {
 }
 
 /// The work of a job, done a bounded piece at a time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Work {
     /// Removes events of a store.
     Purge {
@@ -171,6 +173,15 @@ pub enum Work {
         store: StoreKey,
         /// When it goes for good.
         until: WallMs,
+    },
+    /// Keeps a join or named object as long as the store with which it was deleted.
+    KeepReader {
+        /// That store.
+        with: StoreKey,
+        /// The queue of a shared object. It counts as deleted from now on.
+        queue: Option<StoreKey>,
+        /// The join or object.
+        reader: KeptReader,
     },
 }
 

@@ -66,7 +66,7 @@ impl State {
     }
 
     /// The name by which operators know the queue of an object.
-    pub(super) fn backlog_name(
+    pub(crate) fn backlog_name(
         &self,
         channel: StoreKey,
         name: &str,

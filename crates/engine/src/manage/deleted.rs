@@ -1,5 +1,6 @@
 //! Deleted stores that are kept for a while, so that an operator can bring them back (UND-1). Each is a job that waits.
 
+use super::kept_readers;
 use super::stores::noun_of;
 use crate::admin::{DeletedRequest, DeletedView, Response, StoreKind};
 use crate::broker::Broker;
@@ -8,7 +9,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
-use postroad_model::id::{JobKey, StoreKey, WallMs};
+use postroad_model::id::{JobKey, JoinKey, StoreKey, WallMs};
 use postroad_model::name::{check_channel_name, check_queue_name, normalise_channel_name};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::Retention;
@@ -30,17 +31,25 @@ impl State {
 
     /// Whether a store is deleted and can't be brought back.
     pub(crate) fn is_gone(&self, store: &Store) -> bool {
-        store.deleted && self.kept().all(|(_, kept, _)| kept.key != store.key)
+        store.deleted && !self.jobs.values().any(|job| job.keeps() && job.store() == Some(store.key))
     }
 }
 
-/// Deletes a store for an operator. One with messages is kept.
-pub(super) fn delete(broker: &mut Broker, key: StoreKey) {
+/// Deletes a store for an operator, with the joins from it and to it. One with messages is kept.
+pub(super) fn delete(broker: &mut Broker, key: StoreKey, joins: Vec<JoinKey>) {
     let state = &broker.storage.state;
     let (store, time) = (&state.stores[key], state.settings.keep_deleted);
     // The neighbour may have messages of a transmission queue, and forgets their numbers with the flow.
     let is_plain = !store.in_memory && !store.is_transmission() && !store.name.starts_with('$');
-    if time == 0 || !is_plain || store.log.len() + store.schedule.len() == 0 || is_needed(broker) {
+    let shared = state.backlogs.values().map(|&queue| &state.stores[queue]);
+    let mut shared = shared.filter(|queue| !queue.in_memory && state.source_of(queue).key == key);
+    let has_messages = store.log.len() + store.schedule.len() > 0 || shared.any(|queue| queue.log.len() > 0);
+    let is_kept = time > 0 && is_plain && has_messages && !state.disk_full;
+    if is_kept {
+        kept_readers::keep(broker, key, &joins);
+    }
+    joins.into_iter().for_each(|join| broker.end_join(join));
+    if !is_kept {
         return broker.delete_store_now(key);
     }
     broker.isolate_store(key);
@@ -53,10 +62,15 @@ pub(super) fn delete(broker: &mut Broker, key: StoreKey) {
     storage.record(Record::JobStarted { job: JobKey(storage.state.next_job), work }, true);
 }
 
-/// Whether producers lack something that deleted stores take.
-fn is_needed(broker: &Broker) -> bool {
-    let state = &broker.storage.state;
-    state.disk_full || !broker.clients.starved.is_empty() || state.scheduled >= state.settings.max_scheduled
+/// Whether producers lack something that this store takes. That is never memory: its messages leave memory as any others do.
+fn is_needed(state: &State, store: StoreKey) -> bool {
+    if state.scheduled >= state.settings.max_scheduled && state.stores[store].schedule.len() > 0 {
+        return true;
+    }
+    // One after the other, the largest first: that one may be enough.
+    state.disk_full
+        && !state.jobs.values().any(|job| matches!(job.work, Work::Delete { .. }))
+        && state.kept().all(|(_, other, _)| other.bytes <= state.stores[store].bytes)
 }
 
 /// The job of a store that is kept.
@@ -64,7 +78,7 @@ pub(crate) fn wait(broker: &mut Broker, job: JobKey, store: StoreKey, until: Wal
     let now = broker.storage.state.now;
     if now.wall >= until {
         forget(&mut broker.storage, (job, store), "keep_deleted is over");
-    } else if is_needed(broker) {
+    } else if is_needed(&broker.storage.state, store) {
         forget(&mut broker.storage, (job, store), "its space is needed");
     } else {
         // At a round time, so that a job which is woken twice has one timer.
@@ -74,6 +88,7 @@ pub(crate) fn wait(broker: &mut Broker, job: JobKey, store: StoreKey, until: Wal
 
 fn forget(storage: &mut Storage, (job, store): (JobKey, StoreKey), reason: &str) {
     tracing::info!(store = %storage.state.stores[store].name, reason, "a deleted store is removed for good");
+    kept_readers::forget(storage, store);
     storage.record(Record::JobStarted { job, work: Work::Delete { store } }, true);
 }
 
@@ -89,9 +104,9 @@ pub(super) fn answer(engine: &mut Engine, request: DeletedRequest) -> Result<Res
         DeletedRequest::Undelete { number, name } => {
             let store = find(engine.state(), number)?;
             let (key, name) = (store.key, free_name(engine.state(), store, name.as_deref())?);
-            let warning = undelete(engine.storage(), key, name);
+            let warnings = undelete(engine.storage(), key, name);
             let mut view = engine.store_view(&engine.state().stores[key], true);
-            view.warnings.extend(warning);
+            view.warnings.extend(warnings);
             Ok(Response::Store(Box::new(view)))
         }
     }
@@ -132,29 +147,36 @@ fn free_name(state: &State, store: &Store, wanted: Option<&str>) -> Result<Strin
     Ok(name)
 }
 
-/// Brings a store back; a warning if one of its settings had to change.
-fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Option<String> {
+/// Brings a store back, with a warning for each thing that is not as it was.
+fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
     let store = &storage.state.stores[key];
-    let is_files = store.made_by == MadeBy::Configuration && *store.name == name;
+    let (mut definition, is_renamed) = (store.definition(), *store.name != name);
+    let is_files = store.made_by == MadeBy::Configuration && !is_renamed;
     let made_by = if is_files { MadeBy::Configuration } else { MadeBy::Operator };
-    let (mut definition, mut warning) = (store.definition(), None);
-    if let StoreDefinition::Channel(settings) = &mut definition
-        && settings.retention == Retention::Interest
-    {
-        settings.retention = Retention::Log;
-        let text = "retention is now 'log': without their readers the events would go at once. Make the named objects \
-                    and joins again, then set it to 'interest'";
-        warning = Some(text.to_owned());
-    }
     if store.is_queue() && storage.state.may_leave(&name) {
         storage.work.schedule(Task::PlanRoutes(key));
     }
     storage.record(Record::StoreUndeleted { store: key, name }, true);
+    let mut warnings = kept_readers::restore(storage, key, is_renamed);
+    let is_unread = storage.state.stores[key].channel().is_some_and(|channel| channel.readers.all.is_empty());
+    if let StoreDefinition::Channel(settings) = &mut definition
+        && settings.retention == Retention::Interest
+        && (is_unread || !warnings.is_empty())
+    {
+        settings.retention = Retention::Log;
+        let text = "retention is now 'log': events without their readers would go at once. Make the missing readers, \
+                    then set it to 'interest'";
+        warnings.push(text.to_owned());
+    }
     storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
     storage.join_destination_appeared();
-    // Its timers were dropped meanwhile. Tasks for the other kind of store do nothing.
+    wake(storage, key);
+    warnings
+}
+
+/// Makes up for the timers that were dropped while a store was deleted. Tasks for the other kind of store do nothing.
+pub(super) fn wake(storage: &mut Storage, key: StoreKey) {
     for task in [Task::Expire, Task::Due, Task::Undelay, Task::Dispatch, Task::FanOut, Task::Evict] {
         storage.work.schedule(task(key));
     }
-    warning
 }

@@ -9,6 +9,7 @@ pub(crate) mod deleted;
 mod excerpt;
 mod interest;
 mod joins;
+mod kept_readers;
 mod links;
 mod network;
 mod object_changes;

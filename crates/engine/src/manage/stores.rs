@@ -165,10 +165,7 @@ impl Engine {
         for join in joins.iter().filter_map(|join| self.state().joins.get(join)) {
             self.state().check_changeable(Noun::Join, &join.name)?;
         }
-        for join in joins {
-            self.broker.end_join(join);
-        }
-        super::deleted::delete(&mut self.broker, key);
+        super::deleted::delete(&mut self.broker, key, joins);
         Ok(Response::Deleted { name })
     }
 

@@ -110,7 +110,12 @@ impl State {
         for ((noun, name), text) in &self.said {
             visit(Record::Said { noun: noun.clone(), name: name.clone(), text: text.clone() });
         }
-        let deletes = |job: &Job| matches!(job.work, Work::Delete { .. } | Work::Keep { .. });
+        let deletes = |job: &Job| {
+            matches!(
+                job.work,
+                Work::Delete { .. } | Work::Keep { .. } | Work::KeepReader { queue: Some(_), .. }
+            )
+        };
         self.visit_jobs(|job| !deletes(job), visit);
         match form {
             Form::Plain => self.visit_body_pages(visit),

@@ -75,7 +75,7 @@ impl Job {
                 (if joins.is_empty() { *from } else { 0 }, filter.as_deref())
             }
             Work::PurgeObject { from, filter, .. } => (*from, filter.as_deref()),
-            Work::Delete { .. } | Work::Keep { .. } => (0, None),
+            Work::Delete { .. } | Work::Keep { .. } | Work::KeepReader { .. } => (0, None),
         };
         // The selector was parsed before the job began.
         let filter = filter.and_then(|text| Selector::parse(text).ok());
@@ -98,15 +98,21 @@ impl Job {
     pub(crate) const fn store(&self) -> Option<StoreKey> {
         match self.work {
             Work::Purge { store, .. } | Work::Delete { store } | Work::Keep { store, .. } => Some(store),
+            Work::KeepReader { queue, .. } => queue,
             Work::PurgeObject { .. } => None,
         }
+    }
+
+    /// Whether it only keeps something that was deleted.
+    pub(crate) const fn keeps(&self) -> bool {
+        matches!(self.work, Work::Keep { .. } | Work::KeepReader { .. })
     }
 
     /// The named object that it works on.
     pub(crate) const fn object(&self) -> Option<ObjectKey> {
         match self.work {
             Work::PurgeObject { object, .. } => Some(object),
-            Work::Purge { .. } | Work::Delete { .. } | Work::Keep { .. } => None,
+            Work::Purge { .. } | Work::Delete { .. } | Work::Keep { .. } | Work::KeepReader { .. } => None,
         }
     }
 }
@@ -128,7 +134,7 @@ impl Broker {
             job.waiting.push(reply);
             return Ok(None);
         }
-        if self.storage.state.jobs.len() >= MAX_JOBS {
+        if self.storage.state.jobs.values().filter(|job| !job.keeps()).count() >= MAX_JOBS {
             let text = format!("{MAX_JOBS} purges run already: wait for one of them");
             return Err(Refusal::new(Code::LimitReached, "jobs", text));
         }
@@ -155,6 +161,9 @@ impl Broker {
     pub(crate) fn run_job(&mut self, key: JobKey) -> bool {
         if let Some(&Job { work: Work::Keep { store, until }, .. }) = self.storage.state.jobs.get(&key) {
             crate::manage::deleted::wait(self, key, store, until);
+            return false;
+        }
+        if self.storage.state.jobs.get(&key).is_some_and(Job::keeps) {
             return false;
         }
         let Some(mut job) = self.storage.state.jobs.remove(&key) else { return false };
@@ -200,7 +209,7 @@ impl Broker {
                 }
             },
             Work::PurgeObject { object, to, .. } => self.storage.purge_piece_of_object(job, object, to),
-            Work::Keep { .. } => None,
+            Work::Keep { .. } | Work::KeepReader { .. } => None,
             Work::Delete { store } => {
                 let found = self.storage.state.find(store, job.at, EventId::MAX, |_| Match::Yes);
                 self.take_out(store, &found.ids, Removal::Purged);
@@ -255,7 +264,7 @@ impl Storage {
         let (store, last) = match job.work {
             Work::Purge { store, .. } => (store, job.scheduled),
             Work::Delete { store } => (store, u64::MAX),
-            Work::PurgeObject { .. } | Work::Keep { .. } => return false,
+            Work::PurgeObject { .. } | Work::Keep { .. } | Work::KeepReader { .. } => return false,
         };
         let batch = self.state.settings.job_batch.max(1) as usize;
         let numbers = self.state.first_scheduled(store, last, batch);
@@ -328,6 +337,12 @@ impl Storage {
         self.state.next_job = self.state.next_job.max(key.0.saturating_add(1));
         if let Work::Delete { store } | Work::Keep { store, .. } = work {
             self.state.free_name(store);
+        }
+        if let Work::KeepReader { queue: Some(queue), .. } = work {
+            self.state.free_name(queue);
+            // The object comes back under the number that its queue knows.
+            let object = self.state.store(queue).and_then(|queue| queue.backlog_of);
+            self.state.next_object = self.state.next_object.max(object.map_or(0, |object| object.0 + 1));
         }
         self.state.jobs.insert(key, Job::new(key, work, durable));
         self.work.schedule(Task::Job(key));
@@ -411,7 +426,7 @@ impl State {
 
     /// The jobs on some things as operators see them, in the order of their beginning.
     pub(crate) fn job_views(&self, of: impl Fn(&Job) -> bool) -> Vec<JobView> {
-        let working = self.jobs.values().filter(|job| !matches!(job.work, Work::Keep { .. }));
+        let working = self.jobs.values().filter(|job| !job.keeps());
         working.filter(|job| of(job)).map(|job| self.job_view(job)).collect()
     }
 
@@ -426,7 +441,9 @@ impl State {
                 let full = state.map(|o| format!("{}::{}", name(o.store), o.name)).unwrap_or_default();
                 ("purge", full, Some((*from, *to)), filter)
             }
-            Work::Delete { store } | Work::Keep { store, .. } => ("delete", name(*store), None, &None),
+            Work::Delete { store } | Work::Keep { store, .. } | Work::KeepReader { with: store, .. } => {
+                ("delete", name(*store), None, &None)
+            }
         };
         JobView {
             id: job.key.0,

@@ -1,6 +1,6 @@
 //! `postroad channel` and `postroad queue`.
 
-use super::api::{Api, ApiArgs};
+use super::api::{Api, ApiArgs, Path};
 use super::define::{Definition, Kind, Name};
 use super::events::{BrowseArgs, PurgeArgs, number};
 use super::failure::{Failure, Outcome};
@@ -246,6 +246,11 @@ impl Deletion {
             return print::json(&answer);
         }
         print::file_still_defines(&answer);
+        // A hint only: the caller may lack the right to this list.
+        let kept = api.list(&Path::of("deleted")).unwrap_or_default();
+        if let Some(kept) = kept.last().filter(|kept| kept["name"] == answer["name"]) {
+            print::note(&format!("'postroad undelete {}' brings it back", member(kept, "name")));
+        }
         print::line(&format!("{} '{}' deleted", kind.word, member(&answer, "name")))
     }
 }

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 /// Bring back a deleted queue or channel with its messages; without a name, list those that are kept
 ///
 /// A store that is deleted with messages is kept for a day (keep_deleted of [broker]), unless its space is needed. Its joins and
-/// named objects do not come back.
+/// named objects come back with it, and go on where they stood.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -62,10 +62,7 @@ impl UndeleteCommand {
                 "NAME_TAKEN" => failure.with_advice("add --as NAME"),
                 _ => failure,
             })?;
-            (
-                answer.body,
-                format!("is back, without joins and named objects. Messages: {}", member(&one, "messages")),
-            )
+            (answer.body, format!("is back. Messages: {}", member(&one, "messages")))
         };
         if api.json {
             return print::json(&answer);

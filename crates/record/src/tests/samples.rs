@@ -238,6 +238,8 @@ fn jobs() -> Vec<Record> {
         Record::JobStarted { job, work: Work::Delete { store } },
         Record::JobStarted { job, work: Work::Keep { store, until: 7 } },
         Record::StoreUndeleted { store, name: "q".into() },
+        kept(job, store, false),
+        kept(job, store, true),
         Record::JobMoved { job, stage: 1, at: 300, done: 256 },
         Record::JobEnded { job },
     ]
@@ -453,4 +455,26 @@ fn changed(record: Record, key: u32, one: u64, two: u64, ranges: &[IdRange], tex
         }
         other => other,
     }
+}
+
+fn kept(job: JobKey, with: StoreKey, is_object: bool) -> Record {
+    use crate::{KeptJoin, KeptObject, KeptReader};
+    let (name, made_by) = ("k".to_owned(), MadeBy::Operator);
+    let reader = if is_object {
+        let (owner, settings, done) = (Owner::Native, NamedObjectSettings::default(), vec![(4, 5)]);
+        KeptReader::Object(Box::new(KeptObject {
+            owner,
+            name,
+            settings,
+            bound: None,
+            low: 3,
+            done,
+            sent_up_to: 6,
+            made_by,
+        }))
+    } else {
+        let (source, settings) = (StoreUid([7; 16]), JoinSettings::default());
+        KeptReader::Join(Box::new(KeptJoin { name, source, settings, cursor: 3, dropped: 1, made_by }))
+    };
+    Record::JobStarted { job, work: Work::KeepReader { with, queue: None, reader } }
 }
