@@ -119,3 +119,16 @@ def test_a_line_is_for_one_broker_and_a_new_one_ends_the_old(sites):
     refused = operator(hamburg, "link", "invite", "munich", "--address", "amqps://hamburg.example.org")
     assert refused.returncode == 1 and "not valid for name" in refused.stderr
     proves("LNK-23")
+
+
+def test_an_invitation_replaces_no_other_user_and_no_other_link(sites):
+    hamburg, munich = sites
+    hamburg.api.must("PUT", "users", "shop", body={"password": "p"})
+    assert hamburg.api.call("POST", "invitations", body={"broker": "shop"}).code == "NAME_TAKEN"
+    hamburg.api.must("PUT", "users", "munich", body={"brokers": ["munich"], "groups": ["sites"]})
+    line = hamburg.api.must("POST", "invitations", body={"broker": "munich"})["invitation"]
+    assert hamburg.api.must("GET", "users", "munich")["groups"] == ["sites"]
+    munich.api.must("PUT", "links", "hamburg", body={"address": ["amqp://127.0.0.1:1"]})
+    assert "--replace" in munich.cli("link", "accept", line).stderr
+    assert munich.api.must("GET", "links", "hamburg")["address"] == ["amqp://127.0.0.1:1"]
+    assert munich.cli("link", "accept", line, "--replace").returncode == 0

@@ -48,6 +48,9 @@ enum LinkVerb {
         /// The line
         #[arg(required = true, value_name = "INVITATION")]
         invitation: Vec<String>,
+        /// Give an existing link of that name the address and the authority of this invitation
+        #[arg(long)]
+        replace: bool,
     },
     /// Connect again
     Start(Name),
@@ -268,7 +271,7 @@ impl LinkCommand {
         match self.verb {
             LinkVerb::Plain(verb) => verb.run(&api, &LINK),
             LinkVerb::Invite { broker, address } => invitations::invite(&api, &broker, address),
-            LinkVerb::Accept { invitation } => invitations::accept(&api, &invitation),
+            LinkVerb::Accept { invitation, replace } => invitations::accept(&api, &invitation, replace),
             LinkVerb::Start(name) => switch(&api, &name, "start", "started"),
             LinkVerb::Stop(name) => switch(&api, &name, "stop", "stopped"),
             LinkVerb::Drain(name) => switch(&api, &name, "drain", "draining"),

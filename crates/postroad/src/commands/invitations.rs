@@ -33,9 +33,18 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>) -> Outcome {
 }
 
 /// Makes the link, and waits until it runs.
-pub(super) fn accept(api: &Api, invitation: &[String]) -> Outcome {
-    let body = Map::from_iter([("invitation".to_owned(), Value::from(invitation.concat()))]);
-    let made = api.post(&Path::of("invitations").word("accept"), body)?.body;
+pub(super) fn accept(api: &Api, invitation: &[String], replace: bool) -> Outcome {
+    let body = Map::from_iter([
+        ("invitation".to_owned(), Value::from(invitation.concat())),
+        ("replace".to_owned(), replace.into()),
+    ]);
+    let made = api
+        .post(&Path::of("invitations").word("accept"), body)
+        .map_err(|failure| match failure.code() {
+            "NAME_TAKEN" => failure.with_advice("add --replace if the line comes from that broker"),
+            _ => failure,
+        })?
+        .body;
     let name = member(&made, "name");
     let path = Path::of("links").name(&name);
     let began = Instant::now();

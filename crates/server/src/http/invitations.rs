@@ -7,7 +7,7 @@ use super::App;
 use super::body::{JsonBody, NoParams, Params};
 use super::definitions::{changed, shown};
 use super::errors::{ApiError, ApiResult};
-use super::handle::AdminError;
+use super::handle::{AdminError, Change};
 use super::users::{check_not_in_file, follow};
 use crate::login::since_1970;
 use crate::passwords::{keep, random};
@@ -147,14 +147,10 @@ pub(super) async fn invite(
     let (from, password, until) = (app.info.name.clone(), random(), since_1970() + VALID_MS);
     let clear = password.clone();
     let kept = tokio::task::spawn_blocking(move || keep(&clear)).await.map_err(|_| ApiError::odd_answer())?;
-    let user = UserSettings {
-        password: kept,
-        brokers: vec![to.clone()],
-        invited_until: until,
-        ..UserSettings::default()
-    };
+    let change = app.admin.change().await;
+    let user = UserSettings { password: kept, invited_until: until, ..user_of(&change, &to).await? };
     let request = Request::PutDefinition { name: to.clone(), definition: user.wrap() };
-    let view = shown(app.admin.change().await.request(request).await?)?;
+    let view = shown(change.request(request).await?)?;
     follow(&app.admin, &app.info.logins).await?;
     if !view.created {
         warnings.push(format!("user '{to}' has a new password: an earlier invitation of that broker ends"));
@@ -165,6 +161,24 @@ pub(super) async fn invite(
     Ok(Json(json!({
         "broker": broker, "address": address, "until": until, "warnings": warnings, "invitation": invitation.line(),
     })))
+}
+
+/// The user as whom a broker logs in: the one of an earlier invitation, or a new one.
+async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<UserSettings> {
+    let held = match change.read(Request::ShowDefinition { noun: Noun::User, name: broker.to_owned() }).await
+    {
+        Ok(response) => UserSettings::unwrap(&shown(response)?.definition).cloned(),
+        Err(AdminError::Refused(_)) => {
+            Some(UserSettings { brokers: vec![broker.to_owned()], ..UserSettings::default() })
+        }
+        Err(error) => return Err(error.into()),
+    };
+    held.filter(|user| user.brokers.iter().any(|name| name == broker)).ok_or_else(|| {
+        let text = format!(
+            "the user '{broker}' exists and is no broker's: an invitation would replace its password"
+        );
+        ApiError::coded(Code::NameTaken, broker, text)
+    })
 }
 
 /// The addresses that were written, else those that the broker knows itself.
@@ -217,7 +231,7 @@ async fn vouching(tls: &TlsSettings, address: &[String]) -> ApiResult<(Vec<Strin
     checked.map(|ca| (ca, warnings)).map_err(|why| ApiError::coded(Code::LinkBadAddress, "invitation", why))
 }
 
-/// `{"invitation": LINE}`: makes the link.
+/// `{"invitation": LINE, "replace": false}`: makes the link.
 pub(super) async fn accept(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
@@ -241,12 +255,30 @@ pub(super) async fn accept(
     let name = invitation.from.clone();
     let change = app.admin.change().await;
     let held = match change.read(Request::ShowDefinition { noun: Noun::Link, name: name.clone() }).await {
-        Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned().unwrap_or_default(),
-        Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => LinkSettings::default(),
+        Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned(),
+        Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => None,
         Err(error) => return Err(error.into()),
     };
-    let settings = kept(&app.info.reach.secrets, held, invitation).await?;
+    if let Some(held) = held.as_ref().filter(|_| body.get("replace") != Some(&Value::Bool(true))) {
+        check_same_broker(held, &invitation).await?;
+    }
+    let settings = kept(&app.info.reach.secrets, held.unwrap_or_default(), invitation).await?;
     changed(change, Request::PutDefinition { name, definition: settings.wrap() }).await
+}
+
+/// The inviter chooses the name in the line, and must not get the rights of another broker's link by that (LNK-23).
+async fn check_same_broker(held: &LinkSettings, invitation: &Invitation) -> ApiResult<()> {
+    let file = held.ca.clone();
+    let read = move || if file.is_empty() { Ok(file) } else { std::fs::read_to_string(file) };
+    let authorities = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
+    if held.address == invitation.address && authorities.is_ok_and(|pem| pem == invitation.pem()) {
+        return Ok(());
+    }
+    let (name, address) = (&invitation.from, invitation.address.join(", "));
+    let text = format!(
+        "link '{name}' exists with another address or authority: this invitation would give its messages and rights to {address}"
+    );
+    Err(ApiError::coded(Code::NameTaken, name, text))
 }
 
 /// Keeps the secrets in files of their own, and names them in the settings of the link.
