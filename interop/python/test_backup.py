@@ -1,7 +1,12 @@
 """Backups of a running broker: one moment of everything, put back instead of it or beside it."""
 
 import json
+import os
+import pathlib
+import shutil
 import threading
+
+import pytest
 
 from harness import eventually
 from harness.broker import Broker
@@ -94,3 +99,39 @@ def test_later_backups_share_what_has_not_changed(make_broker, tmp_path):
     # A broker would change files that both have.
     refused = broker.cli("serve", "--data-dir", second["folder"], "--listen", "amqp://127.0.0.1:0")
     assert refused.returncode == 1 and "restore" in refused.stderr
+
+
+def fill_and_save(broker, folder, letter):
+    """Fills segments of a new life of the broker with one letter; the folder of the backup, and its warnings."""
+    broker.queues("q", type="persistent")
+    broker.connect().sender("q").send_all([letter * 100_000] * 60)
+    answer = broker.cli("backup", str(folder), "--json")
+    return pathlib.Path(json.loads(must(answer))["folder"]), answer.stderr
+
+
+def restore(broker, backup):
+    broker.stop()
+    shutil.rmtree(broker.data)
+    must(broker.cli("restore", str(backup), "--instead", "--data-dir", str(broker.data)))
+    return broker.start()
+
+
+def test_a_restored_broker_shares_nothing_with_the_history_that_it_left(broker, tmp_path):
+    first, _ = fill_and_save(broker, tmp_path / "backups", "a")
+    for letter in "bc":
+        last, _ = fill_and_save(restore(broker, first), tmp_path / "backups", letter)
+    bodies = restore(broker, last).connect().receiver("q").accept(120)
+    assert "".join(body[0] for body in bodies) == "a" * 60 + "c" * 60
+
+
+@pytest.mark.parametrize("place", [0, -1])
+def test_a_damaged_backup_is_refused_and_does_not_spoil_the_next(broker, tmp_path, place):
+    backup, _ = fill_and_save(broker, tmp_path / "backups", "a")
+    os.truncate(sorted(backup.glob("*.seg"))[place], 5_000)
+    for command in [["restore", "--instead", "--data-dir", str(tmp_path / "new")], ["upgrade", "check"]]:
+        refused = broker.cli(*command, str(backup))
+        assert refused.returncode == 1 and "damaged or incomplete" in refused.stderr
+    assert not (tmp_path / "new").exists()
+    later, warnings = fill_and_save(broker, tmp_path / "backups", "b")
+    assert ("is damaged" in warnings) == (place == 0)
+    assert restore(broker, later).depth("q", "queues") == 120

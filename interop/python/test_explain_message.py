@@ -51,3 +51,37 @@ def test_the_clients_that_had_a_message_are_named(broker):
     [dead] = broker.api.must("GET", "explain", "message", query="?id=job-1")["found"]
     assert [(one["store"], one["how"]) for one in dead["returns"]] == [("jobs", "lost its connection"), ("jobs", "rejected it")]
     assert dead["held_by"] == []
+
+
+def test_a_consumed_message_has_a_history(make_broker):
+    a, b = make_broker(name="a"), make_broker(name="b")
+    b.queues("PAY")
+    a.link(b)
+    sender = a.connect("shop").sender("PAY@b")
+    for id in ["ID:pay-1", "ID:pay-2"]:
+        sender.send("x", id=id)
+    b.connect("looking").receiver("PAY", browse=True).receive()
+    with b.connect("unwilling") as client:
+        client.receiver("PAY").receive().release()
+    with b.connect("bank") as client:
+        client.receiver("PAY").accept(2)
+
+    def said():
+        answer = a.cli("explain", "message", "pay-1", "--trace")
+        assert answer.returncode == 0
+        return re.sub(r", [^,\n]* ago", "", answer.stdout).splitlines()
+
+    eventually(said, [
+        "a: client 'shop' sent it to 'PAY@b'", "a: it left over the link to b", "a: no queue or channel has it",
+        "b: it came over the link from a", "b: client 'unwilling' got it from 'PAY' and released it",
+        "b: client 'bank' got it from 'PAY' and accepted it", "b: no queue or channel has it",
+    ])
+    proves("EXP-6")
+
+
+def test_a_join_that_was_made_later_did_not_take_it(broker):
+    broker.channels("c", "d")
+    broker.connect().sender("c").send("x", id="early")
+    broker.join("c", "d")
+    [found] = broker.api.must("GET", "explain", "message", query="?id=early")["found"]
+    assert [join["taken"] for join in found["joins"]] == [False]

@@ -87,8 +87,8 @@ def test_histograms_count_turns_and_syncs(broker):
 def test_a_scrape_is_bounded_and_keeps_the_longest_queues(make_broker):
     broker = make_broker("".join(f'[[queue]]\nname = "q{number:04}"\n' for number in range(2_020)))
     broker.connect().sender("q2019").send("waits")
-    series = broker.metrics()
-    assert (series["postroad_omitted"], series['postroad_store_depth{kind="queue",name="q2019"}']) == (21, 1)
+    eventually(lambda: broker.metrics().get('postroad_store_depth{kind="queue",name="q2019"}'), 1)
+    assert broker.metrics()["postroad_omitted"] == 21
     assert broker.api.raw("GET", "/metrics?prefix=q201").body.count("postroad_store_depth{") == 10
 
 
@@ -110,3 +110,41 @@ def test_lines_of_json_have_stable_names(make_broker):
     assert set(fields["an operator changed something"]) == {"user", "peer", "change"}
     assert fields["started"]["broker"] == "A" and isinstance(fields["started"]["took_ms"], int) and "stopped" in fields
     proves("MON-1")
+
+
+def test_stranded_messages_have_a_metric(broker):
+    broker.queues("jobs")
+    client = broker.connect()
+    client.receiver("jobs", selector="size > 1")
+    client.sender("jobs").send("small")
+    eventually(lambda: broker.metrics().get('postroad_store_stranded{kind="queue",name="jobs"}'), 1)
+
+
+def test_notices_outlive_restarts_and_reach_programs(make_broker):
+    broker = make_broker('[log]\nnotices = "audit"\n[[queue]]\nname = "audit"\n')
+    for name in ["first", "second"]:
+        broker.queues(name)
+        with broker.connect() as client:
+            [body] = client.receiver("audit", selector="code = 'CHANGED' AND broker = 'A'").accept(1)
+        assert json.loads(body)["text"] == f"Define queue {name}"
+        broker.stop()
+        with open(broker.data / "notices.jsonl", "a") as file:
+            file.write('{"a line that was cu')
+        broker.start()
+    texts = [notice["text"] for notice in broker.api.must("GET", "activity")["items"]]
+    assert texts == ["Define queue second", "Define queue first"]
+    proves("MON-4", "MON-5")
+
+
+def test_dead_letters_raise_an_alarm_in_any_queue(broker):
+    def alarms():
+        return [alarm["what"] for alarm in broker.api.must("GET", "overview")["alarms"] if alarm["code"] == "DEAD_LETTERS"]
+
+    broker.queues("jobs", dead_letter_per_source=True)
+    with broker.connect() as client:
+        client.sender("jobs").send("bad")
+        client.receiver("jobs").receive().reject()
+    eventually(alarms, ["1 dead letter in DLQ.jobs"])
+    assert "--queue DLQ.jobs" in broker.cli("dlq", "retry", "--all").stderr
+    broker.cli("dlq", "retry", "--all", "--queue", "DLQ.jobs")
+    eventually(alarms, [])

@@ -1,10 +1,12 @@
 """Operators: the right of every route, logins of the console, guessed passwords, contexts."""
 
+import base64
 import concurrent.futures
 import contextlib
 import http.client
 import json
 import re
+import socket
 
 import pytest
 
@@ -55,6 +57,35 @@ def test_every_route_refuses_without_its_right(secure):
     lacks["browse"].must("GET", "at", "A", "queues")
     lacks["manage"].must("GET", "at", "A", "queues", "DLQ", "browse")
     proves("CON-8")
+
+
+def test_a_denial_holds_on_every_route_to_messages(secure):
+    clerk = user(secure, "clerk", "view", "browse")
+    secure.channels("hr")
+    for kind in ["queue", "topic"]:
+        secure.api.must("PUT", "authorities", kind, body={"who": "group:clerk", kind: "hr", "deny": ["browse"]})
+    routes = [route for route in secure.api.raw("GET", "/api/v1").body["items"] if route["right"] == "browse"]
+    assert len(routes) >= 8
+    for route in routes:
+        for way in ["", "/at/A"]:
+            assert clerk.raw(route["method"], "/api/v1" + way + re.sub(r"\{\w*\}", "hr", route["path"])).status == 403, route
+
+
+def test_a_dry_run_is_refused_where_it_would_be_real(secure):
+    assert "no dry run" in secure.api.call("DELETE", "members", 3, query="?dry_run=true").message
+
+
+def test_a_change_is_whole_although_its_caller_hangs_up(secure):
+    login = base64.b64encode(b"admin:secret").decode()
+    for name in "abcdefgh":
+        leaver = user(secure, name, "view")
+        with socket.create_connection(("127.0.0.1", secure.http_port)) as line:
+            line.sendall(f"DELETE /api/v1/users/{name} HTTP/1.1\r\nHost: x\r\nAuthorization: Basic {login}\r\n\r\n".encode())
+            secure.api.raw("GET", "/healthz")
+        # For a request that ended before it had begun.
+        secure.api.call("DELETE", "users", name)
+        eventually(lambda: leaver.call("GET", "status").status, 401)
+        eventually(lambda: f"Delete user {name}" in secure.tail())
 
 
 def test_a_stolen_cookie_changes_nothing_and_ends_with_the_password(secure):

@@ -89,7 +89,7 @@ def test_outstanding_events_are_counted_for_shared_objects_only(c):
     receiver.take(3)
     assert state(c, "outstanding_events", "backlog", name="x") == (-1, 7)
     eventually(lambda: state(c, "outstanding_events", "in_delivery", "backlog"), (7, 3, 7))
-    assert any("outstanding_events" in name for name in c.metrics())
+    eventually(lambda: any("outstanding_events" in name for name in c.metrics()))
     proves("objects:T7", "SH-10")
 
 

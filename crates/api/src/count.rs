@@ -1,7 +1,7 @@
 //! Figures that change all the time, in their shortest form. The server asks for them every other second and keeps them, so
 //! that lists, alarms and whoever watches burden the engine no further.
 
-use crate::StoreKind;
+use crate::{StoreCounters, StoreKind};
 use postroad_model::id::WallMs;
 use serde::Serialize;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ pub enum CountRequest {
         /// At most so many.
         limit: usize,
     },
+    /// Messages of these queues that match no consumer.
+    Stranded(Vec<Arc<str>>),
     /// Those of clients.
     Clients {
         /// Only connections with a higher number.
@@ -33,6 +35,8 @@ pub enum CountRequest {
 pub enum Counts {
     /// In the order of their names.
     Stores(Vec<StoreCount>),
+    /// In the order of the request.
+    Stranded(Vec<u64>),
     /// In the order of their numbers.
     Clients(Vec<ClientCount>),
 }
@@ -46,6 +50,8 @@ pub struct StoreCount {
     pub kind: StoreKind,
     /// Whether its messages wait for a link to another broker.
     pub transmission: bool,
+    /// Whether it is the broker's dead-letter queue, or another queue that begins with a dead letter.
+    pub dead_letters: bool,
     /// Events stored.
     pub depth: u64,
     /// Their bytes.
@@ -58,12 +64,10 @@ pub struct StoreCount {
     pub in_delivery: u64,
     /// Messages that wait for their delivery time.
     pub scheduled: u64,
-    /// Events stored since the broker started.
-    pub stored_total: u64,
-    /// Deliveries sent since then.
-    pub delivered_total: u64,
-    /// Publishes refused since then.
-    pub refused_total: u64,
+    /// The newest event id.
+    pub last_event_id: u64,
+    /// Counters since the broker started.
+    pub counters: StoreCounters,
 }
 
 /// The figures of a client's connection.

@@ -46,6 +46,8 @@ pub struct DeletedView {
 pub struct Custody {
     /// It lies in a transmission queue: its destination is another broker.
     pub is_leaving: bool,
+    /// Joins of its channel that began behind it.
+    pub later_joins: Vec<String>,
     /// The brokers that it has passed on its way here, in order.
     pub passed: Vec<String>,
     /// The clients that hold it now, without an answer.

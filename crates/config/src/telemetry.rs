@@ -9,11 +9,13 @@ pub struct LogSettings {
     pub level: LogLevel,
     /// The form of a line.
     pub format: LogFormat,
+    /// The address to which notices are sent as messages.
+    pub notices: Option<String>,
 }
 
 impl Default for LogSettings {
     fn default() -> Self {
-        Self { level: LogLevel::Info, format: LogFormat::Text }
+        Self { level: LogLevel::Info, format: LogFormat::Text, notices: None }
     }
 }
 
@@ -57,9 +59,17 @@ pub enum LogFormat {
     Json,
 }
 
-/// `[traces]`: OpenTelemetry.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+/// `[traces]`: the ways of single messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TraceSettings {
     /// The collector's URL for OTLP over HTTP. Without one the broker looks at no message for a trace.
     pub endpoint: Option<String>,
+    /// Bytes of memory for the history of messages that have an id.
+    pub history: u64,
+}
+
+impl Default for TraceSettings {
+    fn default() -> Self {
+        Self { endpoint: None, history: 16 << 20 }
+    }
 }

@@ -162,7 +162,14 @@ impl Message {
     /// `message-id`.
     #[must_use]
     pub fn message_id(&self) -> Option<ValueRef<'_>> {
-        self.properties()?.message_id()
+        if self.properties.is_empty() {
+            return None;
+        }
+        // The history asks for it at each delivery, and it is the first field.
+        let mut reader = Reader::new(self.properties.of(&self.bytes));
+        reader.descriptor().ok()?;
+        let (mut fields, _) = reader.list().ok().filter(|(_, count)| *count > 0)?;
+        ValueRef::read(&mut fields).ok().filter(|id| !matches!(id, ValueRef::Null))
     }
 
     /// `correlation-id`.

@@ -107,7 +107,7 @@ struct ServeCommand {
     /// The broker's name, which must be unique in a network; overrides the configuration
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Where to listen: amqp://HOST:PORT, mqtt://HOST:PORT or http://HOST:PORT, with TLS amqps:// and so on; repeatable.
+    /// Where to listen: amqp://HOST:PORT, or the same with mqtt, stomp or http; with TLS amqps:// and so on; repeatable.
     /// Replaces the listeners of the configuration
     #[arg(long, value_name = "URL", value_parser = Listener::of_url)]
     listen: Vec<Listener>,

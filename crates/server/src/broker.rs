@@ -17,6 +17,7 @@ use crate::listener::{Connections, accept, bind};
 use crate::loader::Loader;
 use crate::login::{Logins, Users};
 use crate::observe::Observer;
+use crate::stats::Notices;
 use crate::storage::Storage;
 use crate::tls::Certificates;
 use crate::websocket::{self, Upgraded};
@@ -169,8 +170,7 @@ impl Broker {
         let loader = Loader::start(reader, to_engine.clone()).map_err(ServeError::Thread)?;
         let (dialler, dials) = mpsc::unbounded_channel();
         let (remote, asked) = mpsc::unbounded_channel();
-        let observer =
-            Observer::start(config, info.statistics.timings.clone()).map_err(ServeError::Thread)?;
+        let observer = Observer::start(config, &info.statistics).map_err(ServeError::Thread)?;
         let helpers = Helpers { loader, dials: dialler, remote, observer };
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(part);
@@ -361,7 +361,11 @@ fn spawn_threads(
             tokio::join!(core_run, reactor);
         })?),
     }
-    threads.push(spawn("http", move || serve_http(http, operators, certificates, sockets, stop))?);
+    let notices = Notices::load(config, operators.info.statistics.clone());
+    threads.push(spawn("http", move || async move {
+        let notices = notices.pass_on(operators.admin.clone(), stop.clone());
+        tokio::join!(notices, serve_http(http, operators, certificates, sockets, stop));
+    })?);
     Ok(threads)
 }
 

@@ -9,6 +9,7 @@ use crate::source::Located;
 use crate::table::{Places, Table};
 use crate::telemetry::{LogSettings, TraceSettings};
 use crate::value::quote;
+use postroad_model::address::Address;
 use postroad_model::name;
 use postroad_model::refusal::Code;
 use postroad_model::settings::{BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Zone};
@@ -231,6 +232,12 @@ fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u64> {
 pub(super) fn log(mut table: Table<'_>, log: &mut LogSettings) {
     set(&mut log.level, table.word("level"));
     set(&mut log.format, table.word("format"));
+    if let Some(address) = table.text("notices") {
+        if let Err(refusal) = Address::parse(&address.value, None) {
+            table.bad_value("notices", address.span, "is no address", &refusal.message);
+        }
+        log.notices = Some(address.value);
+    }
     table.finish();
 }
 
@@ -243,6 +250,7 @@ pub(super) fn traces(mut table: Table<'_>, traces: &mut TraceSettings) {
         }
         traces.endpoint = Some(url.value);
     }
+    set(&mut traces.history, table.size("history", 0..=1 << 30));
     table.finish();
 }
 

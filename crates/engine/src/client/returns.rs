@@ -74,6 +74,8 @@ impl Clients {
         let path = transit.into_iter().flat_map(|transit| &transit.path);
         let passed =
             path.map(|&id| name(id).unwrap_or_else(|| "a broker that has left".to_owned())).collect();
-        Custody { is_leaving: state.stores[store].is_transmission(), passed, held_by, returns }
+        let joins = state.stores[store].joins_out.iter().map(|key| &state.joins[key]);
+        let later_joins = joins.filter(|join| join.begin >= id).map(|join| join.name.clone()).collect();
+        Custody { is_leaving: state.stores[store].is_transmission(), later_joins, passed, held_by, returns }
     }
 }

@@ -20,6 +20,13 @@ impl Engine {
             CountRequest::Stores { kind, after, limit } => {
                 Counts::Stores(self.count_stores(kind, after.as_deref(), limit))
             }
+            CountRequest::Stranded(names) => {
+                let looks = super::views::STRANDED_LOOKS / names.len().max(1);
+                let queues = names.iter().map(|name| self.state().queues.get(name));
+                Counts::Stranded(
+                    queues.map(|key| key.map_or(0, |&key| self.broker.stranded(key, looks))).collect(),
+                )
+            }
             CountRequest::Clients { after, limit } => Counts::Clients(self.count_clients(after, limit)),
         })
     }
@@ -43,19 +50,22 @@ impl Engine {
                 (StoreKind::Channel, readers.map(crate::channel::reader::Reader::delivered).sum())
             }
         };
+        let first = store.log.first().map(|entry| &entry.event);
+        let is_dead = first.and_then(|event| event.extra.as_ref()).is_some_and(|extra| extra.dead.is_some());
+        let is_brokers = *store.name == self.state().settings.dead_letter_queue;
         StoreCount {
             name: Arc::clone(&store.name),
             kind,
             transmission: store.is_transmission(),
+            dead_letters: store.is_queue() && !store.is_transmission() && (is_dead || is_brokers),
             depth: store.log.len(),
             bytes: store.bytes,
-            oldest: store.log.first().map_or(0, |entry| entry.event.arrived),
+            oldest: first.map_or(0, |event| event.arrived),
             consumers: self.broker.clients.consumer_count(store),
             in_delivery,
             scheduled: store.schedule.len(),
-            stored_total: store.counters.stored_total,
-            delivered_total: store.counters.delivered_total,
-            refused_total: store.counters.refused_total,
+            last_event_id: store.last_id(),
+            counters: store.counters.clone(),
         }
     }
 

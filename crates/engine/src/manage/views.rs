@@ -16,7 +16,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_record::DeadLetter;
 
 /// Messages that an answer looks at to count the stranded ones: of a list, all its stores together.
-const STRANDED_LOOKS: usize = 10_000;
+pub(super) const STRANDED_LOOKS: usize = 10_000;
 
 /// Deliveries of an event, as a queue or a named object counts them.
 #[derive(Clone, Copy, Debug, Default)]

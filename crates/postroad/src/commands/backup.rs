@@ -1,20 +1,22 @@
 //! `postroad backup`, `restore` and `upgrade check`: the data of a broker, saved while it runs, and put back.
 //!
 //! A backup is a folder of its own below the one that is named: the journal's segments, its control file, and `backup.json`, which
-//! says what they are. A full segment never changes, so a backup shares it with the one before by a hard link.
+//! says what they are. A backup shares a full segment with the one before by a hard link, if both have the same digest.
 
 use super::api::{Api, ApiArgs, Path};
 use super::failure::{Failure, Outcome};
 use super::print::{self, bytes};
+use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use postroad_journal::{FileDisk, verify};
+use postroad_model::name::check_broker_name;
 use postroad_server::BACKUP;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path as FilePath, PathBuf};
 use std::time::SystemTime;
@@ -24,7 +26,7 @@ const CONTROL: &str = "control";
 
 /// Save the data of a running broker: one moment of all queues, channels and subscriptions
 ///
-/// Each backup is a folder of its own in DIR, and whole. What has not changed since the one before is neither read nor stored
+/// Each backup is a folder of its own in DIR, and whole. What has not changed since the one before is neither sent nor stored
 /// again. The broker goes on meanwhile. The configuration file, certificates and passwords are not part of it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -104,6 +106,51 @@ struct Segment {
     size: u64,
     used: u64,
     full: bool,
+    /// The digest of the used bytes. The broker tells it on request.
+    #[serde(default)]
+    sha256: String,
+}
+
+impl Segment {
+    /// Whether a file has this content.
+    fn is_in(&self, file: &FilePath) -> io::Result<bool> {
+        let mut file = File::open(file)?.take(self.used);
+        let (mut digest, mut piece) = (Context::new(&SHA256), vec![0; 1 << 20]);
+        loop {
+            match file.read(&mut piece)? {
+                0 => return Ok(STANDARD.encode(digest.finish()) == self.sha256),
+                length => digest.update(&piece[..length]),
+            }
+        }
+    }
+}
+
+impl Manifest {
+    /// Refuses a backup whose files have changed. The journal's own check takes a missing end for a crash.
+    fn check_files(&self, backup: &FilePath) -> Outcome {
+        for (place, segment) in self.segments.iter().enumerate() {
+            let file = backup.join(file_name(place));
+            if !segment.is_in(&file).map_err(|error| unusable(&file, &error))? {
+                return Err(Failure::failed(format!("{} is damaged or incomplete", file.display()))
+                    .with_advice("copy this backup again, or name another one"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The file of this backup that a later one can share for a segment.
+    fn file_with(&self, backup: &FilePath, segment: &Segment) -> Option<PathBuf> {
+        let place = self.segments.iter().position(|held| held.full && held.sha256 == segment.sha256)?;
+        let file = backup.join(file_name(place));
+        if segment.is_in(&file).is_ok_and(|is_sound| is_sound) {
+            return Some(file);
+        }
+        print::note(&format!(
+            "warning: {} is damaged, and so are older backups that share it. This backup gets a new copy",
+            file.display()
+        ));
+        None
+    }
 }
 
 /// The broker's description of a backup that begins.
@@ -129,14 +176,14 @@ impl BackupCommand {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let name = free_name(&self.folder, u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
         let target = self.folder.join(&name);
-        let begun: Begun = serde_json::from_value(api.post(&Path::of("backups"), Map::new())?.body)
+        let mut begun: Begun = serde_json::from_value(api.post(&Path::of("backups"), Map::new())?.body)
             .map_err(|error| Failure::failed(format!("the broker's answer can't be read: {error}")))?;
         let unfinished = self.folder.join(format!("{name}.unfinished"));
-        let copied = copy(&api, &begun, &unfinished, before.as_deref());
+        let copied = copy(&api, &mut begun, &unfinished, before.as_deref());
         // The broker may have given it up already.
         drop(api.delete(&Path::of("backups").name(&begun.id.to_string())));
         let saved = copied.and_then(|copied| {
-            check(&unfinished)?;
+            check(&unfinished, begun.manifest.last)?;
             fs::rename(&unfinished, &target)
                 .and_then(|()| sync(&self.folder))
                 .map_err(|e| unusable(&target, &e))?;
@@ -168,16 +215,18 @@ fn free_name(folder: &FilePath, now: u64) -> String {
 }
 
 /// Copies all files into a new folder. How many bytes were read, and how many the backup `before` had already.
-fn copy(api: &Api, begun: &Begun, folder: &FilePath, before: Option<&FilePath>) -> Outcome<(u64, u64)> {
+fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePath>) -> Outcome<(u64, u64)> {
     private_folder(folder)?;
     let old = before.map(manifest).transpose()?.filter(|old| old.journal == begun.manifest.journal);
     let path = Path::of("backups").name(&begun.id.to_string()).word("segments");
     let (mut read, mut shared) = (0, 0);
-    for (place, segment) in begun.manifest.segments.iter().enumerate() {
+    for (place, segment) in begun.manifest.segments.iter_mut().enumerate() {
+        let digest = api.get(&path.clone().name(&segment.number.to_string()).word("digest"))?;
+        digest["sha256"].as_str().unwrap_or_default().clone_into(&mut segment.sha256);
         let target = folder.join(file_name(place));
         if let (Some(old), Some(before)) = (&old, before)
-            && let Some(at) = old.segments.iter().position(|held| held.full && held.number == segment.number)
-            && fs::hard_link(before.join(file_name(at)), &target).is_ok()
+            && let Some(file) = old.file_with(before, segment)
+            && fs::hard_link(file, &target).is_ok()
         {
             shared += segment.used;
             continue;
@@ -196,6 +245,11 @@ fn copy(api: &Api, begun: &Begun, folder: &FilePath, before: Option<&FilePath>) 
         file.set_len(segment.size)
             .and_then(|()| file.sync_all())
             .map_err(|error| unusable(&target, &error))?;
+        if !segment.is_in(&target).map_err(|error| unusable(&target, &error))? {
+            return Err(
+                Failure::failed("a segment has changed on its way from the broker").with_advice("try again")
+            );
+        }
         read += at;
     }
     let control = STANDARD.decode(&begun.control).unwrap_or_default();
@@ -207,12 +261,15 @@ fn copy(api: &Api, begun: &Begun, folder: &FilePath, before: Option<&FilePath>) 
 }
 
 /// Reads the copy from end to end.
-fn check(folder: &FilePath) -> Outcome {
+fn check(folder: &FilePath, last: u64) -> Outcome {
     let disk = FileDisk::new(folder).map_err(|error| unusable(folder, &error))?;
     let report = verify(&disk).map_err(|error| Failure::failed(error.to_string()))?;
     // The lock belongs to nobody.
     drop(fs::remove_file(folder.join("lock")));
     match report.damage.first() {
+        None if report.last.0 < last => {
+            Err(Failure::failed(format!("the copy ends with frame {} of {last}", report.last.0)))
+        }
         None => Ok(()),
         Some(damage) => Err(Failure::failed(format!("the copy is damaged: {damage}"))
             .with_advice("check the broker's own data with 'postroad journal verify' once it is stopped")),
@@ -243,21 +300,28 @@ impl RestoreCommand {
             found
                 .ok_or_else(|| Failure::failed(format!("there is no backup in {}", self.backup.display())))?
         };
+        if let Some(name) = &self.beside {
+            check_broker_name(name).map_err(|refusal| Failure::usage(refusal.message))?;
+        }
         let data = &self.data_dir;
         if fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some()) {
             return Err(Failure::failed(format!("{} is not empty", data.display()))
                 .with_advice("name a new folder; nothing is overwritten"));
         }
         let manifest = manifest(&backup)?;
+        manifest.check_files(&backup)?;
         private_folder(data)?;
         for (place, segment) in manifest.segments.iter().enumerate() {
             put_back(&backup, data, &file_name(place), Some(segment.size))?;
         }
         put_back(&backup, data, CONTROL, None)?;
         sync(data).map_err(|error| unusable(data, &error))?;
-        check(data)?;
+        check(data, manifest.last)?;
         let (from, to) = (backup.display(), data.display());
         let Some(name) = self.beside else {
+            print::note(
+                "Links made by 'link accept' need the folder 'secrets' of the old data folder, or a new invitation.",
+            );
             return print::line(&format!(
                 "{to} holds what {from} holds: start the broker '{}' with its configuration and this data_dir",
                 manifest.broker
@@ -288,6 +352,9 @@ impl UpgradeCommand {
         let shown = folder.display();
         if !FileDisk::holds_journal(&folder).unwrap_or_default() {
             return Err(Failure::failed(format!("there is no data of a broker in {shown}")));
+        }
+        if folder.join(BACKUP).exists() {
+            manifest(&folder)?.check_files(&folder)?;
         }
         let found =
             postroad_server::check_data(&folder).map_err(|error| Failure::failed(error.to_string()))?;

@@ -143,7 +143,10 @@ impl DeadLetterCommand {
                     ["id", "reason", "for", "why", "died", "found_by", "times", "message_id", "properties"];
                 print::resource(&for_people(event), &first)
             }
-            Verb::Retry { which } => resend(&api, queue, "retry", None, which),
+            Verb::Retry { which } => {
+                resend(&api, queue.clone(), "retry", None, which)?;
+                if usual { others(&api, &queue) } else { Ok(()) }
+            }
             Verb::Forward { address, which } => resend(&api, queue, "forward", Some(address), which),
             Verb::Return { which } => resend(&api, queue, "return", None, which),
         }

@@ -3,6 +3,7 @@
 use super::failure::{Failure, Outcome};
 use super::print;
 use clap::Args;
+use postroad_model::name::check_broker_name;
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -15,12 +16,15 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "\
 Examples:
   postroad init
-  postroad init /etc/postroad.toml --host broker.example.org
+  postroad init /etc/postroad.toml --name hamburg --host broker.example.org
   postroad init - | less")]
 pub(crate) struct InitCommand {
     /// Where to; - for standard output
     #[arg(default_value = "postroad.toml", value_name = "FILE")]
     file: PathBuf,
+    /// The broker's name, unique in your network
+    #[arg(long, default_value = "broker-1")]
+    name: String,
     /// A name or address by which others reach the broker, for its certificate; may be repeated
     #[arg(long, value_name = "HOST")]
     host: Vec<String>,
@@ -32,11 +36,12 @@ pub(crate) struct InitCommand {
 impl InitCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
-        let text = postroad_config::example();
+        check_broker_name(&self.name).map_err(|refusal| Failure::usage(refusal.message))?;
+        let text = postroad_config::example().replacen("broker-1", &self.name, 1);
         if self.file.as_os_str() == "-" {
             return print::line(text.trim_end());
         }
-        write(&self.file, text, self.force, 0o644)?;
+        write(&self.file, &text, self.force, 0o644)?;
         self.make_certificates()?;
         self.make_password()?;
         let file = self.file.display();

@@ -159,7 +159,7 @@ impl ExplainCommand {
         let next = answer.get("next").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         let mut is_found = false;
         for station in std::iter::once(&answer).chain(next) {
-            is_found |= station.get("found").and_then(Value::as_array).is_some_and(|found| !found.is_empty());
+            is_found |= ["found", "history"].iter().any(|list| station[list].get(0).is_some());
             let text = station.get("text").and_then(Value::as_str).unwrap_or_default();
             if !api.json {
                 text.lines().try_for_each(|line| print::line(&print::harmless(line)))?;

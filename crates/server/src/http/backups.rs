@@ -6,6 +6,7 @@
 use super::App;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
+use aws_lc_rs::digest::{Context, SHA256};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -142,10 +143,33 @@ pub(super) async fn read(
     let moment = app.info.backups.moment(id)?;
     let read = move || moment.read(SegmentNumber(number), from, PIECE);
     let read = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
-    read.map_err(|error| match error {
-        postroad_journal::Error::NoSuchSegment(_) => over(id),
-        error => unreadable(&error),
-    })
+    read.map_err(|error| failed_read(id, &error))
+}
+
+fn failed_read(id: u64, error: &postroad_journal::Error) -> ApiError {
+    if matches!(error, postroad_journal::Error::NoSuchSegment(_)) { over(id) } else { unreadable(error) }
+}
+
+/// The digest of a segment. Its number does not identify its content: a restored broker gives the same numbers again.
+pub(super) async fn digest(
+    State(app): State<App>,
+    Names((id, number)): Names<(u64, u64)>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
+    let moment = app.info.backups.moment(id)?;
+    let read = move || {
+        let (mut digest, mut at) = (Context::new(&SHA256), 0);
+        loop {
+            let piece =
+                moment.read(SegmentNumber(number), at, PIECE).map_err(|error| failed_read(id, &error))?;
+            if piece.is_empty() {
+                return Ok(Json(json!({ "sha256": STANDARD.encode(digest.finish()) })));
+            }
+            digest.update(&piece);
+            at += piece.len() as u64;
+        }
+    };
+    tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?
 }
 
 pub(super) async fn end(

@@ -28,6 +28,8 @@ struct StoreRow {
     oldest_ms: u64,
     /// Events stored.
     depth: u64,
+    /// The newest event id at that count.
+    last_event_id: u64,
     bytes: u64,
     /// Messages a second that are stored.
     in_rate: f64,
@@ -114,10 +116,11 @@ fn row(
     StoreRow {
         kind: count.kind,
         transmission: count.transmission,
-        dead_letters: is_queue && table.is_dead_letter_queue(&name),
+        dead_letters: count.dead_letters,
         waits,
         oldest_ms: since.map_or(0, |since| table.at().saturating_sub(since)),
         depth: count.depth,
+        last_event_id: count.last_event_id,
         bytes: count.bytes,
         in_rate: line.stored.rate(),
         out_rate: line.delivered.rate(),

@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 /// Letters that are looked at unless the caller says otherwise.
 const DEFAULT_MAX: usize = 5_000;
+/// Other queues with dead letters that an answer names.
+const OTHERS: usize = 20;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -86,7 +88,13 @@ pub(super) async fn causes(
     }
     let mut causes: Vec<Cause> = causes.into_values().collect();
     causes.sort_by(|a, b| b.letters.cmp(&a.letters).then(b.latest.cmp(&a.latest)));
-    Ok(Json(json!({ "queue": queue, "letters": letters, "more": after.is_some(), "items": causes })))
+    let table = app.info.statistics.table();
+    let others =
+        table.stores().map(|store| &store.count).filter(|count| count.dead_letters && *count.name != queue);
+    let others: Vec<_> = others.map(|count| &count.name).take(OTHERS).collect();
+    Ok(Json(
+        json!({ "queue": queue, "others": others, "letters": letters, "more": after.is_some(), "items": causes }),
+    ))
 }
 
 async fn dead_letter_queue(app: &App) -> ApiResult<String> {

@@ -140,6 +140,7 @@ impl From<AdminError> for ApiError {
     fn from(error: AdminError) -> Self {
         match error {
             AdminError::Refused(refusal) => refusal.into(),
+            AdminError::OddAnswer => Self::odd_answer(),
             AdminError::Stopped | AdminError::Busy => Self::unavailable(error.to_string()),
         }
     }

@@ -42,6 +42,9 @@ pub enum AdminError {
     /// The engine did not answer in time, and nothing was changed.
     #[error("the broker is too busy to answer, and nothing was changed: look at its log")]
     Busy,
+    /// The engine's answer does not fit the request: a fault in the broker.
+    #[error("the broker gave an answer of another kind: please report this")]
+    OddAnswer,
 }
 
 impl AdminHandle {

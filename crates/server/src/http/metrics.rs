@@ -1,37 +1,31 @@
-//! `/metrics`: OpenMetrics text, one table per noun.
+//! `/metrics`: OpenMetrics text, from the table of statistics.
 
 use super::body::Params;
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::{App, ServerInfo};
 use crate::login::Caller;
 use crate::observe::{Histogram, Timings};
-use crate::stats::{CODES, LinkLine, Table};
+use crate::stats::{CODES, Details, LinkLine, Table};
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderName, header};
-use postroad_api::{
-    InterestRequest, InterestedView, JoinView, ObjectView, Request, Response, StatusView, StoreKind,
-    StoreView,
-};
+use postroad_api::{InterestedView, JoinView, ObjectView, RightOn, StatusView, StoreCount, StoreKind};
 use postroad_model::definition::Right;
 use std::fmt::{Display, Write};
 use std::sync::atomic::Ordering;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-/// Stores asked for at a time, so that no scrape holds up the engine.
-const STORES_PER_LOOK: usize = 200;
 /// Stores that have series in one scrape, and likewise joins and named objects.
 const MOST_OF_A_KIND: usize = 2_000;
 
 /// A family: its name without prefix and `_total`, whether it counts, what it means, and its value.
 type Family<V> = (&'static str, bool, &'static str, fn(&V) -> i128);
 
-const STORES: &[Family<StoreView>] = &[
+const STORES: &[Family<StoreCount>] = &[
     ("store_depth", false, "Events stored", |s| s.depth.into()),
     ("store_bytes", false, "Bytes of the messages stored", |s| s.bytes.into()),
     ("store_consumers", false, "Consumers attached", |s| s.consumers as i128),
     ("store_in_delivery", false, "Deliveries without outcome", |s| s.in_delivery.into()),
-    ("store_stranded", false, "Messages that match no attached consumer", |s| s.stranded.into()),
     ("store_scheduled", false, "Messages that wait for their delivery time", |s| s.scheduled.into()),
     ("store_last_event_id", false, "Newest event id given", |s| s.last_event_id.into()),
     ("store_stored", true, "Events stored", |s| s.counters.stored_total.into()),
@@ -122,27 +116,10 @@ pub(super) async fn metrics(
     Params(ScrapeParams { prefix }): Params<ScrapeParams>,
 ) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
     if let Some(Extension(caller)) = &caller {
-        super::rights::check(&app, caller, Right::View, "/metrics").await?;
+        super::rights::require(&app, caller, Right::View, RightOn::Broker).await?;
     }
-    let Response::Status(broker) = app.admin.request(Request::Status).await? else {
-        return Err(ApiError::odd_answer());
-    };
-    let mut figures = Figures { broker: Some(*broker), ..Figures::default() };
-    let mut choice = Choice { prefix, omitted: 0 };
-    for kind in [StoreKind::Channel, StoreKind::Queue] {
-        add_stores(&app, kind, &mut figures.stores, &mut choice).await?;
-    }
-    let Response::Joins { items } = app.admin.request(Request::ListJoins { store: None }).await? else {
-        return Err(ApiError::odd_answer());
-    };
-    choice.add(&mut figures.joins, items, |join| (&join.settings.source, join.lag_events));
-    let Response::Objects { items } = app.admin.request(Request::ListObjects { channel: None }).await? else {
-        return Err(ApiError::odd_answer());
-    };
-    choice.add(&mut figures.objects, items, |object| (&object.channel, object.backlog));
-    choice.add(&mut figures.interest, all_interest(&app).await?, |(channel, to)| (channel, to.waiting));
-    figures.omitted = choice.omitted;
-    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], figures.page(&app.info).end()))
+    let details = app.info.statistics.details(&app.admin).await?;
+    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], Page::of(&app.info, &details, prefix).end()))
 }
 
 /// A metric, as the manual shows it.
@@ -159,29 +136,24 @@ pub struct Metric {
 /// All metrics, for the manual.
 #[must_use]
 pub fn metric_list() -> Vec<Metric> {
-    Figures::default().page(&ServerInfo::new(String::new())).metrics
+    Page::of(&ServerInfo::new(String::new()), &Details::default(), String::new()).metrics
 }
 
-/// The engine's answers for one scrape.
-#[derive(Default)]
-struct Figures {
-    broker: Option<StatusView>,
-    stores: Vec<StoreView>,
-    joins: Vec<JoinView>,
-    objects: Vec<ObjectView>,
-    interest: Vec<(String, InterestedView)>,
-    omitted: usize,
-}
-
-impl Figures {
-    fn page(&self, info: &ServerInfo) -> Page {
-        let Self { broker, stores, joins, objects, interest, omitted } = self;
-        let mut page = Page::default();
+impl Page {
+    fn of(info: &ServerInfo, details: &Details, prefix: String) -> Self {
+        let (table, mut choice) = (info.statistics.table(), Choice { prefix, omitted: 0 });
+        let stores =
+            &choice.among(table.stores().map(|line| &line.count), |store| (&store.name, store.depth));
+        let joins = &choice
+            .among(table.joins().map(|line| &line.view), |join| (&join.settings.source, join.lag_events));
+        let objects = &choice.among(details.objects.iter(), |object| (&object.channel, object.backlog));
+        let interest = &choice.among(details.interest.iter(), |(channel, to)| (channel, to.waiting));
+        let mut page = Self::default();
         page.family("build", "info", "The program");
         page.sample("build_info", &[("version", &info.version), ("broker", &info.name)], 1);
         page.family("uptime_seconds", "gauge", "Seconds since the start");
         page.sample("uptime_seconds", &[], info.started.elapsed().as_secs());
-        page.table(BROKER, broker.as_slice(), |_| Vec::new());
+        page.table(BROKER, table.status().as_slice(), |_| Vec::new());
         page.table(STORES, stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
         page.table(OBJECTS, objects, |o| {
             vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]
@@ -190,8 +162,8 @@ impl Figures {
         page.join_states(joins);
         page.table(INTEREST, interest, |(channel, to)| vec![("channel", channel), ("neighbour", &to.broker)]);
         page.family("omitted", "gauge", "Stores, joins and named objects that are too many to have series");
-        page.sample("omitted", &[], omitted);
-        page.statistics(&info.statistics.table(), stores);
+        page.sample("omitted", &[], choice.omitted);
+        page.statistics(&table, details, stores);
         let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
         page.histogram("engine_turn_seconds", "Time of the engine for one batch of commands", turn);
         page.histogram(
@@ -217,53 +189,14 @@ struct Choice {
 }
 
 impl Choice {
-    /// Adds things to those of their kind. `about` gives the store of each, and its backlog: the longest ones stay.
-    fn add<T>(&mut self, chosen: &mut Vec<T>, more: Vec<T>, about: fn(&T) -> (&str, u64)) {
-        chosen.extend(more.into_iter().filter(|thing| about(thing).0.starts_with(&self.prefix)));
+    /// `about` gives the store of each thing, and its backlog: the longest ones stay.
+    fn among<'t, T>(&mut self, all: impl Iterator<Item = &'t T>, about: fn(&T) -> (&str, u64)) -> Vec<&'t T> {
+        let mut chosen: Vec<&T> = all.filter(|thing| about(thing).0.starts_with(&self.prefix)).collect();
         if chosen.len() > MOST_OF_A_KIND {
             chosen.sort_by_key(|thing| std::cmp::Reverse(about(thing).1));
             self.omitted += chosen.drain(MOST_OF_A_KIND..).len();
         }
-    }
-}
-
-async fn add_stores(
-    app: &App,
-    kind: StoreKind,
-    chosen: &mut Vec<StoreView>,
-    choice: &mut Choice,
-) -> ApiResult<()> {
-    let mut after = None;
-    loop {
-        let request = Request::ListStores { kind, after, limit: STORES_PER_LOOK };
-        let Response::Stores { items } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
-        let is_last = items.len() < STORES_PER_LOOK;
-        after = items.last().map(|store| store.name.clone());
-        choice.add(chosen, items, |store| (&store.name, store.depth));
-        if is_last {
-            return Ok(());
-        }
-    }
-}
-
-/// Every channel that has to do with neighbours' subscribers, with each of these neighbours.
-async fn all_interest(app: &App) -> ApiResult<Vec<(String, InterestedView)>> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let request = Request::Interest(InterestRequest::List { after, limit: STORES_PER_LOOK });
-        let Response::Interest { items, .. } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
-        let is_last = items.len() < STORES_PER_LOOK;
-        after = items.last().map(|view| view.channel.clone());
-        for view in items {
-            all.extend(view.neighbours.into_iter().map(|neighbour| (view.channel.clone(), neighbour)));
-        }
-        if is_last {
-            return Ok(all);
-        }
+        chosen
     }
 }
 
@@ -282,7 +215,12 @@ struct Page {
 }
 
 impl Page {
-    fn table<V>(&mut self, families: &[Family<V>], items: &[V], labels: fn(&V) -> Vec<(&'static str, &str)>) {
+    fn table<V>(
+        &mut self,
+        families: &[Family<V>],
+        items: &[&V],
+        labels: fn(&V) -> Vec<(&'static str, &str)>,
+    ) {
         for (name, counts, help, value) in families {
             self.family(name, if *counts { "counter" } else { "gauge" }, help);
             let sample = if *counts { format!("{name}_total") } else { (*name).to_owned() };
@@ -292,7 +230,7 @@ impl Page {
         }
     }
 
-    fn join_states(&mut self, joins: &[JoinView]) {
+    fn join_states(&mut self, joins: &[&JoinView]) {
         self.family("join_state", "stateset", "What a join does now");
         for join in joins {
             for state in JOIN_STATES {
@@ -302,13 +240,15 @@ impl Page {
         }
     }
 
-    /// Figures of the table of statistics: they are up to 2 seconds old.
-    fn statistics(&mut self, table: &Table, stores: &[StoreView]) {
-        self.table(LINKS, &table.links().cloned().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
+    fn statistics(&mut self, table: &Table, details: &Details, stores: &[&StoreCount]) {
+        self.table(LINKS, &table.links().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
+        self.family("store_stranded", "gauge", "Messages that match no attached consumer");
+        for queue in stores.iter().filter(|store| store.kind == StoreKind::Queue) {
+            let stranded = details.stranded.get(&queue.name).unwrap_or(&0);
+            self.sample("store_stranded", &[("kind", "queue"), ("name", &queue.name)], stranded);
+        }
         self.family("store_oldest_seconds", "gauge", "Age of the oldest event");
-        for count in
-            stores.iter().filter_map(|store| table.store(store.kind, &store.name)).map(|line| &line.count)
-        {
+        for count in stores {
             let age = if count.depth == 0 { 0 } else { table.at().saturating_sub(count.oldest) / 1_000 };
             self.sample(
                 "store_oldest_seconds",

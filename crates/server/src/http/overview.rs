@@ -44,7 +44,7 @@ fn own(info: &ServerInfo) -> Overview {
     let with_name = |alarm: &Alarm| Alarm { broker: info.name.clone(), ..alarm.clone() };
     let waiting = table.waiting_queues().map(|store| &store.count).filter(|count| count.depth > 0);
     let oldest = waiting.clone().map(|count| count.oldest).min();
-    let dead = table.stores().filter(|store| table.is_dead_letter_queue(&store.count.name));
+    let dead = table.stores().filter(|store| store.count.dead_letters);
     let links = table.links().map(|link| LinkOverview {
         name: link.name.clone(),
         to: link.to().to_owned(),
@@ -69,7 +69,8 @@ fn own(info: &ServerInfo) -> Overview {
         messages: status.messages as u64,
         message_bytes: status.message_bytes,
         clients: table.clients().count(),
-        queues: status.queues,
+        // Transmission queues belong to their links.
+        queues: status.queues.saturating_sub(table.stores().filter(|store| store.count.transmission).count()),
         channels: status.channels,
         joins: status.joins,
         stored: table.stored.samples(),
@@ -100,7 +101,7 @@ pub(super) struct ActivityParams {
     limit: Option<usize>,
 }
 
-/// Shows the events since the broker started, the newest first.
+/// Shows the latest notices, the newest first.
 pub(super) async fn activity(
     State(app): State<App>,
     Params(ActivityParams { limit }): Params<ActivityParams>,

@@ -10,7 +10,7 @@ use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Json, Router};
-use postroad_api::{ConsoleRequest, Request, Response};
+use postroad_api::{ConsoleRequest, Request, Response, RightOn};
 use postroad_engine::RemoteRequest;
 use postroad_model::refusal::{Code, Refusal};
 use serde::{Deserialize, Serialize};
@@ -64,8 +64,10 @@ pub(super) async fn ask(State(app): State<App>, request: HttpRequest) -> ApiResu
     if let Some(caller) = request.extensions().get::<Caller>() {
         // The other broker does not know this user. The route's own right is needed here, for everything.
         let route = path.split('?').next().unwrap_or_default();
-        for right in routes::rights_for(request.method().as_str(), route) {
-            rights::check(&app, caller, right, "").await?;
+        for (right, subject) in routes::rights_for(request.method().as_str(), route) {
+            rights::require(&app, caller, right, RightOn::Broker).await?;
+            // An entry may deny it for the store that the path names.
+            rights::check(&app, caller, right, subject, route).await?;
         }
     }
     let user = request.extensions().get::<Caller>().map_or("operator", |caller| &caller.user);

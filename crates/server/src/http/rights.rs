@@ -1,4 +1,4 @@
-//! Rights of operators. Which right a request needs is said in the table of routes, and what it is about by its path.
+//! Rights of operators. The table of routes says which right a request needs, and for what.
 
 use super::App;
 use super::body::Params;
@@ -24,18 +24,53 @@ const MAX_REFUSAL: usize = 64 << 10;
 const MAX_SETTINGS: usize = 1 << 20;
 const SETTINGS_TIME: Duration = Duration::from_secs(30);
 
-/// Refuses a request for which the caller lacks the right.
-pub(super) async fn check(app: &App, caller: &Caller, right: Right, path: &str) -> ApiResult<()> {
-    require(app, caller, right, subject(path)).await
+/// The thing that a route is about. Its name is the second part of the path; a list has none, and is about the broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Subject {
+    Broker,
+    Queue,
+    Channel,
+    Topic,
+    /// A client's subscription may reach any topic. So it needs the right for the broker, and for the channel.
+    Subscription,
+}
+
+impl Subject {
+    fn in_path(self, path: &str) -> RightOn {
+        let name = path.split('/').nth(1).map(percent_decoded).unwrap_or_default();
+        match self {
+            _ if name.is_empty() => RightOn::Broker,
+            Self::Queue => RightOn::Queue(name),
+            Self::Channel | Self::Subscription => RightOn::Topic(normalise_channel_name(&name)),
+            // Filters reach topics of others, too.
+            Self::Topic if !name.split('/').any(|level| matches!(level, "+" | "#")) => RightOn::Topic(name),
+            Self::Topic | Self::Broker => RightOn::Broker,
+        }
+    }
+}
+
+/// Refuses a request for which the caller lacks the right. The path is below `/api/v1/`.
+pub(super) async fn check(
+    app: &App,
+    caller: &Caller,
+    right: Right,
+    subject: Subject,
+    path: &str,
+) -> ApiResult<()> {
+    if subject == Subject::Subscription {
+        require(app, caller, right, RightOn::Broker).await?;
+    }
+    require(app, caller, right, subject.in_path(path)).await
 }
 
 /// Refuses settings of a queue or channel that lead its messages to a place where the caller may not send.
 pub(super) async fn check_outlets(
     app: &App,
     caller: Option<&Caller>,
+    subject: Subject,
     request: HttpRequest,
 ) -> ApiResult<HttpRequest> {
-    let Some(caller) = caller.filter(|_| subject(request.uri().path()) != RightOn::Broker) else {
+    let Some(caller) = caller.filter(|_| subject != Subject::Broker) else {
         return Ok(request);
     };
     // A manager of the whole broker can give that right anyway.
@@ -57,7 +92,7 @@ pub(super) async fn check_outlets(
     Ok(HttpRequest::from_parts(parts, Body::from(body)))
 }
 
-async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {
+pub(super) async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {
     let view = ask(app, caller.user.clone(), right, on).await?;
     if view.allowed {
         return Ok(());
@@ -105,21 +140,6 @@ fn without_suggestion(text: &str) -> String {
     }
 }
 
-/// The thing that a request is about.
-fn subject(path: &str) -> RightOn {
-    let mut parts = path.strip_prefix("/api/v1/").unwrap_or_default().split('/');
-    let (noun, name) =
-        (parts.next().unwrap_or_default(), parts.next().map(percent_decoded).unwrap_or_default());
-    match noun {
-        _ if name.is_empty() => RightOn::Broker,
-        "queues" => RightOn::Queue(name),
-        "channels" => RightOn::Topic(normalise_channel_name(&name)),
-        "topic-strings" if !name.split('/').any(|level| matches!(level, "+" | "#")) => RightOn::Topic(name),
-        // Filters and streams reach topics of others, too.
-        _ => RightOn::Broker,
-    }
-}
-
 /// `?user=&on=&right=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -157,15 +177,15 @@ mod tests {
     #[test]
     fn a_request_is_about_what_its_path_names() {
         let queue = |name: &str| RightOn::Queue(name.to_owned());
-        for (path, on) in [
-            ("/api/v1/queues/ORDERS.EU", queue("ORDERS.EU")),
-            ("/api/v1/queues/a%2Fb/purge", queue("a/b")),
-            ("/api/v1/queues", RightOn::Broker),
-            ("/api/v1/channels/%2Feur%2F%2Frates", RightOn::Topic("eur/rates".into())),
-            ("/api/v1/links/munich", RightOn::Broker),
-            ("/api/v1/topic-strings/a%2Fb%2F%23/retained", RightOn::Topic("a/b".into())),
+        for (subject, path, on) in [
+            (Subject::Queue, "queues/a%2Fb/purge", queue("a/b")),
+            (Subject::Queue, "queues", RightOn::Broker),
+            (Subject::Channel, "channels/%2Feur%2F%2Frates", RightOn::Topic("eur/rates".into())),
+            (Subject::Broker, "links/munich", RightOn::Broker),
+            (Subject::Topic, "topic-strings/a%2Fb/retained", RightOn::Topic("a/b".into())),
+            (Subject::Topic, "topic-strings/a%2Fb%2F%23/retained", RightOn::Broker),
         ] {
-            assert_eq!(subject(path), on, "{path}");
+            assert_eq!(subject.in_path(path), on, "{path}");
         }
     }
 }

@@ -5,6 +5,7 @@ use super::App;
 use super::body::{Noted, Said};
 use super::errors::ApiError;
 use super::remote::FromAfar;
+use super::rights::Subject;
 use super::{
     AdminHandle, ServerInfo, backups, busy, causes, clients, configuration, dead_letters, definitions,
     deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
@@ -34,13 +35,31 @@ pub(super) struct Route {
     pub(super) path: String,
     /// The right that the caller needs.
     pub(super) right: Right,
+    /// The thing for which the caller needs it.
+    subject: Subject,
+    /// It takes `?dry_run=true`, and then changes nothing.
+    has_dry_run: bool,
     /// Its action. For a change this is also the notice, with the names of the path in their places.
     pub(super) does: String,
     handler: MethodRouter<App>,
 }
 
+impl Route {
+    fn needs(self, right: Right) -> Self {
+        Self { right, ..self }
+    }
+
+    fn about(self, subject: Subject) -> Self {
+        Self { subject, ..self }
+    }
+
+    fn with_dry_run(self) -> Self {
+        Self { has_dry_run: true, ..self }
+    }
+}
+
 fn look(path: impl Into<String>, does: impl Into<String>, handler: MethodRouter<App>) -> Route {
-    Route { method: "GET", path: path.into(), right: Right::View, does: does.into(), handler }
+    change("GET", path, does, handler).needs(Right::View)
 }
 
 fn change(
@@ -49,7 +68,8 @@ fn change(
     does: impl Into<String>,
     handler: MethodRouter<App>,
 ) -> Route {
-    Route { method, path: path.into(), right: Right::Manage, does: does.into(), handler }
+    let (path, does) = (path.into(), does.into());
+    Route { method, path, right: Right::Manage, subject: Subject::Broker, has_dry_run: false, does, handler }
 }
 
 /// All routes below `/api/v1`.
@@ -89,19 +109,24 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     routes.extend(of_definitions::<TemplateSettings>("templates"));
     routes.extend(of_definitions::<TopicSettings>("topics"));
     let string = "/topic-strings/{topic}";
-    routes.push(look(string, "What holds for a topic, or for those of a filter", get(topics::status)));
-    routes.push(look(
-        format!("{string}/subscriptions"),
-        "Who gets what is published there",
-        get(topics::matches),
-    ));
+    routes.push(
+        look(string, "What holds for a topic, or for those of a filter", get(topics::status))
+            .about(Subject::Topic),
+    );
+    routes.push(
+        look(format!("{string}/subscriptions"), "Who gets what is published there", get(topics::matches))
+            .about(Subject::Topic),
+    );
     let clears = "Delete what is retained for {topic}";
-    routes.push(change("DELETE", format!("{string}/retained"), clears, delete(topics::clear)));
+    routes.push(
+        change("DELETE", format!("{string}/retained"), clears, delete(topics::clear)).about(Subject::Topic),
+    );
     routes.extend(of_definitions::<StreamSettings>("streams"));
     routes.extend(of_definitions::<AuthoritySettings>("authorities"));
     routes.extend(of_users());
     // Their list has those of clients, too.
-    routes.extend(of_definitions::<SubscriptionSettings>("subscriptions").into_iter().skip(1));
+    let [_list, single @ ..] = of_definitions::<SubscriptionSettings>("subscriptions");
+    routes.extend(single);
     let further = "/at/{broker}/{*path}";
     routes.push(look(further, "The same, asked of another broker of the network", get(remote::ask)));
     for (method, handler) in [
@@ -110,7 +135,9 @@ pub(super) fn table(app: &App) -> Vec<Route> {
         ("PATCH", patch(remote::ask)),
         ("DELETE", delete(remote::ask)),
     ] {
-        routes.push(change(method, further, "Ask broker {broker} for a change at {path}", handler));
+        routes.push(
+            change(method, further, "Ask broker {broker} for a change at {path}", handler).with_dry_run(),
+        );
     }
     routes
 }
@@ -148,12 +175,10 @@ fn of_files() -> Vec<Route> {
         change("POST", "/config/reload", "Read the configuration file again", post(configuration::reload)),
         change("POST", "/backups", "Begin a backup", post(backups::begin)),
         // The body holds messages.
-        change(
-            "GET",
-            "/backups/{id}/segments/{number}",
-            "A piece of a backup, from ?from= on",
-            get(backups::read),
-        ),
+        look("/backups/{id}/segments/{number}", "A piece of a backup, from ?from= on", get(backups::read))
+            .needs(Right::Manage),
+        look("/backups/{id}/segments/{number}/digest", "The SHA-256 of a segment", get(backups::digest))
+            .needs(Right::Manage),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
         look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list)),
         change(
@@ -196,19 +221,22 @@ fn of_interest() -> Vec<Route> {
             get(interest::explain),
         ),
         look("/interest/watch", "The same list, and then its changes", get(interest::watch)),
-        look("/channels/{name}/interest", "The same for one channel", get(interest::show)),
+        look("/channels/{name}/interest", "The same for one channel", get(interest::show))
+            .about(Subject::Channel),
         change(
             "PUT",
             "/channels/{name}/interest",
             "Set the interest settings of channel {name}",
             put(interest::put),
-        ),
+        )
+        .about(Subject::Channel),
         change(
             "PATCH",
             "/channels/{name}/interest",
             "Change the interest settings of channel {name}",
             patch(interest::alter),
-        ),
+        )
+        .about(Subject::Channel),
     ]
 }
 
@@ -221,6 +249,7 @@ pub struct Path {
     pub path: String,
     /// The right that the caller needs.
     pub right: Right,
+    subject: Subject,
     /// Its action.
     pub does: String,
 }
@@ -231,7 +260,8 @@ pub fn paths() -> Vec<Path> {
     let (calls, _) = tokio::sync::mpsc::channel(1);
     let info = Arc::new(ServerInfo::new(String::new()));
     let routes = table(&App { admin: AdminHandle::new(calls), info });
-    let path = |Route { method, path, right, does, .. }| Path {
+    let path = |Route { method, path, right, subject, does, .. }| Path {
+        subject,
         method,
         path: format!("/api/v1{path}"),
         right,
@@ -241,7 +271,7 @@ pub fn paths() -> Vec<Path> {
 }
 
 /// The rights of all routes that match a path below `/api/v1/`.
-pub(super) fn rights_for(method: &str, path: &str) -> Vec<Right> {
+pub(super) fn rights_for(method: &str, path: &str) -> Vec<(Right, Subject)> {
     static ALL: LazyLock<Vec<Path>> = LazyLock::new(paths);
     let method = if method == "HEAD" { "GET" } else { method };
     let matches = |route: &&Path| {
@@ -249,7 +279,11 @@ pub(super) fn rights_for(method: &str, path: &str) -> Vec<Right> {
         wanted.clone().count() == given.clone().count()
             && wanted.zip(given).all(|(wanted, given)| wanted.starts_with('{') || wanted == given)
     };
-    ALL.iter().filter(|route| route.method == method).filter(matches).map(|route| route.right).collect()
+    ALL.iter()
+        .filter(|route| route.method == method)
+        .filter(matches)
+        .map(|route| (route.right, route.subject))
+        .collect()
 }
 
 fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {
@@ -257,34 +291,35 @@ fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {
     let route = |method, path: &str, does: String, handler: MethodRouter<stores::Stores>| {
         let right = if method == "GET" { Right::View } else { Right::Manage };
         let handler = handler.with_state(of_kind.clone());
-        Route { method, path: format!("/{noun}s{path}"), right, does, handler }
+        let subject = if kind == StoreKind::Queue { Subject::Queue } else { Subject::Channel };
+        change(method, format!("/{noun}s{path}"), does, handler).needs(right).about(subject)
     };
-    let mut routes = vec![
+    vec![
         route("GET", "", format!("All {noun}s"), get(stores::list)),
         route("GET", "/{name}", format!("One {noun}"), get(stores::show)),
         route("PUT", "/{name}", format!("Define {noun} {{name}}"), put(stores::put)),
         route("PATCH", "/{name}", format!("Change {noun} {{name}}"), patch(stores::alter)),
         route("DELETE", "/{name}", format!("Delete {noun} {{name}}"), delete(stores::delete)),
-        route("POST", "/{name}/purge", format!("Remove messages of {noun} {{name}}"), post(stores::purge)),
-        route("GET", "/{name}/browse", format!("Messages of a {noun}"), get(stores::browse)),
+        route("POST", "/{name}/purge", format!("Remove messages of {noun} {{name}}"), post(stores::purge))
+            .with_dry_run(),
+        route("GET", "/{name}/browse", format!("Messages of a {noun}"), get(stores::browse))
+            .needs(Right::Browse),
         route(
             "POST",
             "/{name}/browse",
             format!("Messages of a {noun}, for long filters"),
             post(stores::browse_by_body),
-        ),
-        route("GET", "/{name}/scheduled", "Messages that wait for their time".into(), get(scheduled::list)),
+        )
+        .needs(Right::Browse),
+        route("GET", "/{name}/scheduled", "Messages that wait for their time".into(), get(scheduled::list))
+            .needs(Right::Browse),
         route(
             "DELETE",
             "/{name}/scheduled/{number}",
             format!("Cancel scheduled message {{number}} of {noun} {{name}}"),
             delete(scheduled::cancel),
         ),
-    ];
-    // These routes show messages. One takes a body, and changes nothing.
-    let shows = |route: &&mut Route| route.path.ends_with("/browse") || route.path.ends_with("/scheduled");
-    routes.iter_mut().filter(shows).for_each(|route| route.right = Right::Browse);
-    routes
+    ]
 }
 
 /// Who may log in, and which brokers are asked to.
@@ -315,7 +350,7 @@ fn of_members() -> [Route; 4] {
 fn of_joins() -> [Route; 10] {
     [
         look("/joins", "All joins", get(joins::list)),
-        change("POST", "/joins", "Create a join", post(joins::create)),
+        change("POST", "/joins", "Create a join", post(joins::create)).with_dry_run(),
         look("/joins/{name}", "One join", get(joins::show)),
         change("PUT", "/joins/{name}", "Define join {name}", put(joins::put)),
         change("PATCH", "/joins/{name}", "Change join {name}", patch(joins::alter)),
@@ -344,7 +379,7 @@ fn of_named_objects() -> Vec<Route> {
     let post_to = |path: &str, word: &str, does: String, handler| {
         change("POST", format!("{path}/{word}"), does, handler)
     };
-    let mut routes = vec![
+    let of_channel = [
         change("PATCH", native, format!("Change {object}"), patch(alter)),
         post_to(native, "rename", format!("Rename {object}"), post(rename)),
         post_to(native, "pause", format!("Pause {object}"), post(pause::<Native>)),
@@ -352,11 +387,6 @@ fn of_named_objects() -> Vec<Route> {
         post_to(native, "detach", format!("Detach the consumers of {object}"), post(detach::<Native>)),
         post_to(native, "seek", format!("Set the position of {object}"), post(seek::<Native>)),
         post_to(native, "ack", format!("Finish events of {object}"), post(acknowledge::<Native>)),
-        post_to(owned, "pause", format!("Pause {subscription}"), post(pause::<Owned>)),
-        post_to(owned, "resume", format!("Resume {subscription}"), post(resume::<Owned>)),
-        post_to(owned, "detach", format!("Detach the consumers of {subscription}"), post(detach::<Owned>)),
-        post_to(owned, "seek", format!("Set the position of {subscription}"), post(seek::<Owned>)),
-        post_to(owned, "ack", format!("Finish events of {subscription}"), post(acknowledge::<Owned>)),
         look("/channels/{channel}/named-objects", "Named objects of a channel", get(named_objects::list)),
         change(
             "POST",
@@ -367,22 +397,30 @@ fn of_named_objects() -> Vec<Route> {
         look(native, "One named object", get(show::<Native>)),
         change("PUT", native, "Define named object {channel}::{name}", put(named_objects::put)),
         change("DELETE", native, "Delete named object {channel}::{name}", delete(remove::<Native>)),
-        look(format!("{native}/events"), "Backlog of a named object", get(browse::<Native>)),
+        look(format!("{native}/events"), "Backlog of a named object", get(browse::<Native>))
+            .needs(Right::Browse),
         change(
             "POST",
             format!("{native}/purge"),
             "Remove events of named object {channel}::{name}",
             post(purge::<Native>),
         ),
+    ];
+    let of_clients = [
+        post_to(owned, "pause", format!("Pause {subscription}"), post(pause::<Owned>)),
+        post_to(owned, "resume", format!("Resume {subscription}"), post(resume::<Owned>)),
+        post_to(owned, "detach", format!("Detach the consumers of {subscription}"), post(detach::<Owned>)),
+        post_to(owned, "seek", format!("Set the position of {subscription}"), post(seek::<Owned>)),
+        post_to(owned, "ack", format!("Finish events of {subscription}"), post(acknowledge::<Owned>)),
         look("/subscriptions", "Named objects that clients made", get(named_objects::list_subscriptions)),
-        look(owned, "One queue or channel", get(show::<Owned>)),
+        look(owned, "One subscription of a client", get(show::<Owned>)),
         change(
             "DELETE",
             owned,
             "Delete subscription {name} of {owner} on {channel}",
             delete(remove::<Owned>),
         ),
-        look(format!("{owned}/events"), "Its backlog", get(browse::<Owned>)),
+        look(format!("{owned}/events"), "Its backlog", get(browse::<Owned>)).needs(Right::Browse),
         change(
             "POST",
             format!("{owned}/purge"),
@@ -390,9 +428,8 @@ fn of_named_objects() -> Vec<Route> {
             post(purge::<Owned>),
         ),
     ];
-    let shows = |route: &&mut Route| route.path.ends_with("/events");
-    routes.iter_mut().filter(shows).for_each(|route| route.right = Right::Browse);
-    routes
+    let of_channel = of_channel.into_iter().map(|route| route.about(Subject::Channel));
+    of_channel.chain(of_clients.map(|route| route.about(Subject::Subscription))).collect()
 }
 
 fn of_definitions<S: Plain + Send>(plural: &str) -> [Route; 5] {
@@ -411,16 +448,18 @@ fn of_definitions<S: Plain + Send>(plural: &str) -> [Route; 5] {
 struct Gate {
     app: App,
     right: Right,
+    subject: Subject,
     does: Arc<str>,
+    has_dry_run: bool,
 }
 
 /// The router of the whole table.
 pub(super) fn router(app: &App) -> Router {
     let mut router = Router::new();
     let mut listed = Vec::new();
-    for Route { method, path, right, does, handler } in table(app) {
+    for Route { method, path, right, subject, has_dry_run, does, handler } in table(app) {
         listed.push(json!({ "method": method, "path": path, "right": right, "does": does }));
-        let gate = Gate { app: app.clone(), right, does: does.into() };
+        let gate = Gate { app: app.clone(), right, subject, does: does.into(), has_dry_run };
         let handler = handler.with_state(app.clone()).route_layer(from_fn_with_state(gate, permit));
         router = router.route(&format!("/api/v1{path}"), handler);
     }
@@ -437,11 +476,12 @@ async fn permit(
     request: Request,
     next: Next,
 ) -> Response {
-    let Gate { app, right, does } = gate;
+    let Gate { app, right, subject, does, has_dry_run } = gate;
     let from_afar = request.extensions().get::<FromAfar>().cloned();
     let caller = request.extensions().get::<Caller>().cloned();
+    let path = request.uri().path().trim_start_matches("/api/v1/").to_owned();
     if let Some(caller) = &caller
-        && let Err(error) = rights::check(&app, caller, right, request.uri().path()).await
+        && let Err(error) = rights::check(&app, caller, right, subject, &path).await
     {
         return error.into_response();
     }
@@ -453,14 +493,19 @@ async fn permit(
             "operators of other brokers may only look at this one: set 'operators' of the link to manage";
         return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
     }
-    let mut request = match rights::check_outlets(&app, caller.as_ref(), request).await {
+    let is_dry =
+        request.uri().query().is_some_and(|query| query.split('&').any(|part| part == "dry_run=true"));
+    if is_dry && !has_dry_run {
+        return ApiError::bad_value("query", "dry_run", "this request has no dry run").into_response();
+    }
+    let mut request = match rights::check_outlets(&app, caller.as_ref(), subject, request).await {
         Ok(request) => request,
         Err(error) => return error.into_response(),
     };
+    if is_dry || request.method() == axum::http::Method::GET {
+        return rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
+    }
     let by = from_afar.map(|from_afar| from_afar.user).or_else(|| Some(caller.as_ref()?.user.clone()));
-    let peer = caller.as_ref().map(|caller| caller.via.peer.to_string()).unwrap_or_default();
-    let only_asks = request.method() == axum::http::Method::GET
-        || request.uri().query().is_some_and(|query| query.split('&').any(|part| part == "dry_run=true"));
     let said = Said::default();
     request.extensions_mut().insert(said.clone());
     let mut text = does.to_string();
@@ -468,24 +513,25 @@ async fn permit(
     for (name, value) in names.iter().flat_map(RawPathParams::iter) {
         text = text.replace(&format!("{{{name}}}"), value);
     }
-    let response = rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
-    if response.status().is_success() && !only_asks {
-        let noted = response.extensions().get::<Noted>().map(|Noted(text)| text.as_str());
-        if let Some(said) = noted.or_else(|| said.get()) {
-            text = format!("{text}: {said}");
+    // A task of its own: a caller who hangs up must not leave a change half made, or without its notice.
+    let changed = tokio::spawn(async move {
+        let response = next.run(request).await;
+        if response.status().is_success() {
+            let noted = response.extensions().get::<Noted>().map(|Noted(text)| text.as_str());
+            if let Some(said) = noted.or_else(|| said.get()) {
+                text = format!("{text}: {said}");
+            }
+            note_change(&app, by, caller.as_ref(), text);
         }
-        let user = by.unwrap_or_else(|| "an operator".to_owned());
-        tracing::info!(user, peer, change = text, "an operator changed something");
-        let time = app.info.statistics.now();
-        let (code, severity) = ("CHANGED".into(), Severity::Info);
-        app.info.statistics.table().note(Notice {
-            time,
-            code,
-            severity,
-            by: user,
-            text,
-            ..Notice::default()
-        });
-    }
-    response
+        rights::without_names(&app, caller.as_ref(), response).await
+    });
+    changed.await.unwrap_or_else(|_| ApiError::odd_answer().into_response())
+}
+
+fn note_change(app: &App, by: Option<String>, caller: Option<&Caller>, text: String) {
+    let by = by.unwrap_or_else(|| "an operator".to_owned());
+    let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
+    tracing::info!(user = by, peer, change = text, "an operator changed something");
+    let (time, code, severity) = (app.info.statistics.now(), "CHANGED".into(), Severity::Info);
+    app.info.statistics.table().note(Notice { time, code, severity, by, text, ..Notice::default() });
 }

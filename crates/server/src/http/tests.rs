@@ -106,6 +106,7 @@ fn encoded(text: &str) -> Vec<u8> {
 
 struct Api {
     router: Router,
+    info: ServerInfo,
     handle: AdminHandle,
     calls: mpsc::Receiver<AdminCall>,
     backend: Backend,
@@ -120,7 +121,7 @@ impl Api {
         let (sender, calls) = mpsc::channel(8);
         let info = change(ServerInfo::new("A".into()));
         let handle = AdminHandle::new(sender);
-        Self { router: router(handle.clone(), info), handle, calls, backend: Backend::new() }
+        Self { router: router(handle.clone(), info.clone()), info, handle, calls, backend: Backend::new() }
     }
 
     /// Sends one request and answers what it asks of the engine.
@@ -381,6 +382,7 @@ fn what_waits_for_its_time_is_listed_and_cancelled() {
     let shown = api.must("GET /queues/q", Value::Null);
     assert_eq!((&shown["scheduled"], &shown["depth"]), (&json!(2), &json!(0)));
     let line = "postroad_store_scheduled{kind=\"queue\",name=\"q\"} 2";
+    api.count(&api.info.clone(), 2_000);
     assert!(api.page("/metrics").lines().any(|found| found == line));
     assert_eq!(api.must("POST /queues/q/purge", Value::Null), json!({ "purged": 2 }));
 }
@@ -565,6 +567,10 @@ fn status_health_and_metrics() {
     assert!(status["version"].is_string() && status["uptime_seconds"].is_u64());
     assert_eq!(api.page("/healthz"), "{\"status\":\"ok\"}");
     assert_eq!(api.page("/readyz"), "{\"status\":\"ready\"}");
+    api.count(&api.info.clone(), 2_000);
+    api.page("/metrics");
+    // Further scrapes of a round need no engine.
+    api.calls.close();
     let metrics = api.page("/metrics");
     for line in [
         "# TYPE postroad_store_depth gauge",

@@ -1,13 +1,14 @@
 //! `/api/v1/explain/message`: where a message is, how it came there, and which joins did not take it and why, over all brokers
 //! of the network.
 //!
-//! Only the latest returns are kept for this. Stores are looked through for the message's id, and filters are tried again. So a message that was
-//! consumed everywhere is not found.
+//! Stores are looked through for the message's id, and filters are tried again. The history adds who sent it and who got it, also
+//! when no store has it any more.
 
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::remote::{self, percent_encoded};
+use crate::observe::{Operation, Passage, Past};
 use crate::stats;
 use axum::Json;
 use axum::extract::State;
@@ -101,9 +102,24 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
         }
     }
     let name = &app.info.name;
-    let mut text = Vec::new();
+    let (history, wanted) = (app.info.statistics.history.clone(), id.to_owned());
+    let Past { since, mut passages, omitted } =
+        tokio::task::spawn_blocking(move || history.of(&wanted)).await.map_err(|_| ApiError::odd_answer())?;
+    // The engine knows more about the clients that hold or returned a stored message.
+    passages.retain(|one| {
+        found.is_empty() || !matches!(one.party.operation, Operation::Deliver) || is_consumed(one)
+    });
+    let ago = |time| stats::age(app.info.statistics.now().saturating_sub(time));
+    let mut text: Vec<_> =
+        passages.iter().map(|one| format!("{name}: {}, {} ago", told(one), ago(one.time))).collect();
+    if omitted > 0 {
+        text.push(format!("{name}: {omitted} more deliveries are left out"));
+    }
     if found.is_empty() {
-        text.push(format!("{name}: no queue or channel has it"));
+        let unseen = since
+            .filter(|_| passages.is_empty())
+            .map(|since| format!(", nor has the history of the last {}", ago(since)));
+        text.push(format!("{name}: no queue or channel has it{}", unseen.unwrap_or_default()));
     }
     for item in &found {
         let lines = item["text"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -114,7 +130,54 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
         text.push(format!("{name}: not looked through to the end: {names}. Name one with --in"));
     }
     let complete = unfinished.is_empty();
-    Ok(json!({ "broker": name, "found": found, "complete": complete, "text": text.join("\n") }))
+    let history: Vec<Value> = passages.iter().map(step).collect();
+    Ok(json!({
+        "broker": name, "found": found, "history": history, "history_since": since, "complete": complete,
+        "text": text.join("\n"),
+    }))
+}
+
+fn is_consumed(passage: &Passage) -> bool {
+    matches!(passage.party.operation, Operation::Deliver)
+        && matches!(passage.outcome, Some(Ok(how)) if how != "released")
+}
+
+/// A delivery of the history, for programs.
+fn step(passage: &Passage) -> Value {
+    let Passage { time, party, outcome, .. } = passage;
+    let what = match party.operation {
+        Operation::Store => "sent",
+        Operation::Arrive => "arrived",
+        Operation::Forward => "forwarded",
+        Operation::Deliver if is_consumed(passage) => "consumed",
+        Operation::Deliver => "delivered",
+    };
+    json!({
+        "time": time, "what": what, "peer": party.peer, "address": party.address, "text": told(passage),
+        "outcome": outcome.map(|(Ok(word) | Err(word))| word), "failed": matches!(outcome, Some(Err(_))),
+    })
+}
+
+/// The same for people.
+fn told(Passage { party, outcome, .. }: &Passage) -> String {
+    let (peer, address) = (&party.peer, &party.address);
+    let what = match party.operation {
+        Operation::Store if address.is_empty() => format!("client '{peer}' sent it"),
+        Operation::Store => format!("client '{peer}' sent it to '{address}'"),
+        Operation::Arrive => format!("it came over the link from {peer}"),
+        Operation::Forward => format!("it left over the link to {peer}"),
+        Operation::Deliver => format!("client '{peer}' got it from '{address}'"),
+    };
+    match (party.operation, *outcome) {
+        (_, None) => format!("{what}, without an answer so far"),
+        (_, Some(Err("no outcome"))) => format!("{what}, and the link ended without an answer"),
+        (_, Some(Ok("sent settled"))) => format!("{what}, without acknowledgement"),
+        (_, Some(Ok("in a transaction"))) => format!("{what} in a transaction"),
+        (Operation::Deliver, Some(Err("failed"))) => format!("{what} and returned it as failed"),
+        (Operation::Deliver, Some(Ok(how) | Err(how))) => format!("{what} and {how} it"),
+        (_, Some(Ok(_))) => what,
+        (_, Some(Err(why))) => format!("{what}, and it was refused ({why})"),
+    }
 }
 
 /// The events of a store that have the id, and whether all were looked at.
@@ -154,11 +217,10 @@ async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiRes
         return Err(ApiError::odd_answer());
     };
     let mut text = vec![format!(
-        "{} '{name}' has it as event {}: {}. It first came to {}",
+        "{} '{name}' has it as event {}: {}",
         kind.noun().as_str(),
         event.id,
         state(event, custody.is_leaving),
-        event.origin
     )];
     if !custody.passed.is_empty() {
         text.push(format!("  it came from {}", custody.passed.join(" over ")));
@@ -175,7 +237,11 @@ async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiRes
             return Err(ApiError::odd_answer());
         };
         for join in items.iter().filter(|join| join.settings.source == *name) {
-            let (taken, why) = fate(app, name, event.id, join).await?;
+            let (taken, why) = if custody.later_joins.contains(&join.name) {
+                (Some(false), "not taken, because the join was made or undeleted later".to_owned())
+            } else {
+                fate(app, name, event.id, join).await?
+            };
             let to = &join.settings.destination;
             text.push(format!("  join '{}' to {to}: {why}", join.name));
             joins.push(json!({ "join": join.name, "destination": to, "taken": taken, "reason": why }));
@@ -226,7 +292,11 @@ async fn fate(
             return Ok((Some(false), format!("not taken, because its filter asks for {part}")));
         }
     }
-    if join.cursor < event {
+    // The cursor of an archive counts arrivals, not events.
+    if join.settings.archive && join.lag_events == 0 {
+        return Ok((Some(true), "archived, unless the join was made later".to_owned()));
+    }
+    if join.settings.archive || join.cursor < event {
         let why = if join.reason.is_empty() { join.state } else { &join.reason };
         return Ok((None, format!("not reached yet ({why})")));
     }

@@ -1,15 +1,20 @@
-//! Measurements at the engine loop: histograms of its work, and OpenTelemetry spans of traced messages.
+//! Measurements at the engine loop: histograms of its work, the history of messages, and OpenTelemetry spans of traced messages.
 //!
 //! This module reads commands and effects. It must never change one, or make the loop wait. Histograms count batches, not
-//! messages; without `[traces]` no message is looked at.
+//! messages.
 
 mod histogram;
+mod history;
 mod otlp;
 mod spans;
 
 pub(crate) use histogram::Histogram;
+pub(crate) use history::{History, Passage, Past};
+pub(crate) use spans::Operation;
 
 use crate::engine_loop::Input;
+use crate::stats::Statistics;
+use history::Recorder;
 use postroad_config::Config;
 use postroad_engine::Effect;
 use postroad_journal::Lsn;
@@ -42,10 +47,15 @@ pub(crate) struct Observer {
 
 impl Observer {
     /// Starts the exporter of spans, if the configuration names a collector.
-    pub(crate) fn start(config: &Config, timings: Arc<Timings>) -> std::io::Result<Self> {
+    pub(crate) fn start(config: &Config, statistics: &Statistics) -> std::io::Result<Self> {
+        let timings = Arc::clone(&statistics.timings);
         let exporter = |url| otlp::Exporter::start(url, &config.broker.name, Arc::clone(&timings));
         let exporter = config.traces.endpoint.as_deref().map(exporter).transpose()?;
-        Ok(Self { timings, writing: VecDeque::new(), tracer: exporter.map(Tracer::new).map(Box::new) })
+        let bytes = usize::try_from(config.traces.history).ok().filter(|bytes| *bytes > 0);
+        let recorder = bytes.map(|bytes| Recorder::new(statistics.history.clone(), bytes, statistics.now()));
+        let tracer =
+            (exporter.is_some() || recorder.is_some()).then(|| Box::new(Tracer::new(exporter, recorder)));
+        Ok(Self { timings, writing: VecDeque::new(), tracer })
     }
 
     /// The engine is about to take these inputs.
@@ -58,12 +68,14 @@ impl Observer {
                 _ => {}
             }
         }
+        tracer.flush();
     }
 
     /// These effects leave for a connection.
     pub(crate) fn effects(&mut self, effects: &[Effect]) {
         if let Some(tracer) = &mut self.tracer {
             effects.iter().for_each(|effect| tracer.effect(effect));
+            tracer.flush();
         }
     }
 

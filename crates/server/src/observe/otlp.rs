@@ -100,18 +100,18 @@ fn request(broker: &str, spans: &[Value]) -> Value {
 
 fn span((span, outcome, ended): Ended) -> Value {
     let (client, neighbour) = ("messaging.client.id", "postroad.neighbour");
-    let (operation, object, kind, peer) = match span.operation {
-        Operation::Store => ("store", &span.address, CONSUMER, client),
-        Operation::Forward => ("forward to", &span.peer, PRODUCER, neighbour),
-        Operation::Arrive => ("store from", &span.peer, CONSUMER, neighbour),
-        Operation::Deliver => ("deliver", &span.address, PRODUCER, client),
+    let (operation, object, kind, peer) = match span.party.operation {
+        Operation::Store => ("store", &span.party.address, CONSUMER, client),
+        Operation::Forward => ("forward to", &span.party.peer, PRODUCER, neighbour),
+        Operation::Arrive => ("store from", &span.party.peer, CONSUMER, neighbour),
+        Operation::Deliver => ("deliver", &span.party.address, PRODUCER, client),
     };
     let texts = [
         ("messaging.system", "postroad"),
         ("messaging.operation.name", operation),
-        ("messaging.destination.name", &span.address),
+        ("messaging.destination.name", &span.party.address),
         ("messaging.message.id", span.message_id.as_deref().unwrap_or_default()),
-        (peer, &span.peer),
+        (peer, &span.party.peer),
         outcome.map_or_else(|error| ("error.type", error), |outcome| ("postroad.outcome", outcome)),
     ];
     let texts = texts.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| text(key, value));

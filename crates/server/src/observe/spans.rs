@@ -1,13 +1,16 @@
-//! Spans of messages that carry a sampled `traceparent` (W3C Trace Context). A span is one delivery on one link, from its
-//! transfer to its outcome. Messages are never changed, so the spans of all brokers are children of the sender's span.
+//! Follows deliveries on links from their transfer to their outcome. Those of messages with an id go into the history. Those with a
+//! sampled `traceparent` (W3C Trace Context) become spans. Messages are never changed, so the spans of all brokers are children
+//! of the sender's span.
 
+use super::history::Recorder;
 use super::otlp::Exporter;
+use crate::login::since_1970;
 use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_engine::{
     Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, Publication, Settlement,
 };
 use postroad_model::message::Message;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -48,7 +51,7 @@ impl Parent {
 
 /// The broker's work on a link.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Operation {
+pub(crate) enum Operation {
     /// It stores a client's message.
     Store,
     /// It gives a message to a neighbour.
@@ -60,17 +63,23 @@ pub(super) enum Operation {
 }
 
 /// The end of a delivery: its outcome, or the kind of its failure.
-pub(super) type Outcome = Result<&'static str, &'static str>;
+pub(crate) type Outcome = Result<&'static str, &'static str>;
+
+/// The other end of a link.
+#[derive(Debug)]
+pub(crate) struct Party {
+    pub(crate) operation: Operation,
+    /// The address of the link; empty if each message names its own.
+    pub(crate) address: Arc<str>,
+    /// The client id, or the neighbour's name.
+    pub(crate) peer: Arc<str>,
+}
 
 /// A delivery that has begun.
 #[derive(Debug)]
 pub(super) struct Span {
     pub(super) parent: Parent,
-    pub(super) operation: Operation,
-    /// The address of the link; empty if each message names its own.
-    pub(super) address: Arc<str>,
-    /// The client id, or the neighbour's name.
-    pub(super) peer: Arc<str>,
+    pub(super) party: Arc<Party>,
     pub(super) message_id: Option<String>,
     pub(super) bytes: usize,
     pub(super) began: SystemTime,
@@ -93,8 +102,9 @@ enum Handle {
 }
 
 struct Link {
-    operation: Operation,
-    address: Arc<str>,
+    party: Arc<Party>,
+    /// The history has deliveries of it.
+    is_recorded: bool,
     handle: Option<Handle>,
     /// The number of a flow's next delivery.
     next: u64,
@@ -102,7 +112,14 @@ struct Link {
 
 /// Follows links and their deliveries.
 pub(super) struct Tracer {
-    exporter: Exporter,
+    exporter: Option<Exporter>,
+    recorder: Option<Recorder>,
+    /// Links of which the history has deliveries.
+    recorded: usize,
+    /// The time of this turn, in milliseconds since 1970, once it was needed.
+    now: Option<u64>,
+    /// Browsers that wait for their answer. They take nothing, so they are not followed.
+    browsers: BTreeSet<Place>,
     peers: BTreeMap<ConnId, Arc<str>>,
     links: BTreeMap<Place, Link>,
     handles: BTreeMap<Handle, Place>,
@@ -111,9 +128,13 @@ pub(super) struct Tracer {
 }
 
 impl Tracer {
-    pub(super) const fn new(exporter: Exporter) -> Self {
+    pub(super) const fn new(exporter: Option<Exporter>, recorder: Option<Recorder>) -> Self {
         Self {
             exporter,
+            recorder,
+            recorded: 0,
+            now: None,
+            browsers: BTreeSet::new(),
             peers: BTreeMap::new(),
             links: BTreeMap::new(),
             handles: BTreeMap::new(),
@@ -121,8 +142,25 @@ impl Tracer {
         }
     }
 
+    /// A batch of commands or effects is over.
+    pub(super) fn flush(&mut self) {
+        self.now = None;
+        self.recorder.iter_mut().for_each(Recorder::flush);
+    }
+
+    /// Whether no delivery waits for its outcome.
+    fn is_idle(&self) -> bool {
+        self.recorded == 0 && self.open.is_empty()
+    }
+
     pub(super) fn command(&mut self, command: &Command) {
         match command {
+            Command::Publish { message, .. } | Command::Arrive { message, .. }
+                if message.message_id.is_none() && self.exporter.is_none() => {}
+            Command::Settle { .. } if self.is_idle() => {}
+            Command::OpenConsumer { conn, link, spec } if spec.browse => {
+                self.browsers.insert((*conn, Lane::Link(*link)));
+            }
             Command::Connect { conn, client } => drop(self.peers.insert(*conn, client.id.as_str().into())),
             Command::Link { conn, neighbour } => {
                 drop(self.peers.insert(*conn, neighbour.hello.name.as_str().into()));
@@ -169,6 +207,10 @@ impl Tracer {
         let Some(conn) = effect.conn() else { return };
         let at = |link: &LinkNo| (conn, Lane::Link(*link));
         match effect {
+            Effect::Published { .. } if self.is_idle() => {}
+            Effect::LinkRefused { link, .. } => drop(self.browsers.remove(&at(link))),
+            Effect::ConsumerOpened { link, resolved, .. }
+                if self.browsers.remove(&at(link)) && resolved.is_queue => {}
             Effect::ProducerOpened { link, producer, resolved, .. } => {
                 let address = resolved.as_ref().map_or("", |resolved| &resolved.address);
                 self.attach(at(link), Operation::Store, address, Some(Handle::Producer(*producer)));
@@ -214,47 +256,66 @@ impl Tracer {
         while let Some((&place, _)) = self.links.range(all.clone()).next() {
             self.detach(place);
         }
+        self.browsers.extract_if(all, |_| true).for_each(drop);
         self.peers.remove(&conn);
     }
 
     fn attach(&mut self, place: Place, operation: Operation, address: &str, handle: Option<Handle>) {
         self.detach(place);
         self.handles.extend(handle.map(|handle| (handle, place)));
-        self.links.insert(place, Link { operation, address: address.into(), handle, next: 0 });
+        let peer = self.peers.get(&place.0).cloned().unwrap_or_default();
+        let party = Arc::new(Party { operation, address: address.into(), peer });
+        self.links.insert(place, Link { party, is_recorded: false, handle, next: 0 });
     }
 
     fn detach(&mut self, place: Place) {
         self.end(place, (0, u64::MAX), Err("no outcome"));
-        if let Some(handle) = self.links.remove(&place).and_then(|link| link.handle) {
+        let Some(link) = self.links.remove(&place) else { return };
+        self.recorded -= usize::from(link.is_recorded);
+        if let Some(handle) = link.handle {
             self.handles.remove(&handle);
         }
     }
 
     fn begin(&mut self, place: Place, number: u64, message: &Message, settled: bool) {
+        let id = message.message_id().and_then(ValueRef::as_str);
+        if let (Some(id), Some(recorder)) = (id, &mut self.recorder)
+            && let Some(link) = self.links.get_mut(&place)
+        {
+            self.recorded += usize::from(!std::mem::replace(&mut link.is_recorded, true));
+            recorder.begin(*self.now.get_or_insert_with(since_1970), &link.party, number, id);
+            if settled {
+                recorder.end(&link.party, (number, number), Ok("sent settled"));
+            }
+        }
+        let Some(exporter) = &self.exporter else { return };
         let Some(parent) = Parent::of(message) else { return };
         let Some(link) = self.links.get(&place) else { return };
-        let message_id = message.message_id().and_then(ValueRef::as_str).filter(|id| id.len() <= LONGEST_ID);
         let span = Span {
             parent,
-            operation: link.operation,
-            address: Arc::clone(&link.address),
-            peer: self.peers.get(&place.0).cloned().unwrap_or_default(),
-            message_id: message_id.map(str::to_owned),
+            party: Arc::clone(&link.party),
+            message_id: id.filter(|id| id.len() <= LONGEST_ID).map(str::to_owned),
             bytes: message.len(),
             began: SystemTime::now(),
         };
         if settled {
-            self.exporter.export(span, Ok("sent settled"));
+            exporter.export(span, Ok("sent settled"));
         } else if self.open.len() < MOST_OPEN {
             self.open.insert((place, number), span);
         } else {
-            self.exporter.count_dropped();
+            exporter.count_dropped();
         }
     }
 
     fn end(&mut self, place: Place, (first, last): (u64, u64), outcome: Outcome) {
+        if let Some(recorder) = &mut self.recorder
+            && let Some(link) = self.links.get(&place).filter(|link| link.is_recorded)
+        {
+            recorder.end(&link.party, (first, last), outcome);
+        }
+        let Some(exporter) = &self.exporter else { return };
         for (_, span) in self.open.extract_if((place, first)..=(place, last.max(first)), |_, _| true) {
-            self.exporter.export(span, outcome);
+            exporter.export(span, outcome);
         }
     }
 }

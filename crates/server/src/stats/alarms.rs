@@ -228,12 +228,14 @@ fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
         return None;
     }
     let since = count.oldest;
-    if table.is_dead_letter_queue(&name) {
+    if count.dead_letters {
+        let is_usual = table.status().is_some_and(|status| status.dead_letter_queue == *name);
+        let place = if is_usual { String::new() } else { format!(" in {name}") };
         let letters = if count.depth == 1 { "dead letter" } else { "dead letters" };
         return Some(Alarm {
             code: "DEAD_LETTERS".into(),
             since,
-            what: format!("{} {letters}", grouped(count.depth)),
+            what: format!("{} {letters}{place}", grouped(count.depth)),
             why: "See why they could not be delivered, and send them again.".to_owned(),
             count: count.depth,
             ..alarm

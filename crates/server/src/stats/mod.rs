@@ -5,15 +5,19 @@
 //! It must never know settings or the content of messages.
 //!
 //! `series` makes rates of counters; `table` keeps a line for each thing; `alarms` finds what needs somebody; `headline` says it
-//! in one sentence.
+//! in one sentence. `details` are figures that only metrics need; `notices` saves and sends what happened.
 
 mod alarms;
+mod details;
 mod headline;
+mod notices;
 mod series;
 mod table;
 
 pub(crate) use alarms::{CODES, age};
+pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
+pub(crate) use notices::Notices;
 pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
 use crate::certificates::Certificates;
@@ -42,6 +46,10 @@ pub(crate) struct Statistics {
     clock: Clock,
     /// Durations that the engine loop measures.
     pub(crate) timings: Arc<crate::observe::Timings>,
+    /// Deliveries that the engine loop has seen.
+    pub(crate) history: crate::observe::History,
+    /// Held while details are fetched.
+    fetching: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// All counters at one time.
@@ -119,15 +127,19 @@ fn neighbours(round: &Round) -> BTreeSet<String> {
 
 /// Asks the engine for everything that the table holds.
 pub(crate) async fn look(admin: &AdminHandle, at: WallMs) -> Result<Round, AdminError> {
-    let Response::Status(status) = admin.request(Request::Status).await? else { return Err(odd()) };
+    let Response::Status(status) = admin.request(Request::Status).await? else {
+        return Err(AdminError::OddAnswer);
+    };
     let mut stores = stores(admin, StoreKind::Queue).await?;
     stores.extend(self::stores(admin, StoreKind::Channel).await?);
     let clients = clients(admin).await?;
     let Response::Joins { items: joins } = admin.request(Request::ListJoins { store: None }).await? else {
-        return Err(odd());
+        return Err(AdminError::OddAnswer);
     };
     let request = Request::ListDefinitions { noun: Noun::Link, after: None, limit: usize::MAX };
-    let Response::Definitions { items: links } = admin.request(request).await? else { return Err(odd()) };
+    let Response::Definitions { items: links } = admin.request(request).await? else {
+        return Err(AdminError::OddAnswer);
+    };
     Ok(Round { at, status: *status, stores, clients, joins, links })
 }
 
@@ -138,7 +150,7 @@ pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<S
         let request =
             Request::Console(ConsoleRequest::Count(CountRequest::Stores { kind, after, limit: AT_ONCE }));
         let Response::Counted(Counts::Stores(mut page)) = admin.request(request).await? else {
-            return Err(odd());
+            return Err(AdminError::OddAnswer);
         };
         let is_last = page.len() < AT_ONCE;
         all.append(&mut page);
@@ -155,7 +167,7 @@ async fn clients(admin: &AdminHandle) -> Result<Vec<ClientCount>, AdminError> {
         let request =
             Request::Console(ConsoleRequest::Count(CountRequest::Clients { after, limit: AT_ONCE }));
         let Response::Counted(Counts::Clients(mut page)) = admin.request(request).await? else {
-            return Err(odd());
+            return Err(AdminError::OddAnswer);
         };
         let is_last = page.len() < AT_ONCE;
         all.append(&mut page);
@@ -163,9 +175,4 @@ async fn clients(admin: &AdminHandle) -> Result<Vec<ClientCount>, AdminError> {
             return Ok(all);
         }
     }
-}
-
-/// The engine answers each kind of request with its own kind of answer; another one is as good as none.
-const fn odd() -> AdminError {
-    AdminError::Busy
 }

@@ -114,6 +114,10 @@ pub(crate) struct Table {
     archives: BTreeSet<String>,
     alarms: Vec<Alarm>,
     notices: VecDeque<Notice>,
+    /// Counts the notices, also those that are forgotten.
+    pub(super) noted: tokio::sync::watch::Sender<u64>,
+    /// The details of this round, if somebody has asked for them.
+    pub(super) details: Option<Arc<super::Details>>,
     pub(crate) certificates: crate::certificates::Health,
     /// All messages that were stored, delivered, and wait.
     pub(crate) stored: Series,
@@ -174,10 +178,6 @@ impl Table {
         self.notices.iter().rev()
     }
 
-    pub(crate) fn is_dead_letter_queue(&self, name: &str) -> bool {
-        self.status.as_ref().is_some_and(|status| status.dead_letter_queue == name)
-    }
-
     pub(crate) fn is_archive(&self, name: &str) -> bool {
         self.archives.contains(name)
     }
@@ -185,9 +185,7 @@ impl Table {
     /// The queues whose messages wait for consumers or links.
     pub(crate) fn waiting_queues(&self) -> impl Iterator<Item = &StoreLine> + Clone {
         let queues = self.stores().filter(|store| store.count.kind == StoreKind::Queue);
-        queues.filter(|store| {
-            !self.is_dead_letter_queue(&store.count.name) && !self.is_archive(&store.count.name)
-        })
+        queues.filter(|store| !store.count.dead_letters && !self.is_archive(&store.count.name))
     }
 
     /// Notes something that happened.
@@ -196,6 +194,7 @@ impl Table {
             self.notices.pop_front();
         }
         self.notices.push_back(notice);
+        self.noted.send_modify(|noted| *noted += 1);
     }
 
     /// Takes new counters. What is not among them is gone.
@@ -203,6 +202,7 @@ impl Table {
         #[allow(clippy::cast_precision_loss)] // some seconds in milliseconds
         let seconds = round.at.saturating_sub(self.at).clamp(1, 60_000) as f32 / 1_000.0;
         self.at = round.at;
+        self.details = None;
         self.status = Some(round.status);
         let archives = round.joins.iter().filter(|join| join.settings.archive);
         self.archives = archives.map(|join| join.settings.destination.clone()).collect();
@@ -229,9 +229,9 @@ impl Table {
             let key = (count.kind == StoreKind::Queue, Arc::clone(&count.name));
             let known = before.remove(&key).map(|line| (line.stored, line.delivered, line.refused));
             let (mut stored, mut delivered, mut refused) = known.unwrap_or_default();
-            stored.count(count.stored_total, seconds);
-            delivered.count(count.delivered_total, seconds);
-            refused.count(count.refused_total, seconds);
+            stored.count(count.counters.stored_total, seconds);
+            delivered.count(count.counters.delivered_total, seconds);
+            refused.count(count.counters.refused_total, seconds);
             self.stores.insert(key, StoreLine { count, stored, delivered, refused });
         }
     }
@@ -268,7 +268,9 @@ impl Table {
     /// Adds up the rates of all stores. Sums of counters would fall when a store is deleted.
     fn sum_up(&mut self) {
         let latest = |series: &Series| series.samples().last().copied().unwrap_or_default();
-        let clients = self.stores().filter(|store| !store.count.transmission);
+        // The queue of a join has copies of events that are counted already.
+        let clients =
+            self.stores().filter(|store| !(store.count.transmission && store.count.name.starts_with('$')));
         let (stored, delivered) = clients.fold((0.0, 0.0), |(stored, delivered), store| {
             (stored + latest(&store.stored), delivered + latest(&store.delivered))
         });

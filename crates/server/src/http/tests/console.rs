@@ -7,7 +7,7 @@ use crate::stats;
 
 impl Api {
     /// Takes the engine's counters into the table of statistics, as the broker does every other second.
-    fn count(&mut self, info: &ServerInfo, at: u64) {
+    pub(super) fn count(&mut self, info: &ServerInfo, at: u64) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let handle = self.handle.clone();
         let looked = runtime.block_on(async {
