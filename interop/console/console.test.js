@@ -1,4 +1,4 @@
-// The console in Chromium, over six linked brokers with clients at work.
+// The console in Chromium, over the six brokers of `postroad demo mesh`.
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
@@ -76,10 +76,10 @@ test('every page in both themes has no fault and no finding of axe-core', option
 
 test('a link is cut, and the headline says so', options, async () => {
   await open('network');
-  network.line.set(true);
+  network.cutOrMend();
   await page.getByRole('heading', { name: 'One link is cut; queues take another way. One join waits.' }).waitFor();
   await page.getByText('Link milan – munich is cut').first().waitFor();
-  network.line.set(false);
+  network.cutOrMend();
   await page.getByRole('heading', { name: /link is cut/ }).waitFor({ state: 'hidden' });
   await page.getByText('Link to milan runs again').first().waitFor();
   proves('CON-1');
@@ -105,7 +105,7 @@ test('a join is drawn, and messages flow over it', options, async () => {
 
 test('a dead letter is retried, and a client gets it', options, async () => {
   const { warsaw } = network.sites;
-  await warsaw.rest('PUT', '/queues/parts', {});
+  await warsaw.rest('PUT', '/queues/parts', { dead_letter_per_source: true });
   await warsaw.rest('POST', '/messages', { to: 'parts', message_id: 'part-1', body: 'a part' });
   const clerk = warsaw.client('clerk');
   clerk.open_receiver({ source: 'parts', credit_window: 1, autoaccept: false });
@@ -147,6 +147,11 @@ test('a message is explained', options, async () => {
   await page.getByLabel('Message id').fill('lost-1');
   await page.keyboard.press('Enter');
   await page.getByText("not taken, because its filter asks for region = 'EU'").waitFor();
+  const { munich } = network.sites;
+  await munich.rest('POST', '/messages', { to: 'orders.eu', message_id: 'gone-1', body: 'x' });
+  await eventually('its consumer', async () => !(await munich.rest('GET', '/explain/message?id=gone-1')).found.length);
+  await open('explain/message/gone-1');
+  await page.getByRole('heading', { name: /At munich, client 'billing-.' got it from 'orders.eu' and accepted it/ }).waitFor();
 });
 
 test('the console asks for a login, and a page of another origin can not use it', options, async (t) => {

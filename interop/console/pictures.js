@@ -5,15 +5,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { findChromium, openPage, PAGES } from './browser.js';
 import { standStill, startNetwork } from './network.js';
 
-const { sites, line, stop } = await startNetwork();
+const { sites, cutOrMend, stop } = await startNetwork();
 try {
   standStill(sites.munich, 'billing-2', 'orders.eu', 8);
   const clerk = sites.munich.client('clerk');
   clerk.open_receiver({ source: 'orders.eu', credit_window: 0, autoaccept: false }).add_credit(12);
   clerk.on('message', ({ delivery }) => delivery.reject({ condition: 'app:unknown', description: 'unknown customer' }));
+  await sites.hamburg.rest('PATCH', '/channels/orders', { ttl: '2h' });
   // Curves fill, and a client that stands still becomes an alarm.
   await pause(100_000);
-  line.set(true);
+  cutOrMend();
   await pause(15_000);
   const { browser, page } = await openPage(findChromium());
   for (const name of PAGES) {

@@ -38,7 +38,7 @@ function Page({ route: [page, ...rest], network, error, brokers }) {
     case 'dead': return html`<${Dead} ...${props}/>`;
     case 'activity': return html`<${Activity} ...${props}/>`;
     case 'config': return html`<${Configuration} key=${rest[0]} at=${rest[0] || own} ...${props}/>`;
-    case 'explain': return html`<${Explain} key=${rest.join('/')} what=${rest[0]} wanted=${rest[1]}/>`;
+    case 'explain': return html`<${Explain} key=${rest.join('/')} what=${rest[0]} wanted=${rest[1]} network=${network}/>`;
     case 'find': return html`<${Found} wanted=${rest[0]} ...${props}/>`;
     default: return html`<${Network} network=${network} error=${error}/>`;
   }

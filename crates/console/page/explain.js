@@ -1,6 +1,8 @@
 // Explain: where is a message, and who had it? Where does an address lead?
 import { ask, enc, query, useLive } from './api.js';
 import { clock, Command, count, Fault, Head, html, line, plural, State, to, word } from './parts.js';
+import { WayMap } from './map.js';
+import { Message } from './messages.js';
 import { useState } from './preact.js';
 
 const STONE = html`<svg width="21" height="24" viewBox="0 0 18 20" aria-hidden="true"><path d="M2 19V8a7 7 0 0 1 14 0v11z" fill="var(--ink2)"/></svg>`;
@@ -9,7 +11,7 @@ const capital = text => text[0].toUpperCase() + text.slice(1);
 
 /** One step of a way. A broker is a milestone. */
 const Step = ({ broker, time, colour = 'var(--flow)', children }) => html`<div class=${broker && 'stone'}>
-  <time>${time && clock(time)}</time><span class="rail">${broker ? STONE : dot(colour)}</span>
+  <time>${time && clock(time).replace(/:..:..$/, seconds => `${seconds}.${String(time % 1000).padStart(3, '0')}`)}</time><span class="rail">${broker ? STONE : dot(colour)}</span>
   <div class="said">${broker && html`<b>${line(broker)}</b> `}${children}</div></div>`;
 
 const PARTS = { broker: 'Broker', queue: 'Queue', xmitq: 'Transmission queue' };
@@ -27,14 +29,17 @@ function ofAddress(stations) {
     ${s.steps.filter(step => step.matched).map(step => html`<${Step}>${PARTS[step.part] ?? step.part} <b>${line(step.name ?? '')}</b>: ${line(step.why)}</${Step}>`)}
     ${s.notes.map(note => html`<${Step}>${line(note)}</${Step}>`)}`);
   if (last.error) steps.push(html`<${Step} colour="var(--bad-mark)"><b>${line(last.error.message)}</b></${Step}>`);
-  return { title: leads(last), steps };
+  return { title: leads(last), steps, ways: [stations.map(s => s.at)] };
 }
 
+/** A reason, with the part of the filter that failed. */
+const marked = reason => reason.split(/(?<=filter asks for )(.*)/).map((part, i) => i === 1 ? html`<code><mark>${part}</mark></code>` : part);
+
 const Joins = ({ joins }) => joins.length > 0 && html`<table class="fates"><tbody>${joins.map(j => html`<tr>
-  <td><${State} state=${j.taken ? 'done' : j.taken === false ? 'no' : 'warn'}>${line(j.destination)}</${State}></td><td>${line(j.reason)}</td></tr>`)}</tbody></table>`;
+  <td><${State} state=${j.taken ? 'done' : j.taken === false ? 'no' : 'warn'}>${line(j.destination)}</${State}></td><td>${marked(line(j.reason))}</td></tr>`)}</tbody></table>`;
 
 /** Everything that happened at one broker, in the order of its clock. */
-function happened({ broker, found }) {
+function happened({ broker, found, history }) {
   const stored = found.map(f => [f.arrived, html`<${Step} time=${f.arrived}>
     ${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored it as ${count(f.event)}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
   // Each store that has the message knows the same returns.
@@ -42,19 +47,26 @@ function happened({ broker, found }) {
   const returned = [...returns.values()].map(r => [r.time, html`<${Step} time=${r.time} colour="var(--warn-mark)">
     ${capital(line(r.client))} got it from <b>${line(r.store)}</b> and ${r.how}.</${Step}>`]);
   const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} got it from <b>${line(f.name)}</b>. No answer yet.</${Step}>`));
-  return [...[...stored, ...returned].sort(([a], [b]) => a - b).map(([, step]) => step), ...held];
+  const passed = kinds => history.filter(h => kinds.test(h.what)).map(h => [h.time, html`<${Step} time=${h.time} colour=${h.failed ? 'var(--warn-mark)' : undefined}>${capital(line(h.text))}.</${Step}>`]);
+  return [...passed(/sent|arrived/), ...[...stored, ...returned, ...passed(/forwarded|delivered|consumed/)].sort(([a], [b]) => a - b)].map(([, step]) => step).concat(held);
 }
 
 function ofMessage(stations) {
-  const way = station => station.found[0].passed;
-  const having = stations.filter(s => s.found.length).sort((a, b) => way(a).length - way(b).length);
+  // Brokers stand in the order of the message's way: their clocks may differ.
+  const way = (station, seen = []) => {
+    const from = station?.history?.find(h => h.what === 'arrived')?.peer;
+    return from && !seen.includes(from) ? [...way(stations.find(s => s.broker === from), [...seen, from]), from] : station?.found[0]?.passed ?? [];
+  };
+  const having = stations.filter(s => s.found.length || s.history?.length).sort((a, b) => way(a).length - way(b).length);
+  const past = having.flatMap(s => s.history.map(h => ({ ...h, at: s.broker }))), end = past.findLast(h => h.what === 'consumed') ?? past.at(-1);
   const places = having.flatMap(s => s.found.map(f => ({ ...f, at: s.broker })));
   const last = places.find(f => f.held_by.length) ?? places.at(-1), unsure = stations.filter(s => !s.complete);
   const more = places.length > 1 ? `, and in ${plural(places.length - 1, 'more place')}` : '';
   const title = last ? `It is at ${last.at}, in ${last.name}${more}.${last.held_by.length ? ' A client holds it.' : ''}`
-    : unsure.length ? 'It was not found, but the search is incomplete.' : 'No queue or channel has it. It was consumed, or never came.';
-  const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `got it from ${line(way(s).join(' over '))}` : 'has it'}</${Step}>${happened(s)}`);
-  return { title, steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(s.text.split('\n').at(-1))}</${Step}>`)] };
+    : end ? `At ${end.at}, ${end.text}.`
+    : unsure.length ? 'It was not found, but the search is incomplete.' : 'No broker has it or remembers it.';
+  const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `got it from ${line(way(s).join(' over '))}` : 'had it first'}</${Step}>${happened(s)}`);
+  return { title, place: last, ways: having.map(s => [...way(s), s.broker]), steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(s.text.split('\n').at(-1))}</${Step}>`)] };
 }
 
 const QUESTIONS = {
@@ -68,10 +80,17 @@ const QUESTIONS = {
   },
 };
 
-export function Explain({ what, wanted = '' }) {
+/** The message itself. Who may not browse its store sees only its way. */
+function Content({ place: { at, kind, name, event } }) {
+  const path = query(`/${kind}s/${enc(name)}/browse`, { from: event, to: event });
+  const message = useLive(() => ask(path, { at }), `${at} ${path}`, 0).data?.items[0];
+  return message && html`<${Message} message=${message}/>`;
+}
+
+export function Explain({ what, wanted = '', network }) {
   const kind = what === 'address' ? what : 'message', { label, question, hint, path, answer } = QUESTIONS[kind];
   const [typed, type] = useState(wanted), { data, error, again } = useLive(async () => wanted && ask(path(wanted)), wanted, 0);
-  const { title, steps } = data ? answer([data, ...data.next]) : { title: question, steps: [] };
+  const { title, steps, ways, place } = data ? answer([data, ...data.next]) : { title: question, steps: [] };
   const go = event => { event.preventDefault(); if (typed === wanted) again(); else location.hash = `#/explain/${kind}/${enc(typed)}` };
   return html`<${Head} title=${line(title)} sub=${wanted && !data && !error ? 'Asking …' : hint}/>
     <form class="state explain" onSubmit=${go}>
@@ -79,6 +98,7 @@ export function Explain({ what, wanted = '' }) {
         <button type="button" aria-pressed=${key === kind} onClick=${() => { location.hash = `#/explain/${key}` }}>${chip}</button>`)}</div>
       <input class="text mono" aria-label=${label} placeholder=${label} value=${typed} onInput=${e => type(e.target.value)}/><button class="btn main">Explain</button></form>
     <${Fault} error=${error}/>
-    ${steps.length > 0 && html`<div class="stack"><section class="panel route ${kind === 'message' ? 'timed' : ''}">${steps}</section>
-      <div class="narrow"><${Command} text=${`postroad explain ${kind} ${word(wanted)} --trace`}/></div></div>`}`;
+    ${steps.length > 0 && html`<div class="cols letters"><section class="panel route ${kind === 'message' ? 'timed' : ''}">${steps}</section>
+      <div class="stack">${network?.links.length > 0 && html`<${WayMap} network=${network} ways=${ways}/>`}${place && html`<${Content} place=${place}/>`}
+        <${Command} text=${`postroad explain ${kind} ${word(wanted)} --trace`}/></div></div>`}`;
 }

@@ -18,7 +18,10 @@ function distance(p, [a, b]) {
   return Math.hypot(p.x - a.x - t * dx, p.y - a.y - t * dy);
 }
 
-/** How bad a map is: crossings, roads through towns, long roads. */
+const middle = ([p, q]) => ({ x: (p.x + q.x) / 2, y: (p.y + q.y) / 2 });
+const overlaps = (a, b) => distance(middle(a), b) < 1 || distance(middle(b), a) < 1;
+
+/** How bad a map is: crossings, roads on top of each other, roads through towns, long roads. */
 function cost(spots, links) {
   const roads = links.map(([a, b]) => pieces(road(spots[a], spots[b])));
   let sum = 0;
@@ -26,7 +29,7 @@ function cost(spots, links) {
     for (const [p, q] of one) sum += Math.hypot((p.x - q.x) / 300, (p.y - q.y) / 170);
     if (one.length > 1) sum += .35;
     spots.forEach((town, at) => { if (!links[i].includes(at) && one.some(piece => distance(town, piece) < 46)) sum += 6 });
-    for (let j = 0; j < i; j++) if (one.some(a => roads[j].some(b => crosses(a, b)))) sum += 4;
+    for (let j = 0; j < i; j++) if (one.some(a => roads[j].some(b => crosses(a, b) || overlaps(a, b)))) sum += 4;
   });
   spots.forEach((a, i) => spots.forEach((b, j) => { if (i < j && a.x === b.x && Math.abs(a.y - b.y) < 130) sum += 20 }));
   return sum;

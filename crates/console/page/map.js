@@ -40,10 +40,11 @@ function Link({ link, spots }) {
   const cut = link.state !== 'running', d = path(points), names = `${link.a} – ${link.b}`;
   const down = `${link.state === 'stopped' ? 'stopped' : 'cut'} ${since(Date.now() - link.since)}`;
   const [one, two] = cut ? [down, link.waits ? `${count(link.waits)} wait` : ''] : [`${forward} ${count(link.there)}`, `${backward} ${count(link.back)}`];
+  const aside = x + (p.x === q.x ? 17 : 28);
   const tight = cut ? 'badly' : 'small';
   const text = level
     ? html`<text class="small halo" text-anchor="middle" x=${x} y=${y - 14}><tspan class=${tight}>${one}</tspan>${' '}<tspan dx="9">${two}</tspan></text>`
-    : html`<text class="${tight} halo" x=${x + 17} y=${y - 3}>${one}</text>${' '}<text class="small halo" x=${x + 17} y=${y + 13}>${two}</text>`;
+    : html`<text class="${tight} halo" x=${aside} y=${y - 3}>${one}</text>${' '}<text class="small halo" x=${aside} y=${y + 13}>${two}</text>`;
   return html`<a class="link ${cut ? 'cutroad' : link.detour ? 'detour' : ''}" href=${to.broker(link.a)} aria-label="Link ${names}: ${one}${two && ` ${two}`}">
     <path class="kerb" d=${d}/><path class="bed" d=${d}/>
     ${cut ? link.waits > 0 && html`<${Still} d=${path(beside(points, 3.2))}/>`
@@ -72,10 +73,24 @@ function Dot({ broker: b, at, here }) {
 /** The layout of the last network, because it takes some time and rarely changes. */
 const known = {};
 
-export function NetworkMap({ network }) {
+function layout(network) {
   const names = network.brokers.map(b => b.name), key = JSON.stringify([names, network.links.map(l => [l.a, l.b])]);
   if (known.key !== key) Object.assign(known, { key, map: place(names, network.links.map(l => [l.a, l.b])) });
-  const { width, height, dots, spots } = known.map, links = network.links.filter(l => spots[l.a] && spots[l.b]);
+  return { ...known.map, links: network.links.filter(l => known.map.spots[l.a] && known.map.spots[l.b]) };
+}
+
+/** The same map, small, with some ways marked. A way is a list of brokers. */
+export function WayMap({ network, ways }) {
+  const { width, height, dots, spots, links } = layout(network), passed = new Set(ways.flat());
+  const isTaken = ({ a, b }) => ways.some(way => way.some((name, i) => name === a && (way[i - 1] === b || way[i + 1] === b)));
+  return html`<div class="map small-map"><svg viewBox="0 0 ${width} ${height}" aria-hidden="true">
+    ${links.map(l => html`<path class=${isTaken(l) ? 'taken' : 'kerb'} d=${path(road(spots[l.a], spots[l.b]))}/>`)}
+    ${Object.entries(spots).map(([name, { x, y }]) => html`<g class=${passed.has(name) ? 'on' : ''}><circle cx=${x} cy=${y} r="10"/>
+      ${(!dots || passed.has(name)) && html`<text class="halo" text-anchor="middle" x=${x} y=${y + (y > height / 2 ? 44 : -24)}>${short(name)}</text>`}</g>`)}</svg></div>`;
+}
+
+export function NetworkMap({ network }) {
+  const { width, height, dots, spots, links } = layout(network);
   const kinds = [['flow', 'messages', true], ['detour', 'the way round', links.some(l => l.detour)], ['still', 'waiting', links.some(l => l.state !== 'running')]];
   return html`<div class="map"><svg viewBox="0 0 ${width} ${height}" role="group" aria-label="The network. The table below says the same.">
     ${dots ? links.map(l => html`<path class="thin ${l.state}" d=${path([spots[l.a], spots[l.b]])}/>`) : links.map(link => html`<${Link} key=${`${link.a} ${link.b}`} link=${link} spots=${spots}/>`)}

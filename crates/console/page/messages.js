@@ -15,7 +15,12 @@ const numeric = text => /^-?\d+(\.\d+)?$/.test(text ?? '');
 
 /** The text of a message as people read it: JSON with its lines. */
 function pretty(body) {
-  try { return JSON.stringify(JSON.parse(body), null, 2) } catch { return body }
+  try { JSON.parse(body) } catch { return body }
+  // Only white space changes: parsed numbers would lose digits.
+  let depth = 0;
+  const indent = change => `\n${'  '.repeat(Math.min(depth += change, 20))}`;
+  return body.replace(/("(?:[^"\\]|\\.)*"|\[\]|\{\})|([[{])|([\]}])|[,:\s]/g, (sign, whole, opens, closes) =>
+    whole ?? (opens ? sign + indent(1) : closes ? indent(-1) + sign : sign === ',' ? sign + indent(0) : sign === ':' ? ': ' : ''));
 }
 
 export function Message({ message: m, children }) {
@@ -23,14 +28,14 @@ export function Message({ message: m, children }) {
   return html`<section class="panel message"><header><h2 class="mono">${line(m.message_id ?? `Number ${count(m.id)}`)}</h2><span class="grow"></span>${m.message_id != null && html`<a class="flow" href=${to.message(m.message_id)}>Explain</a>`}</header>
     <dl><dt>Came</dt><dd>${clock(m.arrived)}, ${ago(m.arrived)} ago</dd>${m.expires > 0 && html`<dt>Expires</dt><dd>${clock(m.expires)}</dd>`}
       <dt>Size</dt><dd>${bytes(m.size)}${m.durable ? '' : ', not kept on disk'}</dd>${m.delivery_count > 0 && html`<dt>Failed</dt><dd>${plural(m.delivery_count, 'attempt')}</dd>`}
-      <dt>Now</dt><dd>${m.in_delivery ? 'with a client' : 'waits'}</dd>
+      <dt>Now</dt><dd>${m.in_delivery ? 'with a client' : 'stored'}</dd>
       ${dead && html`<dt>Died</dt><dd>${clock(dead.time)}, on its way to ${dead.dest}</dd><dt>Why</dt><dd>${line(dead.text)}</dd>`}</dl>
     ${said.length > 0 && html`<dl class="lined">${said.map(([name, value]) => html`<dt>${line(name)}</dt><dd class="mono">${line(value)}</dd>`)}</dl>`}
     ${m.body != null ? html`<pre class="body lined" tabindex="0" aria-label="Body">${plain(pretty(m.body))}${m.cut ? '\n…' : ''}</pre>` : html`<${Nothing}>The body is no text.</${Nothing}>`}${children}</section>`;
 }
 
 /** The table, the chosen message beside it, and what can be done with all that match. */
-export function Messages({ at, kind, name, depth }) {
+export function Messages({ at, kind, name, depth, newest }) {
   const [typed, type] = useState(''), [filter, use] = useState(''), [picked, pick] = useState(null), [target, aim] = useState('');
   const place = `/${kind}s/${enc(name)}`, isQueue = kind === 'queue';
   const { data, error, again } = useLive(() => ask(query(`${place}/browse`, { max: PAGE, filter }), { at }), `${at} ${place} ${filter}`, 4000);
@@ -38,7 +43,7 @@ export function Messages({ at, kind, name, depth }) {
   const messages = data?.items ?? [], shown = columns(messages, 3), message = messages.find(m => m.id === picked) ?? messages[0];
   const action = useAction(again), n = filter ? matching?.purged : depth;
   // What came after the last look stays where it is.
-  const selection = { ...filter && { filter }, ...matching?.to && { to: matching.to } };
+  const selection = { ...filter && { filter }, to: matching?.to ?? newest };
   const remove = () => action.run(() => post(`${place}/purge`, selection, at), done => `${plural(done.purged, 'message')} deleted.`);
   const move = event => {
     event.preventDefault();
@@ -64,7 +69,7 @@ export function Messages({ at, kind, name, depth }) {
         ${isQueue && html`<td class="num ${m.delivery_count ? 'warn' : 'faint'}">${m.delivery_count ? m.max_attempts ? `${m.counted_attempts} of ${m.max_attempts}` : m.delivery_count : '–'}</td><td>${m.in_delivery && html`<span class="dim">with a client</span>`}</td>`}</tr>`)}</tbody></table>
     ${data && !messages.length && html`<${Nothing}>${filter ? 'No message matches.' : 'It is empty.'}</${Nothing}>`}
     ${data?.next && html`<${Nothing}>These are the first ${count(messages.length)}. A filter finds others.</${Nothing}>`}</section>
-    <${Command} text=${command}/></div>
+    <${Command} at=${at} text=${command}/></div>
     <div class="stack">${message && html`<${Message} message=${message}/>`}
       ${isQueue && n > 0 && html`<${Panel} title="Move them"><form class="sheet" onSubmit=${move}><${Field} label="To the queue or channel"><input class="text" required value=${target} onInput=${e => aim(e.target.value)} placeholder="orders.later or orders@munich"/></${Field}>
         <div class="state"><button class="btn" disabled=${action.busy}>Move ${count(n)}</button></div></form></${Panel}>`}</div></div>`;

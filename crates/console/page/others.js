@@ -14,7 +14,7 @@ export function ClientTable({ brokers, wanted = '', limit = 50 }) {
   return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th>User</th><th>From</th><th>At</th><th>Does</th><th class="num">Messages /s</th><th>Last 2 min</th><th class="num">Holds</th><th class="num">Oldest</th><th class="why">Why it needs a look</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
     ${clients.slice(0, 200).map(c => html`<tr key=${`${c.at} ${c.id}`}><td class="short"><b>${line(c.name)}</b></td><td>${line(c.user)}</td><td class="dim">${c.address}</td><td>${c.at}</td><td class="does">${line(c.does) || html`<span class="faint">nothing</span>`}</td><td class="num">${count(c.rate)}</td>
       <td><${Spark} samples=${c.samples} width=${60} height=${16} tone=${tone(c.state)}/></td><td class="num">${count(c.holds)}</td><td class="num ${c.state === 'info' ? '' : c.state}">${c.holds ? age(c.held_ms) : ''}</td>
-      <td class="cut" title=${c.why}>${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num"><${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/></td></tr>`)}</tbody></table>
+      <td class="wraps">${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num"><${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/></td></tr>`)}</tbody></table>
     ${data && !clients.length && html`<${Nothing}>${wanted ? `No client is called like '${wanted}'.` : 'No client is connected.'}</${Nothing}>`}</section>`;
 }
 
@@ -29,9 +29,9 @@ export function Clients({ brokers, network }) {
 export function Activity({ brokers }) {
   const { data, error } = useLive(() => askAll(brokers, '/activity?limit=200'), `${brokers}`);
   const notices = (data?.found ?? []).flatMap(page => page.items).sort((a, b) => b.time - a.time).slice(0, 200);
-  return html`<${Head} title="What happened, and who did it" sub="Each broker keeps its last 1,000 notices since its start; its log has them all."/><${Fault} error=${error}/>
+  return html`<${Head} title="What happened, and who did it" sub="Each broker keeps its last 1,000 notices; its log has them all."/><${Fault} error=${error}/>
     <section class="panel"><table class="activity"><thead><tr><th>When</th><th>At</th><th>Who</th><th>What</th></tr></thead><tbody>${notices.map(n => html`<tr><td class="faint">${clock(n.time)}</td><td>${n.broker}</td><td>${n.by ? line(n.by) : html`<span class="faint">itself</span>`}</td>
-      <td>${n.severity === 'info' ? line(n.text) : html`<${State} state=${n.severity}>${line(n.text)}</${State}>`}</td></tr>`)}</tbody></table>${data && !notices.length && html`<${Nothing}>Nothing has changed since the start.</${Nothing}>`}</section>`;
+      <td>${n.severity === 'info' ? line(n.text) : html`<${State} state=${n.severity}>${line(n.text)}</${State}>`}</td></tr>`)}</tbody></table>${data && !notices.length && html`<${Nothing}>Nothing has happened yet.</${Nothing}>`}</section>`;
 }
 
 const PLURALS = { queue: 'queues', channel: 'channels', join: 'joins', link: 'links', alias: 'aliases', remote: 'remotes', 'broker-alias': 'broker-aliases' };
@@ -50,7 +50,10 @@ export function Configuration({ at, brokers }) {
       ${items.map(d => html`<tr key=${`${d.noun} ${d.name} ${d.setting}`}><td><b>${d.noun} ${line(d.name)}</b><br/><code class="dim">${d.setting ?? 'all of it'}</code></td><td><code>${written(d.file)}</code>${d.line && html`<br/><span class="faint">line ${d.line}</span>`}</td><td><code><mark>${d.setting ? written(d.runs) : 'deleted'}</mark></code></td>
         <td class="num">${d.setting && PLURALS[d.noun] && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => restore(d)}>Take the file's</button>`}</td></tr>`)}</tbody></table></section>`}
     ${refused.length > 0 && html`<${Panel} title="Not applied">${refused.map(r => html`<div class="ask"><${Mark} state="bad"/><div><b>${r.noun} ${line(r.name)}</b><time>line ${r.line}</time></div><p>${r.message}</p></div>`)}</${Panel}>`}
-    <div class="narrow"><${Command} text=${`postroad config diff`}/></div></div>`;
+    ${items.some(d => d.setting) && html`<${Panel} title="To keep them, change the file"><pre class="diff">${items.filter(d => d.setting).map(d => html`<span># ${d.noun} ${line(d.name)}${d.line ? `, line ${d.line}` : ''}</span>
+      ${[['minus', '-', d.file], ['plus', '+', d.runs]].map(([kind, sign, value]) => value != null && html`<span class=${kind}>${sign} ${d.setting} = ${JSON.stringify(value)}</span>`)}`)}</pre>
+      <p class="nothing lined"><code>postroad config save</code> at ${at} does that, and keeps the comments.</p></${Panel}>`}
+    <div class="narrow"><${Command} at=${at} text="postroad config diff"/></div></div>`;
 }
 
 /** Stores and clients whose names have to do with what was typed. */

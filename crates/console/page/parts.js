@@ -1,6 +1,6 @@
 // Parts of all pages. Every value is escaped by Preact: what a client sends never becomes markup.
 import { html, useState } from './preact.js';
-import { enc } from './api.js';
+import { enc, session } from './api.js';
 
 export { html };
 
@@ -73,7 +73,8 @@ export const Fault = ({ error }) => error && html`<p class="fault" role="alert">
 export const Field = ({ label, children }) => html`<label class="field"><span>${label}</span>${children}</label>`;
 
 /** The command that does the same. */
-export function Command({ text }) {
+export function Command({ text: command, at }) {
+  const text = at && at !== session.broker ? `${command} --at ${word(at)}` : command;
   const [copied, set] = useState(false);
   const copy = () => navigator.clipboard?.writeText(text).then(() => { set(true); setTimeout(() => set(false), 1500) });
   return html`<div class="cmd"><code>${text}</code><button type="button" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button></div>`;

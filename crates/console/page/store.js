@@ -55,5 +55,5 @@ export function Store({ at, kind, name, brokers }) {
       ${!store.transmission && html`<button class="btn" type="button" aria-expanded=${sending} onClick=${() => send(!sending)}>Send a message</button>`}</${Head}>
     <${Fault} error=${error}/>${sending && html`<${Send} at=${at} kind=${kind} name=${name} onClose=${() => send(false)}/>`}
     <${Way} store=${store} clients=${clients} joins=${joins} at=${at}/>
-    <${Messages} key=${`${at} ${kind} ${name}`} at=${at} kind=${kind} name=${name} depth=${store.depth}/>`;
+    <${Messages} key=${`${at} ${kind} ${name}`} at=${at} kind=${kind} name=${name} depth=${store.depth} newest=${store.last_event_id}/>`;
 }

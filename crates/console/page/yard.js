@@ -31,10 +31,10 @@ export function yard(stores, joins, brokers, around) {
   }).filter(column => column.stores.length);
 }
 
-/** From the right side of one store to the left side of another; on one broker, round to the right side. */
+/** Between the sides of two stores that face each other; on one broker, round to the right side. */
 function bow(a, b, local) {
   if (local) return `M${a.x} ${a.y + 8}C${a.x + 66} ${a.y + 20} ${a.x + 66} ${b.y} ${a.x} ${b.y}`;
-  const reach = Math.max(50, Math.abs(b.x - a.x) * .5);
+  const reach = Math.max(50, Math.abs(b.x - a.x) * .5) * (b.x < a.x ? -1 : 1);
   return `M${a.x} ${a.y}C${a.x + reach} ${a.y} ${b.x - reach} ${b.y} ${b.x} ${b.y}`;
 }
 
@@ -44,7 +44,7 @@ export function Yard({ columns, joins, draft, chosen, onDraw, onPick }) {
   columns.forEach((column, i) => column.stores.forEach((s, row) => { spots[id(s)] = { x: 30 + i * COLUMN, y: 50 + (row + i % 2 / 2) * STEP, i } }));
   const rows = Math.max(3, ...columns.map((c, i) => c.stores.length + i % 2 / 2)), width = Math.max(792, 14 + columns.length * COLUMN - 74), height = 70 + rows * STEP;
   const out = key => ({ x: spots[key].x + BOX.w, y: spots[key].y + BOX.h / 2 }), into = key => ({ x: spots[key].x, y: spots[key].y + BOX.h / 2 });
-  const way = (from, to) => { const local = spots[from].i === spots[to].i; return bow(out(from), local ? out(to) : into(to), local) };
+  const way = (from, to) => { const local = spots[from].i === spots[to].i; return spots[to].i < spots[from].i ? bow(into(from), { x: out(to).x, y: out(to).y - 13 }) : bow(out(from), local ? out(to) : into(to), local) };
   const at = event => { const p = new DOMPoint(event.clientX, event.clientY).matrixTransform(svg.current.getScreenCTM().inverse()); return { x: p.x, y: p.y } };
   const press = event => {
     const from = event.target.dataset.port;
@@ -62,8 +62,9 @@ export function Yard({ columns, joins, draft, chosen, onDraw, onPick }) {
   };
   const shown = joins.filter(j => spots[j.from] && spots[j.to]);
   return html`<div class="map"><svg id="yard" ref=${svg} viewBox="0 0 ${width} ${height}" role="group" aria-label="Stores and joins. The form and the table say the same." onPointerDown=${press} onPointerMove=${move} onPointerUp=${release}>
+    <marker id="tip" markerUnits="userSpaceOnUse" markerWidth="10" markerHeight="16" refX="10" refY="8" orient="auto"><path d="M0 0l10 8-10 8z"/></marker>
     ${columns.map((column, i) => html`<rect class="yard" x=${14 + i * COLUMN} y="12" width="196" height=${height - 42} rx="9"/><text x=${30 + i * COLUMN} y="35" class="small">${column.at}</text>`)}
-    ${shown.map(j => { const d = way(j.from, j.to), still = j.state !== 'running'; return html`<g key=${`${j.at} ${j.name}`} class="join ${still ? 'cutroad' : ''} ${chosen === j ? 'chosen' : ''}" onClick=${() => onPick(j)}><path class="kerb narrow" d=${d}/><path class="bed narrow" d=${d}/>${still ? html`<${Still} d=${d}/>` : html`<${Lane} d=${d} rate=${j.rate}/>`}</g>`; })}
+    ${shown.map(j => { const d = way(j.from, j.to), still = j.state !== 'running'; return html`<g key=${`${j.at} ${j.name}`} class="join ${still ? 'cutroad' : ''} ${chosen === j ? 'chosen' : ''}" onClick=${() => onPick(j)}><path class="kerb narrow" d=${d}/><path class="bed narrow" d=${d} marker-end="url(#tip)"/>${still ? html`<${Still} d=${d}/>` : html`<${Lane} d=${d} rate=${j.rate}/>`}</g>`; })}
     ${draft.to && spots[draft.from] && spots[draft.to] && html`<path class="drawn" d=${way(draft.from, draft.to)}/>`}
     ${columns.flatMap(column => column.stores.map(s => { const key = id(s), { x, y } = spots[key], name = line(s.name), marked = !chosen && (key === draft.from || key === draft.to); return html`<g class="town store ${marked ? 'marked' : ''}" data-store=${key} transform="translate(${x} ${y})">
       <rect width=${BOX.w} height=${BOX.h} rx="6"/><text class="name" x="13" y="20">${name.length > 19 ? `${name.slice(0, 18)}…` : name}</text><text class="small" x="13" y="36">${s.kind}</text>

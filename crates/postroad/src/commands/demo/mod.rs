@@ -7,6 +7,7 @@ mod machine;
 mod members;
 mod mesh;
 mod network;
+mod shop;
 mod sites;
 mod streams;
 
@@ -23,7 +24,11 @@ pub(crate) enum Demo {
     /// A program that only knows queues and one that knows topics exchange results over a stream, whatever its topic string
     Streams,
     /// Six brokers: messages take the shortest way to the consumer, and other ways when that is full or cut
-    Mesh,
+    Mesh {
+        /// Keep six brokers at work, to look at their console and to cut a link by hand
+        #[arg(long)]
+        console: bool,
+    },
     /// A machine that speaks MQTT, an office at another site, and a broker and a line that fail between them
     Factory,
     /// One broker on three members, whose leader is killed again and again while clients send and receive
@@ -40,7 +45,8 @@ impl Demo {
             Self::Joins => joins::run(),
             Self::Sites => sites::run(),
             Self::Streams => streams::run(),
-            Self::Mesh => mesh::run(),
+            Self::Mesh { console: false } => mesh::run(),
+            Self::Mesh { console: true } => shop::run(),
             Self::Factory => factory::run(),
             Self::Cluster => cluster::run(),
         }

@@ -152,7 +152,7 @@ impl Folder {
         Ok(path)
     }
 
-    fn new() -> std::io::Result<Self> {
+    pub(super) fn new() -> std::io::Result<Self> {
         let path = std::env::temp_dir().join(format!("postroad-demo-{}", std::process::id()));
         std::fs::create_dir_all(&path)?;
         Ok(Self(path))
