@@ -83,6 +83,21 @@ def test_joins_queues_and_transactions_are_the_clusters(c):
     assert other.connect().receiver("q").accept(500) == list(range(1, 501))
 
 
+def test_clients_that_came_by_the_name_of_a_member_are_told_all_members(c):
+    def told(member, name):
+        client = member.connect(open_now=False)
+        client.connection.hostname = name
+        client.open()
+        servers = client.connection.remote_properties.get("failover-server-list", [])
+        return [f"amqp://{server['network-host']}:{int(server['port'])}" for server in servers]
+
+    members = [c.leader(), *c.followers()]
+    for member in members:
+        assert told(member, member.machine.host) == [each.url for each in members]
+        assert told(member, "balancer.example") == []
+    proves("MEM-10")
+
+
 def test_a_minority_hands_out_nothing(c):
     one, other = c.followers()
     one.queues("q")
@@ -91,6 +106,7 @@ def test_a_minority_hands_out_nothing(c):
     other.kill()
     leader = next(member for member in c.members if member not in (one, other))
     eventually(lambda: leader.api.raw("GET", "/readyz").status, 503)
+    eventually(lambda: f"{one.api.root} does not answer" in leader.cli("member", "list").stderr)
     one.start()
     eventually(lambda: one.ready() and len(c.listed()) == 3)
     assert one.connect().receiver("q").accept(2) == [1, 2]

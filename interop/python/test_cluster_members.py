@@ -67,10 +67,10 @@ def test_members_of_another_cluster_or_version_are_refused(make_cluster, make_br
     c = make_cluster()
     leader, (gone, _) = c.leader(), c.followers()
     leader.queues("q")
-    card = {"address": "http://127.0.0.1:1", "version": "9.0.0", "formats": [200, 200], "secure": False}
-    refusal = leader.api.call("POST", "members", body={"card": card, "found_at": leader.api.root})
+    info = {"address": "http://127.0.0.1:1", "version": "9.0.0", "formats": [200, 200], "secure": False}
+    refusal = leader.api.call("POST", "members", body={"info": info, "found_at": leader.api.root})
     assert refusal.code == "CONFLICT" and "Postroad 9.0.0" in refusal.message and len(c.listed()) == 3
-    for path in ("letters", "state", "amqp"):
+    for path in ("packets", "state", "amqp"):
         assert leader.api.raw("GET", f"/cluster/{path}").status == 403
     # Another cluster of the same name takes over a member's address.
     gone.kill()

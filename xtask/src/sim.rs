@@ -10,6 +10,7 @@ const LONG: &[&str] = &[
     "--runs 500",
     "--links --runs 500",
     "--three --runs 500",
+    "--shares --runs 100",
     "--topics --runs 500",
     "--cluster --runs 500",
 ];

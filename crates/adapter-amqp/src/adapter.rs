@@ -84,6 +84,8 @@ pub struct Adapter {
     /// The client id, once it has opened.
     pub(crate) client: String,
     sole: bool,
+    /// Host and port of the members of the cluster, until the client was told.
+    pub(crate) members: Box<[(String, u16)]>,
     request: Option<LoginRequest>,
     /// The user that the client's certificate names.
     certified: Option<Box<str>>,
@@ -125,6 +127,7 @@ impl Adapter {
             user: String::from(ANONYMOUS),
             client: String::new(),
             sole: false,
+            members: Box::default(),
             request: None,
             certified: None,
             outgoing: Outgoing::default(),
@@ -381,6 +384,7 @@ impl Adapter {
             self.report_refused("a connection", &refusal);
             return self.refuse_connection(amqp_error(&refusal));
         }
+        self.note_host(open.hostname.as_deref());
         self.sole = open.desired_capabilities.contains(&SOLE_CONNECTION);
         self.stage = Stage::Known;
         self.client.clone_from(&open.container_id);
@@ -396,8 +400,9 @@ impl Adapter {
     /// The engine takes the client (AM-1).
     fn connected(&mut self) {
         let offered_capabilities = if self.sole { vec![SOLE_CONNECTION] } else { Vec::new() };
+        let properties = self.take_members();
         // Fails only when the client has closed meanwhile.
-        let _ = self.amqp.open(OpenReply { offered_capabilities, ..OpenReply::default() });
+        let _ = self.amqp.open(OpenReply { offered_capabilities, properties, ..OpenReply::default() });
     }
 
     /// The engine refuses the client (AM-2).

@@ -33,6 +33,7 @@ mod coordinator;
 mod deliver;
 mod detach;
 mod dynamic;
+mod failover;
 mod links;
 mod peer;
 mod producer;

@@ -71,7 +71,7 @@ pub struct Entry {
     pub kind: Kind,
     /// The proposal.
     pub data: Bytes,
-    /// A change of the members.
+    /// A change of the members; in a turn the owner's new settings, or nothing.
     pub context: Bytes,
 }
 

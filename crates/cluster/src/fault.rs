@@ -7,7 +7,7 @@ use crate::members::MemberId;
 #[error("another member leads the cluster now")]
 pub struct Deposed;
 
-/// Why a letter can't be taken, or a member can't go on.
+/// Why a packet can't be taken, or a member can't go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// A member sent what none sends.

@@ -4,17 +4,17 @@
 //! `raft`; no other crate of Postroad names it.
 //!
 //! **What it must never know.** What an entry holds, files, sockets, clocks. It is driven like the journal: calls go in, and
-//! [`Group::work`] says what is to be written and applied, [`Group::take_letters`] what is to be sent.
+//! [`Group::work`] says what is to be written and applied, [`Group::take_packets`] what is to be sent.
 //!
 //! Where to look: `group` (the calls), `entry` and `fault` (their values),
-//! `tail` (the latest entries, in memory), `letter` (bytes between members), `members`
+//! `tail` (the latest entries, in memory), `packet` (bytes between members), `members`
 //! (who they are, and how that changes).
 
 mod entry;
 mod fault;
 mod group;
-mod letter;
 mod members;
+mod packet;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -22,5 +22,5 @@ mod tests;
 pub use entry::{Entry, Kind, Position, Saved, Vote, Work};
 pub use fault::{Deposed, Fault, Unchanged};
 pub use group::{Group, LEASE_MS, Progress, TICK_MS};
-pub use letter::{Letter, PROTOCOL};
 pub use members::{MemberId, Members};
+pub use packet::{PROTOCOL, Packet};

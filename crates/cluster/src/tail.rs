@@ -15,6 +15,11 @@ pub(crate) struct Tail {
     bytes: usize,
 }
 
+/// Bytes that an entry takes in memory.
+pub(crate) fn size(entry: &Entry) -> usize {
+    size_of::<Entry>() + entry.data.len() + entry.context.len()
+}
+
 impl Tail {
     pub(crate) fn new(start: (HardState, ConfState), at: Position, entries: &[Entry]) -> Self {
         let mut tail = Self { start, at, entries: VecDeque::new(), bytes: 0 };
@@ -26,9 +31,9 @@ impl Tail {
     pub(crate) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         while let Some(replaced) = self.entries.pop_back_if(|entry| entry.index >= first.index) {
-            self.bytes -= replaced.data.len();
+            self.bytes -= size(&replaced);
         }
-        self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.bytes += entries.iter().map(size).sum::<usize>();
         self.entries.extend(entries.iter().cloned());
     }
 
@@ -37,7 +42,7 @@ impl Tail {
         while self.bytes > most
             && let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= applied)
         {
-            self.bytes -= entry.data.len();
+            self.bytes -= size(&entry);
             self.at = Position { index: entry.index, term: entry.term };
         }
     }
@@ -45,6 +50,17 @@ impl Tail {
     /// The entry before the first one here.
     pub(crate) const fn at(&self) -> Position {
         self.at
+    }
+
+    /// The first of the entries up to `last` that fit into so many bytes.
+    pub(crate) fn first_within(&self, last: u64, most: usize) -> u64 {
+        let mut bytes = 0;
+        let fits = |entry: &&Entry| {
+            bytes += size(entry);
+            bytes <= most
+        };
+        let latest = self.entries.iter().rev().skip_while(|entry| entry.index > last);
+        latest.take_while(fits).last().map_or(last + 1, |entry| entry.index)
     }
 
     fn place(&self, index: u64) -> Option<usize> {
@@ -71,7 +87,7 @@ impl Storage for Tail {
         // The first one goes out however large it is.
         let fits = |entry: &&Entry| {
             let is_first = bytes == 0;
-            bytes += entry.data.len() as u64 + 1;
+            bytes += size(entry) as u64;
             is_first || bytes <= most
         };
         Ok(self.entries.range(low..high.min(self.entries.len())).take_while(fits).cloned().collect())

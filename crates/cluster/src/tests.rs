@@ -1,8 +1,8 @@
-//! Three members with crashes, cuts, pauses, and letters that are lost or late, all from one seed. Each entry says on which state
+//! Three members with crashes, cuts, pauses, and packets that are lost or late, all from one seed. Each entry says on which state
 //! it was decided: whoever applies it to another one has found a fault.
 
 use crate::{
-    Deposed, Entry, Fault, Group, Kind, Letter, MemberId, Members, Position, Saved, TICK_MS, Unchanged, Vote,
+    Deposed, Entry, Fault, Group, Kind, MemberId, Members, Packet, Position, Saved, TICK_MS, Unchanged, Vote,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -114,7 +114,7 @@ struct World {
     now: u64,
     nodes: BTreeMap<MemberId, Option<Node>>,
     disks: BTreeMap<MemberId, Disk>,
-    wires: Vec<(u64, MemberId, Letter)>,
+    wires: Vec<(u64, MemberId, Packet)>,
     cut: BTreeSet<(MemberId, MemberId)>,
     next: u64,
     confirmed: BTreeSet<u64>,
@@ -153,12 +153,12 @@ impl World {
         }
     }
 
-    fn send(&mut self, from: MemberId, letters: Vec<Letter>, calm: bool) {
-        for letter in letters {
-            let is_lost = self.random.one_in(25) || self.cut.contains(&(from, letter.to));
+    fn send(&mut self, from: MemberId, packets: Vec<Packet>, calm: bool) {
+        for packet in packets {
+            let is_lost = self.random.one_in(25) || self.cut.contains(&(from, packet.to));
             if calm || !is_lost {
                 let late = self.random.below(if calm { 2 } else { 60 });
-                self.wires.push((self.now + late, from, letter));
+                self.wires.push((self.now + late, from, packet));
             }
         }
     }
@@ -167,13 +167,13 @@ impl World {
         let now = self.now;
         let (due, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.wires)
             .into_iter()
-            .partition(|(at, _, letter)| *at <= now && !self.is_paused(letter.to, calm));
+            .partition(|(at, _, packet)| *at <= now && !self.is_paused(packet.to, calm));
         self.wires = later;
-        for (_, from, letter) in due {
-            let Some(Some(node)) = self.nodes.get_mut(&letter.to) else { continue };
-            match node.group.receive(now, from, &letter.bytes) {
+        for (_, from, packet) in due {
+            let Some(Some(node)) = self.nodes.get_mut(&packet.to) else { continue };
+            match node.group.receive(now, from, &packet.bytes) {
                 Ok(()) => {}
-                Err(Fault::Behind) => self.fetch_state(letter.to, from),
+                Err(Fault::Behind) => self.fetch_state(packet.to, from),
                 Err(fault) => assert!(self.sabotage != Sabotage::Nothing, "{fault}"),
             }
         }
@@ -302,8 +302,8 @@ impl World {
                 self.checkpoint(me);
             }
             if let Some(Some(node)) = self.nodes.get_mut(&me) {
-                let letters = node.group.take_letters();
-                self.send(me, letters, calm);
+                let packets = node.group.take_packets();
+                self.send(me, packets, calm);
             }
         }
         let now = self.now;
@@ -354,8 +354,8 @@ impl World {
                 self.sync(me);
                 self.turn(me)?;
                 if let Some(Some(node)) = self.nodes.get_mut(&me) {
-                    let letters = node.group.take_letters();
-                    self.send(me, letters, true);
+                    let packets = node.group.take_packets();
+                    self.send(me, packets, true);
                 }
             }
         }
@@ -412,17 +412,17 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
     let mut turn = |groups: &mut BTreeMap<MemberId, Group>| {
         for _ in 0..30 {
             now += TICK_MS;
-            let mut letters = Vec::new();
+            let mut packets = Vec::new();
             for (me, group) in groups.iter_mut() {
                 group.tick(now);
                 while let Some(work) = group.work() {
                     group.written(work.number);
                 }
-                letters.extend(group.take_letters().into_iter().map(|letter| (*me, letter)));
+                packets.extend(group.take_packets().into_iter().map(|packet| (*me, packet)));
             }
-            for (from, letter) in letters {
-                if let Some(group) = groups.get_mut(&letter.to) {
-                    group.receive(now, from, &letter.bytes).unwrap();
+            for (from, packet) in packets {
+                if let Some(group) = groups.get_mut(&packet.to) {
+                    group.receive(now, from, &packet.bytes).unwrap();
                 }
             }
         }
@@ -453,7 +453,7 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
 }
 
 #[test]
-fn letters_that_nobody_sent_are_refused() {
+fn packets_that_nobody_sent_are_refused() {
     let saved = Saved {
         at: Position { index: 1, term: 1 },
         members: Members::founder("a".into()),

@@ -132,7 +132,7 @@ impl Config {
 }
 
 /// How dead letters are shown to those who consume them (DLQ-6).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetterSettings {
     /// `dlq_expose_properties`: with their header as application properties, too.
     pub expose_properties: bool,

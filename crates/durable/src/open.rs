@@ -77,6 +77,9 @@ pub enum OpenError {
         /// The reason.
         reason: String,
     },
+    /// The same for an entry of a cluster's log.
+    #[error("entry {0} of the cluster's log can't be read by this version")]
+    Entry(u64),
     /// The records are sound, and refer to something that they do not have.
     #[error("{0}. This is a fault of Postroad: please report it, and restore a backup meanwhile")]
     Inconsistent(#[from] BrokenReference),
@@ -190,7 +193,11 @@ pub fn read(disk: Arc<dyn Disk>, setup: Setup, see: impl FnMut(Frame<'_>)) -> Re
 /// # Errors
 /// As [`open`].
 pub fn look(disk: Arc<dyn Disk>, setup: &Setup) -> Result<Engine, OpenError> {
-    Ok(replay(disk, setup, |_| ())?.engine.into_engine())
+    let Replayed { mut engine, found, .. } = replay(disk, setup, |_| ())?;
+    for (step, place) in found.finish().map(|resumed| resumed.steps).unwrap_or_default() {
+        engine.replay(&step.payload, place).map_err(|_| OpenError::Entry(step.index))?;
+    }
+    Ok(engine.into_engine())
 }
 
 /// The state that was read back.
@@ -346,13 +353,13 @@ impl Reading {
     pub fn found_cluster(
         self,
         address: String,
-        secret: [u8; 16],
+        cluster: [u8; 16],
         settings: String,
     ) -> Result<(), StateError> {
         let mut pieces = Vec::new();
         self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
         let at = Position { index: 1, term: 1 };
-        let identity = Identity { me: 1, secret, settings };
+        let identity = Identity { me: 1, cluster, settings };
         let members = Members::founder(address);
         let vote = Vote { term: 1, member: 0 };
         let mut writer = StateWriter::over(self.journal, vote)?;

@@ -5,14 +5,16 @@
 
 use crate::adapter::Adapters;
 use crate::clock::Clock;
-use crate::cluster::Part;
+use crate::cluster::{Amendment, LeaderTasks};
 use crate::connection::{Shared, Turns};
-use crate::define::{define, made_users, redefine};
+use crate::define::{define, exchange_users, redefine};
 use crate::dial::answer_dials;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
 use crate::http::{
-    AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Places, Reach, ReloadCall, ServerInfo,
+    AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Origin, Places, Reach, ReloadCall,
+    ServerInfo,
 };
+use crate::link_files::LinkFiles;
 use crate::listener::{Connections, accept, bind};
 use crate::loader::Loader;
 use crate::login::{Logins, Users};
@@ -68,8 +70,10 @@ pub(crate) struct Begun {
 
 /// The parts that only a leading member of a cluster has.
 pub(crate) struct Leading {
-    pub(crate) part: Part,
+    pub(crate) leader: LeaderTasks,
     pub(crate) gate: MemberGate,
+    /// The cluster's users, in place of those of this member's file.
+    pub(crate) users: Users,
 }
 
 /// The setup with which a start reads the journal.
@@ -92,6 +96,9 @@ pub struct Broker {
     admin: AdminHandle,
     reloads: Option<mpsc::Receiver<ReloadCall>>,
     logins: Logins,
+    /// The configuration as it was applied last.
+    config: watch::Sender<Config>,
+    gate: Option<MemberGate>,
     certificates: Certificates,
     engine: mpsc::UnboundedSender<Input>,
     stop: watch::Sender<bool>,
@@ -135,20 +142,19 @@ impl Broker {
     ) -> Result<Self, ServeError> {
         let Begun { storage, journal, clock, bound, leading, founder } = begun;
         let Storage { mut engine, writer, reader, recovered } = storage;
-        // Definitions of a cluster were made once for all members. A file counts there when it is read again on
-        // request.
-        let applied = match &leading {
-            Some(_) => Reload::default(),
-            None => define(&mut engine, config, clock.now())?,
+        // The definitions of a cluster were made once for all members.
+        let (applied, users, leader, gate) = match leading {
+            Some(Leading { leader, gate, users }) => (Reload::default(), users, Some(leader), Some(gate)),
+            None => (define(&mut engine, config, clock.now())?, Users::read(config)?, None, None),
         };
-        let made = made_users(&mut engine, clock.now())?;
+        let made = exchange_users(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
         let (to_engine, inbox) = mpsc::unbounded_channel();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
         admin.read_file(config, &applied);
-        let logins = Logins::new(config.security.mode, Users::read(config)?);
+        let logins = Logins::new(config.security.mode, users);
         logins.know(made);
         let (stop, stopped) = watch::channel(false);
         let shared = Shared {
@@ -157,33 +163,28 @@ impl Broker {
             certificates: certificates.clone(),
             engine: to_engine.clone(),
             turns: Turns::default(),
+            link_files: Arc::new(LinkFiles::of(config)),
+            transport: gate.as_ref().map(|gate| gate.transport().clone()),
             clock,
             stop: stopped.clone(),
         };
-        let (part, gate) = leading.map(|Leading { part, gate }| (part, gate)).unzip();
-        let gate = gate.map(|gate| gate.leads(reader.clone()));
-        let backups = Backups::of(gate.is_none().then(|| reader.clone()));
+        let backups = Backups::of(Some(reader.clone()));
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let reach = Reach::of(config, &addresses);
-        let info = ServerInfo { gate, founder, backups, reach, ..server_info(config, logins.clone()) };
-        let loader = Loader::start(reader, to_engine.clone()).map_err(ServeError::Thread)?;
+        let info =
+            ServerInfo { gate: gate.clone(), founder, backups, reach, ..server_info(config, logins.clone()) };
+        let loader = Loader::start(reader, to_engine.clone(), gate.clone()).map_err(ServeError::Thread)?;
         let (dialler, dials) = mpsc::unbounded_channel();
         let (remote, asked) = mpsc::unbounded_channel();
         let observer =
             Observer::start(config, info.statistics.timings.clone()).map_err(ServeError::Thread)?;
         let helpers = Helpers { loader, dials: dialler, remote, observer };
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
-        let engine_task = engine_task.with_members(part);
+        let engine_task = engine_task.with_members(leader);
         let (report, ended) = oneshot::channel();
-        let threads = spawn_threads(
-            config,
-            engine_thread,
-            bound,
-            engine_task,
-            (shared, dials),
-            Operators { admin: admin.clone(), info, asked },
-            report,
-        )?;
+        let operators = Operators { admin: admin.clone(), info, asked };
+        let threads =
+            spawn_threads(config, engine_thread, bound, engine_task, (shared, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, frames = recovered.frames, took_ms = clock.mono(), "started");
         let reloads = Some(reloads);
         Ok(Self {
@@ -192,6 +193,8 @@ impl Broker {
             admin,
             reloads,
             logins,
+            config: watch::Sender::new(config.clone()),
+            gate,
             certificates,
             engine: to_engine,
             stop,
@@ -223,11 +226,34 @@ impl Broker {
     /// # Errors
     /// If a password or a certificate can't be read, or the broker stops meanwhile.
     pub async fn redefine(&self, config: &Config) -> Result<Reload, String> {
-        let users = Users::read(config).map_err(|error| error.to_string())?;
         let certificates = Certificates::read(&config.tls).map_err(|error| error.to_string())?;
+        let (config, users) = match &self.gate {
+            None => (config.clone(), Users::read(config).map_err(|error| error.to_string())?),
+            Some(gate) => {
+                let settings = gate
+                    .transport()
+                    .common()
+                    .settings
+                    .proposed_by(config)
+                    .map_err(|error| error.to_string())?;
+                let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
+                amended.ok_or("the members have not confirmed the new settings: reload again")?;
+                (settings.at(config), Users::made(settings.users))
+            }
+        };
+        let mut applied = config.clone();
+        // A broker keeps its name and its folder until it stops.
+        applied.broker.name.clone_from(&self.config.borrow().broker.name);
+        applied.data_dir.clone_from(&self.config.borrow().data_dir);
+        self.config.send_replace(applied);
         self.logins.replace(users);
         self.certificates.replace(&certificates);
-        redefine(&self.admin, config).await.map_err(|error: AdminError| error.to_string())
+        redefine(&self.admin, &config).await.map_err(|error: AdminError| error.to_string())
+    }
+
+    /// The configuration as it was applied last.
+    pub(crate) fn config(&self) -> Config {
+        self.config.borrow().clone()
     }
 
     /// Where operators' requests to read the configuration again arrive; none after the first call.
@@ -439,11 +465,16 @@ async fn serve_http(
         // An operator who let others in without logins has said that everybody may, by whatever name.
         let info = ServerInfo { any_host: !loopback, ..info.clone() };
         let router = crate::http::router(handle.clone(), info.clone());
+        let router = router.merge(crate::http::websocket_routes(&sockets, &info));
         let router = match &info.gate {
-            Some(gate) => router.merge(crate::http::member_routes(gate.clone(), Some(sockets.clone()))),
+            Some(gate) => router
+                .merge(crate::http::member_routes(gate.clone(), Some(sockets.clone())))
+                .layer(axum::middleware::map_request_with_state(
+                    gate.transport().clone(),
+                    Origin::believe_members,
+                )),
             None => router,
         };
-        let router = router.merge(crate::http::websocket_routes(&sockets, &info));
         match tokio::net::TcpListener::from_std(socket) {
             Ok(listener) => {
                 tracing::info!(tls, %address, "serving HTTP");

@@ -42,10 +42,26 @@ pub(crate) struct Shared {
     pub engine: mpsc::UnboundedSender<Input>,
     /// The order in which busy connections are read.
     pub turns: Turns,
+    /// Secrets of accepted invitations.
+    pub link_files: Arc<crate::link_files::LinkFiles>,
+    /// Knows the other members, if this is one of a cluster.
+    pub transport: Option<crate::cluster::Transport>,
     /// The clocks.
     pub clock: Clock,
     /// Turns true when the broker stops.
     pub stop: watch::Receiver<bool>,
+}
+
+impl Shared {
+    /// Lets an AMQP client know the members' listeners of the kind that it came by.
+    pub(crate) fn offer_members(&self, adapter: &mut Adapter, tls: bool) {
+        if let (Some(transport), Adapter::Amqp(adapter)) = (&self.transport, adapter) {
+            // Clients replace their own list by this one, so it is whole or empty.
+            adapter.offer_members(
+                transport.listeners(tls).into_iter().collect::<Option<_>>().unwrap_or_default(),
+            );
+        }
+    }
 }
 
 /// Lets a few busy connections be read before each turn of the engine, in the order in which they asked. So their messages

@@ -162,11 +162,17 @@ pub(crate) fn define(
     Ok(application.outcome)
 }
 
-/// The users that operators made.
+/// Tells the engine whose rights it must check, and gives the users that operators made. No record holds the former, so every start
+/// of an engine needs this, also that of a member which begins to lead.
 ///
 /// # Errors
 /// [`ServeError::DurableEngine`] if the engine can't go on.
-pub(crate) fn made_users(engine: &mut DurableEngine<EffectSender>, now: Now) -> Result<Users, ServeError> {
+pub(crate) fn exchange_users(
+    engine: &mut DurableEngine<EffectSender>,
+    config: &Config,
+    now: Now,
+) -> Result<Users, ServeError> {
+    engine.ask(now, Box::new(Request::SetUsers(people(config))));
     let (mut users, mut after) = (Vec::new(), None);
     loop {
         let request = Request::ListDefinitions { noun: Noun::User, after: after.take(), limit: USERS };

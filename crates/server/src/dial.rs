@@ -47,12 +47,15 @@ pub(crate) async fn answer_dials(
 
 /// Tries each address until a neighbour answers, and serves the connection to its end.
 async fn call(dial: &Dial, connections: &Connections, shared: &Shared) -> Result<(), String> {
-    let login = login(dial.settings.auth.as_ref()).await?;
+    let (files, link) = (Arc::clone(&shared.link_files), LinkSettings::clone(&dial.settings));
+    let link =
+        tokio::task::spawn_blocking(move || files.localise(link)).await.map_err(|error| error.to_string())?;
+    let login = login(link.auth.as_ref()).await?;
     let mut reasons = Vec::new();
     for address in &dial.settings.address {
         let mut stop = shared.stop.clone();
         let connected = tokio::select! {
-            connected = connect(address, &dial.settings, &shared.certificates) => connected,
+            connected = connect(address, &link, &shared.certificates) => connected,
             _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
         };
         let ended = match connected {

@@ -2,7 +2,7 @@
 //! they promise is durable.
 
 use crate::clock::Clock;
-use crate::cluster::Part;
+use crate::cluster::LeaderTasks;
 use crate::http::AdminCall;
 use crate::loader::Loader;
 use crate::observe::Observer;
@@ -112,7 +112,7 @@ pub(crate) struct EngineLoop {
     disk_full: bool,
     shutdown: Shutdown,
     /// The other members, if this is one of a cluster.
-    part: Option<Part>,
+    leader: Option<LeaderTasks>,
 }
 
 /// How far the orderly stop is. Times are monotonic milliseconds.
@@ -149,13 +149,13 @@ impl EngineLoop {
             was_asked: false,
             disk_full: false,
             shutdown: Shutdown::Running,
-            part: None,
+            leader: None,
         }
     }
 
     /// The same with the other members, if this is one of a cluster.
-    pub(crate) fn with_members(self, part: Option<Part>) -> Self {
-        Self { part, ..self }
+    pub(crate) fn with_members(self, leader: Option<LeaderTasks>) -> Self {
+        Self { leader, ..self }
     }
 
     /// Works until the broker stops.
@@ -177,14 +177,14 @@ impl EngineLoop {
             more |= std::mem::take(&mut self.was_asked);
             self.helpers.observer.timings.turn.record(began.elapsed());
             if self.advance_shutdown()? {
-                if let Some(part) = &mut self.part {
-                    part.leave(&mut self.engine, self.clock).await;
+                if let Some(leader) = &mut self.leader {
+                    leader.leave(&mut self.engine, self.clock).await;
                     return Ok(self.writer.stop()?);
                 }
                 return self.stop();
             }
-            if let Some(part) = &mut self.part
-                && part.hand_over_if_asked(&mut self.engine, self.clock).await
+            if let Some(leader) = &mut self.leader
+                && leader.hand_over_if_asked(&mut self.engine, self.clock).await
             {
                 return Err(EngineLoopError::Deposed);
             }
@@ -256,7 +256,7 @@ impl EngineLoop {
 
     /// Waits until something happens.
     async fn wait(&mut self, inputs: &mut Vec<Input>) -> Result<(), EngineLoopError> {
-        let tick = self.part.as_ref().map(Part::deadline);
+        let tick = self.leader.as_ref().map(LeaderTasks::deadline);
         let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick];
         let deadline = deadlines.into_iter().flatten().min();
         let deadline = deadline.map(|mono| self.clock.instant(mono));
@@ -275,9 +275,9 @@ impl EngineLoop {
             }
             _ = self.inbox.recv_many(inputs, INBOX) => {}
             Some(call) = self.admin.recv() => self.admin_call(call),
-            message = Part::next(&mut self.part) => {
-                if let Some(part) = &mut self.part {
-                    part.take(&mut self.engine, self.clock, message)?;
+            message = LeaderTasks::next(&mut self.leader) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.take(&mut self.engine, self.clock, message)?;
                 }
             }
             () = timer => {}
@@ -297,8 +297,8 @@ impl EngineLoop {
         while let Ok(call) = self.admin.try_recv() {
             self.admin_call(call);
         }
-        if let Some(part) = &mut self.part {
-            part.take_all(&mut self.engine, self.clock)?;
+        if let Some(leader) = &mut self.leader {
+            leader.take_all(&mut self.engine, self.clock)?;
         }
         Ok(())
     }
@@ -343,8 +343,8 @@ impl EngineLoop {
         if !loads.is_empty() {
             self.helpers.loader.load(loads);
         }
-        if let Some(part) = &mut self.part {
-            part.turn(&mut self.engine, self.clock);
+        if let Some(leader) = &mut self.leader {
+            leader.turn(&mut self.engine, self.clock);
             if !self.engine.may_tell(self.clock.mono()) {
                 // Another member may lead by now, and hand out the same.
                 return Ok(());

@@ -9,7 +9,7 @@
 //!
 //! Where to look: `broker` (start and stop), `engine_loop` (the loop around the engine), `storage` (the data folder),
 //! `listener`, `newcomers`, `dial`, `stream`, `tls`, `certificates`, `wire`, `websocket`, `connection` and `buffer` (sockets), `login`, `passwords` and `guesses` (who may come in),
-//! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files),
+//! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files), `link_files` (secrets of invitations),
 //! `stats` (the table of statistics and alarms), `observe` (histograms and traces), [`logging`], [`http`] (REST).
 
 mod adapter;
@@ -25,6 +25,7 @@ mod engine_loop;
 mod files;
 mod guesses;
 pub mod http;
+mod link_files;
 mod listener;
 mod loader;
 pub mod logging;
@@ -45,7 +46,7 @@ pub use broker::Broker;
 pub use certificates::check_certificates;
 pub use cluster::MemberError;
 pub use login::{Caller, LoginError, Logins, Users, Via};
-pub use offline::{check_data, separate};
+pub use offline::{check_data, leave_cluster, separate};
 pub use storage::{BACKUP, StorageError};
 
 use broker::{bind_all, setup};
@@ -187,12 +188,11 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     if !reading.is_member() {
         match serve_alone(&config, options, &runtime, &mut signals, (reading, clock))? {
             End::Stop => return Ok(()),
-            End::Found(address) => {
+            End::Found(address, common) => {
                 // The broker has stopped in order: what it has is where the cluster begins.
                 let reading = Storage::read(&config.data_dir, setup(&config, clock))?;
-                let settings = serde_json::to_string(&config.broker).map_err(MemberError::from)?;
-                let secret = *uuid::Uuid::new_v4().as_bytes();
-                reading.found_cluster(address, secret, settings).map_err(MemberError::from)?;
+                let id = *uuid::Uuid::new_v4().as_bytes();
+                reading.found_cluster(address, id, common).map_err(MemberError::from)?;
             }
         }
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
@@ -219,8 +219,8 @@ pub fn recover(options: &ServeOptions) -> Result<(), ServeError> {
 enum End {
     /// Stop.
     Stop,
-    /// Become the first member of a cluster, which is reached at this URL.
-    Found(String),
+    /// Become the first member of a cluster, which is reached at this URL and has these settings.
+    Found(String, String),
 }
 
 /// Runs a broker of its own.
@@ -233,7 +233,7 @@ fn serve_alone(
 ) -> Result<End, ServeError> {
     let (found, mut founding) = mpsc::unbounded_channel();
     let advertised = cluster::advertised(config)?.unwrap_or_default();
-    let founder = http::Founder { card: cluster::Card::new(config, advertised), found };
+    let founder = http::Founder { info: cluster::MemberInfo::new(config, advertised), found };
     let mut broker = Broker::start_on(config, options.engine_thread, reading, clock, Some(founder))?;
     if config.development {
         tracing::warn!(
@@ -241,13 +241,23 @@ fn serve_alone(
              channels are made when first used"
         );
     }
+    let mut reloads = broker.reload_requests();
     let end = runtime.block_on(async {
-        tokio::select! {
-            end = watch(&mut broker, options, signals) => end,
-            Some(address) = founding.recv() => Ok(End::Found(address)),
+        loop {
+            let address = tokio::select! {
+                end = watch(&mut broker, &mut reloads, options, signals) => return end,
+                Some(address) = founding.recv() => address,
+            };
+            // The file may have been reloaded since the start.
+            match cluster::Common::founded(&broker.config()) {
+                Ok(common) => return Ok(End::Found(address, common.text())),
+                Err(error) => {
+                    tracing::error!(%error, "this broker can't become the first member of a cluster")
+                }
+            }
         }
     })?;
-    if matches!(end, End::Found(_)) {
+    if matches!(end, End::Found(..)) {
         tracing::info!("another machine joins: this broker starts anew as the first member of a cluster");
     }
     tracing::info!("stopping");
@@ -343,10 +353,10 @@ impl Signals {
 /// Watches over a running broker: until a signal to stop, or its own end. SIGHUP reads the file again.
 async fn watch(
     broker: &mut Broker,
+    reloads: &mut mpsc::Receiver<http::ReloadCall>,
     options: &ServeOptions,
     signals: &mut Signals,
 ) -> Result<End, ServeError> {
-    let mut reloads = broker.reload_requests();
     loop {
         let asked = tokio::select! {
             ended = broker.ended() => return ended.map(|()| End::Stop),

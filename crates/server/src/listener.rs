@@ -135,7 +135,8 @@ pub(crate) async fn accept(
         let (shared, connections) = (shared.clone(), Arc::clone(&connections));
         tokio::task::spawn_local(async move {
             // The time for the login runs from here, and a handshake takes part of it.
-            let adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
+            let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
+            shared.offer_members(&mut adapter, tls);
             if tls {
                 // In a box of its own: connections without TLS take no memory for it.
                 Box::pin(serve_encrypted(stream, adapter, conn, arrival, shared)).await;

@@ -1,6 +1,7 @@
 //! The thread that reads messages back from the journal, so that a slow disk holds up neither sockets nor engine.
 
 use crate::engine_loop::Input;
+use crate::http::MemberGate;
 use postroad_durable::read_messages;
 use postroad_engine::Wanted;
 use postroad_journal::Reader;
@@ -18,16 +19,25 @@ pub(crate) struct Loader {
 }
 
 impl Loader {
-    /// Starts the thread; what it reads goes to `engine`.
+    /// Starts the thread; what it reads goes to `engine`. Damaged messages are read at the members behind `gate`.
     ///
     /// # Errors
     /// If the system gives no thread.
-    pub(crate) fn start(reader: Reader, engine: mpsc::UnboundedSender<Input>) -> io::Result<Self> {
+    pub(crate) fn start(
+        reader: Reader,
+        engine: mpsc::UnboundedSender<Input>,
+        gate: Option<MemberGate>,
+    ) -> io::Result<Self> {
         let (requests, inbox) = blocking::channel::<Vec<Wanted>>();
         let read_all = move || {
             while let Ok(wanted) = inbox.recv() {
-                // A engine loop that is gone needs nothing any more; the requests end with it.
-                let _ = engine.send(Input::Loaded(read_messages(&reader, &wanted)));
+                let (loaded, engine) = (read_messages(&reader, &wanted), engine.clone());
+                // An engine loop that is gone needs nothing any more; the requests end with it.
+                let done = move |loaded| drop(engine.send(Input::Loaded(loaded)));
+                match &gate {
+                    Some(gate) => crate::cluster::repair(gate, wanted, loaded, done),
+                    None => done(loaded),
+                }
             }
         };
         let thread = std::thread::Builder::new().name("postroad-loader".to_owned()).spawn(read_all)?;

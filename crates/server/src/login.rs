@@ -71,6 +71,12 @@ impl fmt::Debug for User {
     }
 }
 
+/// The password of a user of the configuration, in clear.
+pub(crate) fn read_password(user: &postroad_config::User) -> Result<Option<String>, ServeError> {
+    let written = user.password.as_ref().map(postroad_config::Password::read).transpose();
+    written.map_err(|source| ServeError::Password { user: user.name.clone(), source })
+}
+
 impl Users {
     /// The users of the configuration, with their passwords read from where it says.
     ///
@@ -78,9 +84,7 @@ impl Users {
     /// [`ServeError::Password`] if one can't be read.
     pub(crate) fn read(config: &Config) -> Result<Self, ServeError> {
         let read = |user: &postroad_config::User| {
-            let written = user.password.as_ref().map(postroad_config::Password::read).transpose();
-            let written =
-                written.map_err(|source| ServeError::Password { user: user.name.clone(), source })?;
+            let written = read_password(user)?;
             let password = written.map_or(Password::Absent, |text| Password::Written(Code::of(&text)));
             let (groups, brokers) = (user.groups.as_slice().into(), user.speaks_for().into());
             let certificate = user.certificate;
@@ -89,7 +93,7 @@ impl Users {
         Ok(Self { known: config.users.iter().map(read).collect::<Result<_, ServeError>>()? })
     }
 
-    /// Users whom operators made.
+    /// Users whose passwords are kept as codes: those whom operators made, and all of a cluster.
     pub(crate) fn made(users: impl IntoIterator<Item = (String, UserSettings)>) -> Self {
         let user = |(name, settings): (String, UserSettings)| {
             let UserSettings { password, certificate, groups, brokers, invited_until } = settings;

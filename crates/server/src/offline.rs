@@ -37,6 +37,16 @@ pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>),
     }
 }
 
+/// Makes a broker of its own of a cluster's backup in `folder`.
+///
+/// # Errors
+/// [`ServeError`] if the data can't be used.
+pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
+    let reading = Storage::read(folder, setup(&Config::development("restore"), Clock::new()))?;
+    reading.leave_cluster().map_err(crate::MemberError::from)?;
+    Ok(())
+}
+
 /// Reads the data in `folder` as a start would, and changes nothing. What the broker would be.
 ///
 /// # Errors

@@ -121,6 +121,11 @@ fn keep_with(rounds: NonZeroU32, password: &str) -> String {
     format!("{}{rounds}:{}:{}", UserSettings::KEPT, STANDARD.encode(salt), STANDARD.encode(code))
 }
 
+/// Whether this is the code of that password.
+pub(crate) fn is_kept_as(kept: &str, password: &str) -> bool {
+    compare(kept, password).is_some()
+}
+
 /// `None` if the password is another one, or the text is none of ours.
 fn compare(kept: &str, password: &str) -> Option<()> {
     let mut parts = kept.strip_prefix(UserSettings::KEPT)?.splitn(3, ':');

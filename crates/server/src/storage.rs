@@ -154,7 +154,9 @@ pub(crate) fn refused(folder: &Path, error: OpenError) -> StorageError {
     match error {
         OpenError::Free(source) => StorageError::Free { folder, source },
         OpenError::Journal(source) => StorageError::Journal { folder, source },
-        OpenError::Format { .. } => StorageError::Format { folder, reason: error.to_string() },
+        OpenError::Format { .. } | OpenError::Entry(_) => {
+            StorageError::Format { folder, reason: error.to_string() }
+        }
         OpenError::Frame { lsn, reason } => StorageError::Record { folder, lsn, reason },
         OpenError::Inconsistent(_) => StorageError::Inconsistent { folder, reason: error.to_string() },
         OpenError::Member | OpenError::NoMember => StorageError::Member { folder, reason: error.to_string() },

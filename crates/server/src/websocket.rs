@@ -9,7 +9,6 @@ use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Sink, Stream as Messages};
 use postroad_config::Protocol;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
@@ -40,10 +39,10 @@ pub(crate) struct Upgraded {
     pub read: Bytes,
     /// What is spoken from now on.
     pub protocol: Protocol,
-    /// Another member of the cluster passes it on as it is, without WebSocket, for a client at this address.
-    pub relayed: Option<SocketAddr>,
-    /// The name in the client's certificate.
-    pub certified: Option<String>,
+    /// Another member of the cluster passes it on as it is, without WebSocket.
+    pub relayed: bool,
+    /// The client.
+    pub origin: crate::http::Origin,
 }
 
 /// Serves those who came by HTTP, until nobody can come any more. Runs within a `LocalSet`.
@@ -57,20 +56,19 @@ pub(crate) async fn accept(
             next = upgraded.recv() => next,
             _ = shared.stop.wait_for(|stop| *stop) => return,
         };
-        let Some(Upgraded { socket, read, protocol, relayed, certified }) = next else { return };
+        let Some(Upgraded { socket, read, protocol, relayed, origin }) = next else { return };
         let (connections, shared) = (Arc::clone(&connections), shared.clone());
         tokio::task::spawn_local(async move {
-            // A closed socket has no peer.
-            let Ok(peer) = socket.peer() else { return };
+            let peer = origin.peer;
             let stream = match socket.attach() {
                 Ok(stream) => stream,
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
-            let peer = relayed.unwrap_or(peer);
             let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-            arrival.certify(certified, &mut adapter, &shared.logins);
-            if relayed.is_some() {
+            arrival.certify(origin.certified, &mut adapter, &shared.logins);
+            if relayed {
+                shared.offer_members(&mut adapter, origin.tls);
                 match stream {
                     Wire::Plain(stream) => {
                         connection::serve(stream, adapter, conn, Some(arrival), shared).await

@@ -2,7 +2,6 @@
 
 use crate::tls::{Certificates, Tls};
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -61,11 +60,6 @@ pub(crate) struct Detached {
 }
 
 impl Detached {
-    /// The address at the other end.
-    pub(crate) fn peer(&self) -> io::Result<SocketAddr> {
-        self.socket.peer_addr()
-    }
-
     /// Gives it to this thread's runtime.
     pub(crate) fn attach(self) -> io::Result<Wire> {
         let socket = TcpStream::from_std(self.socket)?;

@@ -143,6 +143,17 @@ fn linked_brokers_lose_and_double_nothing() {
 }
 
 #[test]
+fn equal_ways_carry_equal_shares() {
+    for seed in 1..=4 {
+        let outcome = network::run_shares(&Plan { seed, operations: 150, ..PLAN });
+        assert!(outcome.violation.is_none(), "seed {seed}: {:?}", outcome.violation);
+        assert!(outcome.tally.delivered >= 150 && outcome.tally.crashes > 0);
+    }
+    let found = network::run_shares(&Plan { sabotage: Sabotage::NeglectedRoute, ..PLAN }).violation;
+    assert_eq!(found.map(|(violation, _)| violation.rule), Some("shares"));
+}
+
+#[test]
 fn bugs_of_links_are_found() {
     let bugs = [
         (Sabotage::EarlyEffects, "numbers"),

@@ -69,6 +69,13 @@ class Cluster:
         eventually(lambda: all(m.api.raw("GET", "/api/v1/members").status == 200 for m in self.members if m.process.poll() is None))
         return killed
 
+    def hand_over(self, member):
+        """Lets a member lead. The request goes through that member itself."""
+        self.await_whole()
+        eventually(lambda: member.api.call("POST", "members", self.shown(member).get("member"), "lead").status, 200, FAILOVER_S)
+        eventually(lambda: self.leader() is member, True, FAILOVER_S)
+        self.await_whole()
+
     def come_back(self, member):
         """Starts a member again, and waits until it has everything."""
         member.start()

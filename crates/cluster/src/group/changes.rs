@@ -85,6 +85,19 @@ impl Group {
         }
     }
 
+    /// Proposes an entry with the owner's new settings as its context. They count when it is safe.
+    ///
+    /// # Errors
+    /// If another change is under way, or this member does not lead.
+    pub fn amend(&mut self, settings: bytes::Bytes) -> Result<u64, Unchanged> {
+        if !self.is_leader() || self.is_changing() {
+            return Err(Unchanged::Busy);
+        }
+        let entry = raft::eraftpb::Entry { context: settings, ..Default::default() };
+        self.amended = self.step_proposal(entry).map_err(|_| Unchanged::Busy)?;
+        Ok(self.amended)
+    }
+
     fn change(&mut self, change: &Change) -> Result<(), Unchanged> {
         if !self.is_leader() || self.is_changing() {
             return Err(Unchanged::Busy);
@@ -153,10 +166,12 @@ impl Group {
         progress.collect()
     }
 
-    /// Whether a change of the members is under way.
+    /// Whether a change of the members or of the settings is under way.
     #[must_use]
     pub fn is_changing(&self) -> bool {
-        self.node.raft.has_pending_conf() || self.members.is_joint()
+        self.node.raft.has_pending_conf()
+            || self.members.is_joint()
+            || self.amended > self.node.raft.raft_log.applied
     }
 
     /// The members, as of the last entry that [`Group::work`] gave out as safe.

@@ -6,8 +6,8 @@ pub use changes::Progress;
 
 use crate::entry::{Entry, Kind, Position, Saved, Vote, Work};
 use crate::fault::{Deposed, Fault};
-use crate::letter::{Content, Letter, Sent, Text};
 use crate::members::{Change, MemberId, Members};
+use crate::packet::{Content, Packet, Sent, Text};
 use crate::tail::Tail;
 use bytes::Bytes;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
@@ -24,7 +24,7 @@ const HEARTBEAT: usize = 3;
 const APART: usize = 4;
 /// Members that begin their elections at different times.
 const RANKS: usize = 9;
-/// Milliseconds for which a member votes for nobody after a letter of its leader, or its start.
+/// Milliseconds for which a member votes for nobody after a packet of its leader, or its start.
 const PROMISE_MS: u64 = ELECTION as u64 * TICK_MS;
 /// A follower whose disk takes longer than this many milliseconds falls silent, so that it is sent no more.
 const SLOW_DISK_MS: u64 = 5_000;
@@ -42,15 +42,13 @@ const KEPT: usize = 64 << 20;
 const KEPT_FOR_STATE: usize = 512 << 20;
 /// Bytes of entries that are written again behind a checkpoint, for members that lack only these.
 const KEPT_BEHIND_STATE: usize = 1 << 20;
-/// Bytes that an entry takes besides its own.
-const ENTRY: usize = 64;
 /// The mark that `raft` writes into the votes that it asks for after a leader has handed over.
 const HANDED_OVER: &[u8] = b"CampaignTransfer";
 
 /// The answers of another member to this leader. Times are by the leader's clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Answer {
-    /// When the latest letter was sent that it has answered.
+    /// When the latest packet was sent that it has answered.
     heard: Option<u64>,
     /// When its latest answer came.
     came: u64,
@@ -81,17 +79,19 @@ pub struct Group {
     elected: u64,
     priority: u8,
     is_full: bool,
-    /// The latest letters of leaders: when each was sent, and in which term.
+    /// The latest packets of leaders: when each was sent, and in which term.
     leaders: BTreeMap<MemberId, (u64, u64)>,
     /// Answers in the term in which this member leads.
     answers: BTreeMap<MemberId, Answer>,
     /// Messages that must wait until what they say is on disk.
     held: VecDeque<Held>,
-    letters: Vec<Letter>,
+    packets: Vec<Packet>,
     /// Until then entries are kept for a member that fetches the state.
     serving_until: u64,
     /// The copies that this leader made voters last, and the entry that tells their disks so.
     promoted: (Vec<MemberId>, Option<u64>),
+    /// The latest entry with settings that this member proposed.
+    amended: u64,
     /// This member has begun to hand over.
     resigned: bool,
     /// Another member was told to take over.
@@ -144,11 +144,12 @@ impl Group {
             priority: 0,
             is_full: false,
             resigned: false,
+            amended: 0,
             promoted: (Vec::new(), None),
             leaders: BTreeMap::new(),
             answers: BTreeMap::new(),
             held: VecDeque::new(),
-            letters: Vec::new(),
+            packets: Vec::new(),
             serving_until: 0,
             handed_over: false,
             members: saved.members,
@@ -185,7 +186,7 @@ impl Group {
         self.node.mut_store().trim(applied, most);
     }
 
-    /// A letter came.
+    /// A packet came.
     ///
     /// # Errors
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
@@ -306,7 +307,7 @@ impl Group {
     pub fn written(&mut self, number: u64) {
         self.node.on_persist_ready(number);
         while let Some(Held { messages, .. }) = self.held.pop_front_if(|held| held.number <= number) {
-            self.post(messages);
+            self.send_all(messages);
         }
     }
 
@@ -318,7 +319,7 @@ impl Group {
             return None;
         }
         let mut ready = self.node.ready();
-        self.post(ready.take_messages());
+        self.send_all(ready.take_messages());
         self.node.mut_store().append(ready.entries());
         let vote = ready.hs().map(|hard| Vote { term: hard.term, member: hard.vote });
         let vote = vote.filter(|vote| *vote != self.vote);
@@ -332,7 +333,7 @@ impl Group {
             // These say nothing of entries. So a slow sync, or a large checkpoint, costs the leader no lease.
             let is_sign_of_life =
                 |message: &mut Message| message.get_msg_type() == MessageType::MsgHeartbeatResponse;
-            self.post(messages.extract_if(.., is_sign_of_life).collect());
+            self.send_all(messages.extract_if(.., is_sign_of_life).collect());
         }
         self.held.push_back(Held { number, since: self.now, has_vote: vote.is_some(), messages });
         self.node.advance_append_async(ready);
@@ -357,7 +358,7 @@ impl Group {
         }
     }
 
-    fn post(&mut self, messages: Vec<Message>) {
+    fn send_all(&mut self, messages: Vec<Message>) {
         for message in messages {
             let to = message.to;
             self.handed_over |= message.get_msg_type() == MessageType::MsgTimeoutNow;
@@ -370,12 +371,12 @@ impl Group {
     fn write(&mut self, to: MemberId, text: Text) {
         let heard = self.leaders.get(&to).filter(|(_, term)| *term == self.term()).map(|(sent, _)| *sent);
         let (end, safe, priority) = (self.end(), self.safe(), self.priority());
-        self.letters.push(Content { to, sent: self.now, heard, end, safe, priority, text }.letter());
+        self.packets.push(Content { to, sent: self.now, heard, end, safe, priority, text }.packet());
     }
 
-    /// The letters for others. They may be lost, or come late, but not twice in another order.
-    pub fn take_letters(&mut self) -> Vec<Letter> {
-        std::mem::take(&mut self.letters)
+    /// The packets for others. They may be lost, or come late, but not twice in another order.
+    pub fn take_packets(&mut self) -> Vec<Packet> {
+        std::mem::take(&mut self.packets)
     }
 
     // ---- questions ----
@@ -421,6 +422,12 @@ impl Group {
         self.node.raft.raft_log.committed
     }
 
+    /// The last entry that is on this member's disk.
+    #[must_use]
+    pub fn on_disk(&self) -> u64 {
+        self.node.raft.raft_log.persisted
+    }
+
     /// The last entry that there is here.
     #[must_use]
     pub fn last(&self) -> u64 {
@@ -446,17 +453,10 @@ impl Group {
     #[must_use]
     pub fn behind(&self, at: u64) -> (Position, Vec<Entry>) {
         let log = &self.node.raft.raft_log;
-        let first = self.node.store().at().index + 1;
-        let entries = log.entries(first, u64::MAX, raft::GetEntriesContext::empty(false)).unwrap_or_default();
-        let applied = entries.iter().rev().skip_while(|entry| entry.index > at);
-        let mut bytes = 0;
-        let fits = |entry: &&RaftEntry| {
-            bytes += entry.data.len() + ENTRY;
-            bytes <= KEPT_BEHIND_STATE
-        };
-        let from = applied.take_while(fits).last().map_or(at + 1, |entry| entry.index);
+        let from = self.node.store().first_within(at, KEPT_BEHIND_STATE);
+        let entries = log.entries(from, u64::MAX, raft::GetEntriesContext::empty(false)).unwrap_or_default();
         let before = Position { index: from - 1, term: log.term(from - 1).unwrap_or(0) };
-        (before, entries.iter().filter(|entry| entry.index >= from).map(Entry::from).collect())
+        (before, entries.iter().map(Entry::from).collect())
     }
 
     /// The latest vote of this member.

@@ -5,7 +5,7 @@ use crate::engine::{DurableEngine, DurableError};
 use crate::log::Log;
 use crate::member::frames::Identity;
 use crate::member::replica::Replica;
-use postroad_cluster::{Entry, Fault, Group, Letter, MemberId};
+use postroad_cluster::{Entry, Fault, Group, MemberId, Packet};
 use postroad_journal::{Batch, Checkpoint, FreeError, Lsn};
 use postroad_model::settings::BrokerSettings;
 
@@ -32,7 +32,7 @@ impl Follower {
         self.replica.group.tick(now);
     }
 
-    /// A letter came from another member. [`Self::flush`] does what follows of it.
+    /// A packet came from another member. [`Self::flush`] does what follows of it.
     ///
     /// # Errors
     /// [`Fault`], of the other member or of this one.
@@ -82,9 +82,9 @@ impl Follower {
         self.log.take_batch()
     }
 
-    /// The letters for other members.
-    pub fn take_letters(&mut self) -> Vec<Letter> {
-        self.replica.group.take_letters()
+    /// The packets for other members.
+    pub fn take_packets(&mut self) -> Vec<Packet> {
+        self.replica.group.take_packets()
     }
 
     /// Every frame up to `lsn` is on disk.
@@ -116,6 +116,11 @@ impl Follower {
         self.engine.took_over(settings, started);
         self.replica.term = self.replica.group.leading().unwrap_or(0);
         DurableEngine::of_member(self.engine, self.log, self.replica)
+    }
+
+    /// The cluster's settings, at first and after each change.
+    pub fn take_settings(&mut self) -> Option<&str> {
+        self.replica.take_settings()
     }
 
     /// The group, to ask.

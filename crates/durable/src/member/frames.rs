@@ -15,9 +15,9 @@ use std::collections::VecDeque;
 pub struct Identity {
     /// Its number.
     pub me: MemberId,
-    /// The secret that only the members of one cluster know: they show it to each other.
-    pub secret: [u8; 16],
-    /// The settings of the broker, as text of the owner's.
+    /// The id of its cluster.
+    pub cluster: [u8; 16],
+    /// The settings that all members have in common, as text of the owner's.
     pub settings: String,
 }
 

@@ -2,7 +2,7 @@
 
 use crate::engine::{DurableEngine, DurableError};
 use crate::member::StateCopy;
-use postroad_cluster::{Fault, Group, Letter, MemberId, Unchanged};
+use postroad_cluster::{Fault, Group, MemberId, Packet, Unchanged};
 
 impl<R> DurableEngine<R> {
     /// Does what the group wants, and hears from it what is safe. Does nothing for a broker of its own.
@@ -36,7 +36,7 @@ impl<R> DurableEngine<R> {
         }
     }
 
-    /// A letter came from another member. The next flush does what follows of it.
+    /// A packet came from another member. The next flush does what follows of it.
     ///
     /// # Errors
     /// [`Fault`], of the other member or of this one.
@@ -44,9 +44,9 @@ impl<R> DurableEngine<R> {
         self.replica.as_mut().map_or(Ok(()), |replica| replica.group.receive(now, from, bytes))
     }
 
-    /// The letters for other members.
-    pub fn take_letters(&mut self) -> Vec<Letter> {
-        self.replica.as_mut().map(|replica| replica.group.take_letters()).unwrap_or_default()
+    /// The packets for other members.
+    pub fn take_packets(&mut self) -> Vec<Packet> {
+        self.replica.as_mut().map(|replica| replica.group.take_packets()).unwrap_or_default()
     }
 
     /// Whether effects and answers may be handed out: always by a broker of its own, and by a member while nobody else can lead.
@@ -75,6 +75,14 @@ impl<R> DurableEngine<R> {
     pub fn admit(&mut self, address: &str) -> Result<MemberId, Unchanged> {
         let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
         replica.group.admit(address)
+    }
+
+    /// Proposes other settings for the cluster; gives the entry with which they count.
+    ///
+    /// # Errors
+    /// As [`Self::admit`].
+    pub fn amend(&mut self, settings: String) -> Result<u64, Unchanged> {
+        self.replica.as_mut().ok_or(Unchanged::Busy)?.group.amend(settings.into())
     }
 
     /// Ends the membership of another member.
@@ -112,6 +120,8 @@ impl<R> DurableEngine<R> {
         self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
         Some(StateCopy {
             pieces: pieces.into_iter(),
+            records: std::collections::VecDeque::new(),
+            bodies: Vec::new(),
             at: replica.group.end(),
             members: replica.group.members().clone(),
             identity: replica.identity.clone(),

@@ -3,7 +3,7 @@
 use crate::engine::DurableError;
 use crate::log::{KIND_MEMBER, KIND_VOTE, Log, Pending};
 use crate::member::frames::{EntryFrame, Followed, Identity, MemberFrame, encoded, steps_of, turn_of};
-use postroad_cluster::{Deposed, Entry, Group, Position};
+use postroad_cluster::{Deposed, Entry, Group, Kind, Position};
 use postroad_engine::{Step, StepBytes};
 use postroad_record::FramePlace;
 use std::collections::VecDeque;
@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 pub(crate) struct Replica {
     pub(crate) group: Group,
     pub(crate) identity: Identity,
+    /// The owner has not seen the latest settings.
+    is_amended: bool,
     /// The term in which this member decides; 0 while it follows.
     pub(crate) term: u64,
     /// Own steps of entries that the group has not given back to be written.
@@ -28,6 +30,7 @@ impl Replica {
         Self {
             group,
             identity,
+            is_amended: true,
             term: 0,
             own: VecDeque::new(),
             unsafe_steps: VecDeque::new(),
@@ -65,6 +68,13 @@ impl Replica {
                     self.write(&entry, log)?;
                 }
                 log.push(Pending::Written(work.number));
+                for entry in
+                    work.safe.iter().filter(|entry| entry.kind == Kind::Turn && !entry.context.is_empty())
+                {
+                    let settings = String::from_utf8(entry.context.to_vec());
+                    self.identity.settings = settings.map_err(|_| DurableError::Entry(entry.at.index))?;
+                    self.is_amended = true;
+                }
                 safe.extend(work.safe);
             }
             log.append(std::iter::empty(), &mut placed)?;
@@ -88,6 +98,11 @@ impl Replica {
             log.push(Pending::Followed(Followed { index, number, payload }));
         }
         Ok(())
+    }
+
+    /// The settings, at first and after each change.
+    pub(crate) fn take_settings(&mut self) -> Option<&str> {
+        std::mem::take(&mut self.is_amended).then_some(&self.identity.settings)
     }
 
     /// The last step that is safe, if there are more than before.

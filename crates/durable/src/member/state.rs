@@ -3,19 +3,21 @@
 
 use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE};
 use crate::member::frames::{Identity, MemberFrame, encoded};
-use crate::reading_back::read_messages;
 use bytes::Bytes;
 use postroad_cluster::{Members, Position, Vote};
-use postroad_engine::Wanted;
+use postroad_engine::{Loaded, Wanted};
 use postroad_journal::{
     AppendError, Appended, BatchWriter, Checkpoint, Disk, Error, Journal, JournalId, Keeper, Label, LogId,
-    Lsn, Opened, Options, Reader, Recovery, Work,
+    Lsn, Opened, Options, Recovery, Work,
 };
-use postroad_record::{Item, Record, append, read_step, take_bodies};
+use postroad_record::{Record, StoredBody, append, decode_step, take_bodies};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Bytes after which a piece with messages is given out.
 const PIECE: usize = 1 << 20;
+/// Stands for each byte of a damaged message. No message begins with it, so the engine finds the damage when it reads them.
+const DAMAGED: u8 = 0xff;
 /// Bytes that are written before they are synced.
 const UNSYNCED: usize = 16 << 20;
 
@@ -28,9 +30,9 @@ pub enum StateError {
     /// The disk is full, or a piece can't be stored.
     #[error("the state can't be stored: {0}")]
     Append(#[from] AppendError),
-    /// A message can't be read.
-    #[error("a message of the state can't be read: {0}")]
-    Message(String),
+    /// The leader has given the copy up.
+    #[error("the member that gave the state leads no more")]
+    GivenUp,
     /// The received bytes are no state.
     #[error("what came is no state of this version")]
     Unreadable,
@@ -40,6 +42,10 @@ pub enum StateError {
 #[derive(Debug)]
 pub struct StateCopy {
     pub(crate) pieces: std::vec::IntoIter<Vec<u8>>,
+    /// The rest of the current piece.
+    pub(crate) records: VecDeque<Record>,
+    /// The rest of the current page of messages.
+    pub(crate) bodies: Vec<StoredBody>,
     pub(crate) at: Position,
     pub(crate) members: Members,
     pub(crate) identity: Identity,
@@ -54,36 +60,40 @@ impl StateCopy {
         self.at.index
     }
 
-    /// The next pieces, with their messages; `None` at the end. Reads from the disk.
+    /// The next piece; `None` at the end. `read` is as [`read_messages`](crate::read_messages), or gives `None` to end the copy.
+    /// A message that can't be read is damaged in the copy too.
     ///
     /// # Errors
-    /// [`StateError::Message`] if a message is damaged here.
-    pub fn next(&mut self, reader: &Reader) -> Result<Option<Vec<Vec<u8>>>, StateError> {
-        let Some(piece) = self.pieces.next() else { return Ok(None) };
-        let (mut pieces, mut last, mut failed) = (Vec::new(), Vec::new(), None);
-        let mut put = |record: &Record| {
-            append(record, &mut last);
-            if last.len() >= PIECE {
-                pieces.push(std::mem::take(&mut last));
+    /// [`StateError::GivenUp`] if `read` says so.
+    pub fn next(
+        &mut self,
+        mut read: impl FnMut(&[Wanted]) -> Option<Vec<Loaded>>,
+    ) -> Result<Option<Vec<u8>>, StateError> {
+        let mut piece = Vec::new();
+        while piece.len() < PIECE {
+            if !self.bodies.is_empty() {
+                let wanted = first_wanted(&self.bodies);
+                let loaded = read(&wanted).ok_or(StateError::GivenUp)?;
+                for (body, loaded) in self.bodies.drain(..wanted.len()).zip(loaded) {
+                    let bytes =
+                        loaded.bytes.unwrap_or_else(|_| Bytes::from(vec![DAMAGED; body.length as usize]));
+                    append(&Record::Body { id: body.id, annotations: body.annotations, bytes }, &mut piece);
+                }
+                continue;
             }
-        };
-        let read = read_step(&piece, &mut |item| match item {
-            Item::Record(Record::BodyPage { page }) => {
-                if let Err(reason) = with_messages(&page, reader, &mut put) {
-                    failed = Some(reason);
+            match self.records.pop_front() {
+                Some(Record::BodyPage { page }) => {
+                    self.bodies = take_bodies(&mut &*page).map_err(|_| StateError::Unreadable)?;
+                }
+                Some(record) => append(&record, &mut piece),
+                None if !piece.is_empty() => break,
+                None => {
+                    let Some(next) = self.pieces.next() else { return Ok(None) };
+                    self.records = decode_step(&next).map_err(|_| StateError::Unreadable)?.into();
                 }
             }
-            Item::Record(record) => put(&record),
-            Item::Body(body, _) => {
-                let bytes = Bytes::copy_from_slice(body.bytes);
-                put(&Record::Body { id: body.id, annotations: body.annotations, bytes });
-            }
-        });
-        read.map_err(|_| StateError::Unreadable)?;
-        if !last.is_empty() {
-            pieces.push(last);
         }
-        failed.map_or(Ok(Some(pieces)), |reason| Err(StateError::Message(reason)))
+        Ok(Some(piece))
     }
 
     /// The frame behind the last piece: the identity of the receiving member.
@@ -95,20 +105,16 @@ impl StateCopy {
     }
 }
 
-fn with_messages(page: &[u8], reader: &Reader, put: &mut impl FnMut(&Record)) -> Result<(), String> {
-    let bodies = take_bodies(&mut &*page).map_err(|error| error.to_string())?;
-    for some in bodies.chunks(64) {
-        let wanted = |body: &postroad_record::StoredBody| Wanted {
-            body: body.id,
-            place: body.place,
-            length: body.length,
-        };
-        let read = read_messages(reader, &some.iter().map(wanted).collect::<Vec<_>>());
-        for (body, loaded) in some.iter().zip(read) {
-            put(&Record::Body { id: body.id, annotations: body.annotations, bytes: loaded.bytes? });
-        }
-    }
-    Ok(())
+/// As many of the messages as fill one piece; one at least.
+fn first_wanted(bodies: &[StoredBody]) -> Vec<Wanted> {
+    let mut bytes = 0;
+    let fits = |body: &&StoredBody| {
+        let before = bytes;
+        bytes += body.length as usize;
+        before < PIECE
+    };
+    let wanted = |body: &StoredBody| Wanted { body: body.id, place: body.place, length: body.length };
+    bodies.iter().take_while(fits).map(wanted).collect()
 }
 
 /// Writes a state into a journal, as a checkpoint at which the next start begins. Until [`Self::finish`] the folder is what

@@ -1,9 +1,9 @@
-//! Three members with real engines and journals: crashes at any write, cuts, pauses, late letters. What was confirmed is there, once,
+//! Three members with real engines and journals: crashes at any write, cuts, pauses, late packets. What was confirmed is there, once,
 //! and all members have the same.
 
 use crate::member::{Follower, StateWriter};
 use crate::{ConnIds, DurableEngine, DurableError, Setup, read, read_messages};
-use postroad_cluster::{Fault, Letter, MemberId, TICK_MS, Vote};
+use postroad_cluster::{Fault, MemberId, Packet, TICK_MS, Vote};
 use postroad_engine::{
     Client, Command, ConnId, ConsumerSource, ConsumerSpec, Effect, Engine, LinkNo, Now, ProducerTarget,
     Publication, Settlement, Wanted,
@@ -129,10 +129,10 @@ impl Member {
         }
     }
 
-    fn receive(&mut self, now: u64, from: MemberId, letter: &Letter) -> Result<(), Fault> {
+    fn receive(&mut self, now: u64, from: MemberId, packet: &Packet) -> Result<(), Fault> {
         match self.role.as_mut().unwrap() {
-            Role::Follows(follower) => follower.receive(now, from, &letter.bytes),
-            Role::Leads(engine) => engine.receive(now, from, &letter.bytes),
+            Role::Follows(follower) => follower.receive(now, from, &packet.bytes),
+            Role::Leads(engine) => engine.receive(now, from, &packet.bytes),
         }
     }
 
@@ -191,10 +191,10 @@ impl Member {
         Ok(())
     }
 
-    fn letters(&mut self) -> Vec<Letter> {
+    fn packets(&mut self) -> Vec<Packet> {
         match self.role.as_mut().unwrap() {
-            Role::Follows(follower) => follower.take_letters(),
-            Role::Leads(engine) => engine.take_letters(),
+            Role::Follows(follower) => follower.take_packets(),
+            Role::Leads(engine) => engine.take_packets(),
         }
     }
 }
@@ -203,7 +203,7 @@ struct World {
     random: Random,
     now: u64,
     members: BTreeMap<MemberId, Member>,
-    wires: Vec<(u64, MemberId, Letter)>,
+    wires: Vec<(u64, MemberId, Packet)>,
     cut: BTreeSet<(MemberId, MemberId)>,
     next: u64,
     confirmed: BTreeSet<u64>,
@@ -271,8 +271,9 @@ impl World {
         );
         let options = setup(0).journal;
         let mut writer = StateWriter::open(Arc::new(disk.clone()), options, [9; 16], vote).unwrap();
-        while let Some(pieces) = copy.next(&self.members[&from].reader).unwrap() {
-            pieces.iter().for_each(|piece| writer.write(piece).unwrap());
+        let read = |wanted: &[_]| Some(crate::read_messages(&self.members[&from].reader, wanted));
+        while let Some(piece) = copy.next(read).unwrap() {
+            writer.write(&piece).unwrap();
         }
         assert_eq!(writer.finish(&copy.end(to)).unwrap().me, to);
         self.copies += 1;
@@ -289,15 +290,15 @@ impl World {
     fn deliver(&mut self, calm: bool) {
         let now = self.now;
         let (due, later): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.wires).into_iter().partition(|(at, _, letter)| {
-                *at <= now && self.members.get(&letter.to).is_none_or(|to| calm || now >= to.paused_until)
+            std::mem::take(&mut self.wires).into_iter().partition(|(at, _, packet)| {
+                *at <= now && self.members.get(&packet.to).is_none_or(|to| calm || now >= to.paused_until)
             });
         self.wires = later;
-        for (_, from, letter) in due {
-            let Some(member) = self.members.get_mut(&letter.to) else { continue };
-            match member.receive(now, from, &letter) {
+        for (_, from, packet) in due {
+            let Some(member) = self.members.get_mut(&packet.to) else { continue };
+            match member.receive(now, from, &packet) {
                 Ok(()) => {}
-                Err(Fault::Behind) => self.copy_state(from, letter.to),
+                Err(Fault::Behind) => self.copy_state(from, packet.to),
                 Err(fault) => panic!("{fault}"),
             }
         }
@@ -329,11 +330,11 @@ impl World {
             }
             self.leaders += usize::from(!led && matches!(member.role, Some(Role::Leads(_))));
             telling += usize::from(self.serve(me, now));
-            for letter in self.members.get_mut(&me).unwrap().letters() {
-                let lost = !calm && (self.random.one_in(30) || self.cut.contains(&(me, letter.to)));
+            for packet in self.members.get_mut(&me).unwrap().packets() {
+                let lost = !calm && (self.random.one_in(30) || self.cut.contains(&(me, packet.to)));
                 if !lost {
                     let late = self.random.below(if calm { 2 } else { 50 });
-                    self.wires.push((self.now + late, me, letter));
+                    self.wires.push((self.now + late, me, packet));
                 }
             }
         }

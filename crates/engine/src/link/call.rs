@@ -57,8 +57,10 @@ pub(crate) enum Concern {
     Namesake,
     /// The neighbour lies about where messages come from.
     Origin,
-    /// One of both brokers was restored from an old copy.
+    /// This broker was restored from an old copy.
     OldCopy,
+    /// The neighbour was, and lacks messages of this queue.
+    Lacks(postroad_model::id::StoreKey),
 }
 
 /// A link to a neighbour.

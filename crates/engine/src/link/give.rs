@@ -424,16 +424,20 @@ impl Storage {
     fn neighbour_regressed(&mut self, key: FlowKey, conn: ConnId, stored: u64) {
         let Some(flow) = self.state.links.outflows.get(&key) else { return };
         let (first, last, queue) = (stored + 1, flow.told, flow.queue);
+        let join = self.state.join_of(queue).and_then(|join| self.state.joins.get(&join));
+        let (of, result) = match join {
+            Some(join) => (format!("join '{}'", join.name), "those that its source still has are sent again"),
+            None => (format!("queue '{}'", self.state.address_of(queue)), "they are lost"),
+        };
         tracing::error!(
-            code = %Code::ReceiverRegressed, to = %flow.to, first, last,
+            code = %Code::ReceiverRegressed, to = %flow.to, first, last, of, result,
             "the neighbour lacks messages that it had confirmed: was it restored from a copy?"
         );
         let text = format!(
-            "broker '{}' was restored from an old copy, and lacks messages {first} to {last} of '{}'",
-            flow.to,
-            self.state.address_of(queue)
+            "broker '{}' was restored from an old copy, and lacks messages {first} to {last} of {of}: {result}",
+            flow.to
         );
-        self.state.links.warn(conn, Concern::OldCopy, text);
+        self.state.links.warn(conn, Concern::Lacks(queue), text);
         if let Some(join) = self.state.join_of(queue) {
             self.restart_join(join);
         }

@@ -131,6 +131,13 @@ impl Engine {
         self.state().bodies.get(body).map(|message| message.bytes().clone())
     }
 
+    /// The place of a message in the journal, if it has one.
+    #[must_use]
+    pub fn message_on_disk(&self, body: BodyId) -> Option<Wanted> {
+        let bodies = &self.state().bodies;
+        Some(Wanted { body, place: bodies.whereabouts(body)?.1?, length: bodies.size(body).try_into().ok()? })
+    }
+
     /// The payload of this step lies here in the journal. Call it for every step, in order, once it was appended.
     pub fn placed(&mut self, step: Step, place: FramePlace) {
         self.broker.storage.state.bodies.placed(step, place);

@@ -86,6 +86,8 @@ impl Engine {
         for store in self.broker.storage.state.stores.iter_mut() {
             store.identity_proved = true;
         }
+        // This member may never have seen messages that are gone, and give their numbers again. The others must forget them first.
+        self.storage().record(Record::Swept { below: BodyId(u64::MAX), but: Vec::new() }, true);
     }
 
     /// Tells members that follow which messages they can forget. A step of its own.

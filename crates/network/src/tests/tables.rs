@@ -263,6 +263,7 @@ fn a_neighbour_that_contradicts_itself_is_told() {
     let is_link = Some(link(id(0), &LinkSettings::default()));
     for faulty in [
         Changes { entries: swapped, ..sound.clone() },
+        Changes { name: "F".repeat(1_000), ..sound.clone() },
         Changes { upto: 1, ..sound.clone() },
         Changes { newest: 1, ..sound.clone() },
         Changes { after: 2, ..sound.clone() },
@@ -290,6 +291,35 @@ fn no_neighbour_can_fill_the_memory() {
         entries: Vec::new(),
     };
     assert_eq!(a.hear(id(1), Say::Changes { reach: Reach::Wide, changes }, 0), Err(Fault::TooManyBrokers));
+}
+
+#[test]
+fn the_neighbour_that_fills_the_table_is_refused_and_the_others_are_not() {
+    let (mut a, mut b) = pair();
+    let flood = |a: &mut Network, number: u64| {
+        let value = Value::Wanted(Wanted::new(1, ["x".repeat(1_000).into()]));
+        let entries = vec![(number, queue(&format!("q{number}")), Some(value))];
+        let changes = Changes {
+            broker: id(2),
+            name: "X".into(),
+            incarnation: 1,
+            after: number - 1,
+            upto: number,
+            newest: number,
+            entries,
+        };
+        a.hear(id(2), Say::Changes { reach: Reach::Wide, changes }, 0)
+    };
+    a.attach(id(2));
+    let refused = (1..100_000).find(|number| flood(&mut a, *number).is_err()).unwrap();
+    assert!(a.wide.entries.bytes() >= crate::MAX_TABLE);
+    // A new connection gives it no new room.
+    a.detach(id(2));
+    a.attach(id(2));
+    assert_eq!(flood(&mut a, refused), Err(Fault::TableFull));
+    (0..500).for_each(|number| b.set(queue(&format!("orders.{number}")), Some(wanted(1)), 0));
+    talk(&mut a, &mut b, 0);
+    assert_eq!(a.demand(&queue("orders.499")).len(), 1);
 }
 
 #[test]

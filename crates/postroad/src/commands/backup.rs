@@ -92,6 +92,9 @@ struct Manifest {
     version: String,
     /// The journal's id.
     journal: String,
+    /// Whether the data is that of a cluster's leader.
+    #[serde(default)]
+    cluster: bool,
     /// The last frame.
     last: u64,
     segments: Vec<Segment>,
@@ -256,6 +259,13 @@ impl RestoreCommand {
         put_back(&backup, data, CONTROL, None)?;
         sync(data).map_err(|error| unusable(data, &error))?;
         check(data)?;
+        if manifest.cluster {
+            // An old copy must never vote.
+            postroad_server::leave_cluster(data).map_err(|error| Failure::failed(error.to_string()))?;
+            print::line(
+                "the backup is of a cluster, and becomes a single broker: other machines join it with empty folders",
+            )?;
+        }
         let (from, to) = (backup.display(), data.display());
         let Some(name) = self.beside else {
             return print::line(&format!(

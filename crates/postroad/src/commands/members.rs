@@ -36,6 +36,8 @@ enum Verb {
         /// Its number, as 'member list' shows it
         member: u64,
     },
+    /// Give the members a new secret, so that old disks and backups can't pose as one. All members must be running
+    RotateSecret,
 }
 
 pub(super) const MEMBER: &[Column] = &[
@@ -58,6 +60,10 @@ impl MemberCommand {
             Verb::Lead { member } => {
                 api.post(&path.name(&member.to_string()).word("lead"), Map::new())?;
                 return print::line(&format!("member {member} leads"));
+            }
+            Verb::RotateSecret => {
+                api.post(&path.word("secret"), Map::new())?;
+                return print::line("all members have a new secret, and the old one is refused");
             }
             Verb::Remove { member } => {
                 api.delete(&path.name(&member.to_string()))?;

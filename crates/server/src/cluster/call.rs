@@ -20,12 +20,10 @@ pub(crate) const SECRET: HeaderName = HeaderName::from_static("postroad-cluster"
 /// Which member asks.
 pub(crate) const MEMBER: HeaderName = HeaderName::from_static("postroad-member");
 /// Its facts, as JSON.
-pub(crate) const CARD: HeaderName = HeaderName::from_static("postroad-card");
+pub(crate) const INFO: HeaderName = HeaderName::from_static("postroad-info");
 /// Bytes of an answer at most that is no state.
 pub(super) const LONGEST_ANSWER: usize = 64 * 1024;
-/// For whom it asks.
-pub(crate) const CLIENT: HeaderName = HeaderName::from_static("postroad-client");
-/// What that client speaks.
+/// The protocol of the client for whom it asks.
 pub(crate) const SPEAKS: HeaderName = HeaderName::from_static("postroad-speaks");
 
 /// A connection to the member at a URL `http(s)://HOST:PORT`.
@@ -99,7 +97,7 @@ pub(super) async fn reason(answer: Response<Incoming>) -> String {
     refusal["message"].as_str().map_or_else(|| format!("it answers {status}"), str::to_owned)
 }
 
-/// Bytes as text, for headers.
+/// Bytes as text.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write as _;
     bytes.iter().fold(String::new(), |mut text, byte| {

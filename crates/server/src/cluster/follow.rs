@@ -2,13 +2,14 @@
 
 use crate::clock::Clock;
 use crate::cluster::MemberError;
-use crate::cluster::part::{FromMember, views};
-use crate::cluster::post::Post;
+use crate::cluster::damage::{Lacking, spares};
+use crate::cluster::lead::{FromMember, views};
+use crate::cluster::transport::Transport;
 use crate::engine_loop::EngineLoopError;
 use crate::{ServeError, Signals};
 use postroad_cluster::{Fault, TICK_MS, Vote};
 use postroad_durable::member::Follower;
-use postroad_journal::{Event, Writer};
+use postroad_journal::{Event, Reader, Writer};
 use std::collections::BTreeMap;
 use tokio::sync::{mpsc, watch};
 
@@ -23,17 +24,18 @@ pub(super) enum Next {
 }
 
 /// The tools of a follower.
-pub(super) struct Desk<'d> {
+pub(super) struct FollowerLoop<'d> {
     pub(super) writer: &'d Writer,
+    pub(super) reader: &'d Reader,
     pub(super) journal: &'d mut mpsc::UnboundedReceiver<Event>,
     pub(super) inbox: &'d mut mpsc::UnboundedReceiver<FromMember>,
-    pub(super) post: &'d Post,
+    pub(super) transport: &'d Transport,
     /// Where clients are passed on to.
     pub(super) leader: &'d watch::Sender<Option<String>>,
     pub(super) clock: Clock,
 }
 
-impl Desk<'_> {
+impl FollowerLoop<'_> {
     /// Follows.
     ///
     /// # Errors
@@ -51,14 +53,17 @@ impl Desk<'_> {
                 next_tick = now + TICK_MS;
             }
             follower.flush().map_err(engine_error)?;
+            if let Some(text) = follower.take_settings() {
+                self.transport.adopt(serde_json::from_str(text).map_err(MemberError::from)?);
+            }
             if let Some(batch) = follower.take_batch() {
                 self.writer.submit(batch).map_err(|error| engine_error(error.into()))?;
             }
-            self.post.send(follower.take_letters());
+            self.transport.send(follower.take_packets());
             let group = follower.group();
             if group.members().addresses != known {
                 known.clone_from(&group.members().addresses);
-                self.post.members(known.clone());
+                self.transport.members(known.clone());
             }
             self.tell_leader(&follower);
             if follower.may_lead() {
@@ -66,7 +71,12 @@ impl Desk<'_> {
             }
             let message = tokio::select! {
                 biased;
-                () = signals.stop() => return Ok(Next::Stop),
+                _ = signals.terminate.recv() => return Ok(Next::Stop),
+                _ = signals.interrupt.recv() => return Ok(Next::Stop),
+                _ = signals.hangup.recv() => {
+                    tracing::warn!("SIGHUP is ignored: only the leader reads its file. Run 'postroad config reload'");
+                    continue;
+                }
                 Some(event) = self.journal.recv() => {
                     journal_event(&mut follower, event)?;
                     continue;
@@ -86,20 +96,31 @@ impl Desk<'_> {
 
     fn take(&self, follower: &mut Follower, message: FromMember) -> Result<Option<Next>, ServeError> {
         match message {
-            FromMember::Letter { from, bytes } => match follower.receive(self.clock.mono(), from, &bytes) {
+            FromMember::Packet { from, bytes } => match follower.receive(self.clock.mono(), from, &bytes) {
                 Ok(()) => {}
                 Err(Fault::Behind) => {
-                    let leader = self.post.card_of(from).map(|card| card.address);
+                    let leader = self.transport.info_of(from).map(|info| info.address);
                     return Ok(Some(Next::Fetch(leader, follower.group().vote())));
                 }
                 Err(error @ (Fault::Misbehaved(..) | Fault::Version(..))) => {
-                    tracing::warn!(from, %error, "a letter is ignored");
+                    tracing::warn!(from, %error, "a packet is ignored");
                 }
                 Err(fault) => return Err(MemberError::from(fault).into()),
             },
-            FromMember::List(answer) => drop(answer.send(views(follower.group(), self.post))),
+            FromMember::List(answer) => drop(answer.send(views(follower.group(), self.transport))),
+            FromMember::Messages(Lacking { at, bodies }, answer) => {
+                let applied = follower.group().applied();
+                if applied.term == at.term && applied.index >= at.index {
+                    let wanted: Vec<_> = bodies
+                        .into_iter()
+                        .filter_map(|body| follower.engine().message_on_disk(body))
+                        .collect();
+                    let reader = self.reader.clone();
+                    tokio::task::spawn_blocking(move || drop(answer.send(spares(&reader, &wanted))));
+                }
+            }
             // Only a leader can; who asked tries again, there.
-            FromMember::Admit(..) | FromMember::Lead(..) | FromMember::Remove(..) | FromMember::Copy(_) => {}
+            _ => {}
         }
         Ok(None)
     }

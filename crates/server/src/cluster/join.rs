@@ -3,7 +3,8 @@
 use crate::broker::{Bound, journal_options};
 use crate::cluster::call::{self, MEMBER, SECRET};
 use crate::cluster::relay::turning_away;
-use crate::cluster::{Card, MemberError};
+use crate::cluster::state::{END, STATE, take_piece};
+use crate::cluster::{MemberError, MemberInfo};
 use crate::http::{Joined, Joining};
 use crate::tls::Certificates;
 use crate::{ServeError, StorageError};
@@ -11,7 +12,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::BytesMut;
 use futures_util::StreamExt;
 use postroad_cluster::{MemberId, Vote};
 use postroad_config::{Config, Protocol, member_url};
@@ -21,8 +22,6 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The path at which a leader hands out its state.
-pub(crate) const STATE: &str = "/cluster/state";
 /// The port of the HTTP listener unless a URL says otherwise.
 const PORT: u16 = 8161;
 /// How long a member that wants to join waits before it asks again.
@@ -104,14 +103,14 @@ async fn ask_everywhere(
         if address == contact.url && contacts.iter().any(|other| other.url != address) {
             continue;
         }
-        let joining = Joining { card: Card::new(config, address), found_at: contact.url.clone() };
+        let joining = Joining { info: MemberInfo::new(config, address), found_at: contact.url.clone() };
         let why = match ask_to_join(contact, &joining, certificates).await {
             Ok(joined) => match fetch_first(config, contact, certificates, joined).await? {
-                Ok(identity) => {
+                Fetched::Stored(identity) => {
                     tracing::info!(member = identity.me, cluster = contact.url, "joined the cluster");
                     return Ok(());
                 }
-                Err(why) => why,
+                Fetched::Later(why) => why,
             },
             Err(Refusal::Final(why)) => return Err(MemberError::Refused(contact.url.clone(), why).into()),
             Err(Refusal::Later(why)) => why,
@@ -131,16 +130,23 @@ async fn fetch_first(
     contact: &Contact,
     certificates: &Certificates,
     Joined { member, secret }: Joined,
-) -> Result<Result<Identity, String>, ServeError> {
+) -> Result<Fetched, ServeError> {
     let leader = (contact.url.as_str(), certificates);
     let mut tries = 0;
     loop {
         tries += 1;
         match fetch(config, leader, (member, secret.clone()), Vote::default()).await? {
-            Err(_) if tries < TRIES => tokio::time::sleep(REST).await,
+            Fetched::Later(_) if tries < TRIES => tokio::time::sleep(REST).await,
             fetched => return Ok(fetched),
         }
     }
+}
+
+/// The result of a request for the state.
+pub(super) enum Fetched {
+    Stored(Identity),
+    /// The leader does not give it now, for this reason.
+    Later(String),
 }
 
 enum Refusal {
@@ -173,7 +179,7 @@ async fn ask_to_join(
     serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string()))
 }
 
-/// Fetches the state from a leader, and stores it. The inner error says why that leader does not give it now.
+/// Fetches the state from a leader, and stores it.
 ///
 /// # Errors
 /// If it can't be stored.
@@ -182,15 +188,15 @@ pub(super) async fn fetch(
     (leader, certificates): (&str, &Certificates),
     (member, secret): (MemberId, String),
     vote: Vote,
-) -> Result<Result<Identity, String>, ServeError> {
+) -> Result<Fetched, ServeError> {
     let request = Request::get(STATE).header(MEMBER, HeaderValue::from(member)).header(SECRET, secret);
     let request = request
         .body(Body::empty())
         .map_err(|error| MemberError::Refused(leader.into(), error.to_string()))?;
     let answer = match call::ask(leader, certificates, request).await {
         Ok(answer) if answer.status() == StatusCode::OK => answer,
-        Ok(answer) => return Ok(Err(call::reason(answer).await)),
-        Err(error) => return Ok(Err(error)),
+        Ok(answer) => return Ok(Fetched::Later(call::reason(answer).await)),
+        Err(error) => return Ok(Fetched::Later(error)),
     };
     let disk = FileDisk::new(&config.data_dir)
         .map_err(|source| StorageError::Folder { folder: config.data_dir.clone(), source })?;
@@ -200,27 +206,16 @@ pub(super) async fn fetch(
     while let Ok(Some(bytes)) = tokio::time::timeout(SILENCE, body.next()).await {
         match bytes {
             Ok(bytes) => buffer.extend_from_slice(&bytes),
-            Err(error) => return Ok(Err(format!("the state broke off: {error}"))),
+            Err(error) => return Ok(Fetched::Later(format!("the state broke off: {error}"))),
         }
         while let Some((kind, piece)) = take_piece(&mut buffer) {
-            if kind == 1 {
-                return Ok(Ok(writer.finish(&piece).map_err(MemberError::from)?));
+            if kind == END {
+                return Ok(Fetched::Stored(writer.finish(&piece).map_err(MemberError::from)?));
             }
             writer.write(&piece).map_err(MemberError::from)?;
         }
     }
-    Ok(Err("the state broke off".to_owned()))
-}
-
-/// The next whole piece.
-fn take_piece(buffer: &mut BytesMut) -> Option<(u8, Bytes)> {
-    let head = buffer.get(..5)?;
-    let length = u32::from_le_bytes([head[1], head[2], head[3], head[4]]) as usize;
-    let kind = head[0];
-    (buffer.len() >= 5 + length).then(|| {
-        buffer.advance(5);
-        (kind, buffer.split_to(length).freeze())
-    })
+    Ok(Fetched::Later("the state broke off".to_owned()))
 }
 
 #[cfg(test)]

@@ -3,26 +3,35 @@
 //! This module knows when the process serves clients itself, and when it passes them on to the leader. It must never
 //! know how the members agree; `postroad_durable::member` does.
 //!
-//! Where to look: `life` (the roles, one after the other), `follow` (the loop of a follower), `part` (what a leader's engine loop has to
-//! do with the others), `post` (letters between members), `relay` (clients of a follower), `join` (how a member gets its state),
-//! `call` (requests to other members), `card` (which machines can work together).
+//! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
+//! do with the others), `transport` (packets between members), `relay` (clients of a follower), `join` and `state` (how a member gets its state),
+//! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
+//! `secrets` (how they know each other), `damage` (messages that the leader can't read).
 
 mod call;
-mod card;
+mod common;
+mod damage;
 mod follow;
+mod info;
 mod join;
-mod life;
-mod part;
-mod post;
+mod lead;
 mod relay;
+mod roles;
+mod secrets;
+mod state;
+mod transport;
 
-pub(crate) use call::{CARD, CLIENT, MEMBER, SECRET, SPEAKS, hex};
-pub(crate) use card::Card;
-pub(crate) use join::{STATE, advertised, join};
-pub(crate) use life::Node;
-pub(crate) use part::{Changed, FromMember, MemberView, Part};
-pub(crate) use post::{LETTERS, Post};
+pub(crate) use call::{INFO, MEMBER, SECRET, SPEAKS};
+pub(crate) use common::{Amendment, Common};
+pub(crate) use damage::{Lacking, MESSAGES, repair};
+pub(crate) use info::MemberInfo;
+pub(crate) use join::{advertised, join};
+pub(crate) use lead::{Changed, FromMember, LeaderTasks, MemberView};
 pub(crate) use relay::RELAY;
+pub(crate) use roles::Node;
+pub(crate) use secrets::Secrets;
+pub(crate) use state::{STATE, send_state};
+pub(crate) use transport::{PACKETS, Transport};
 
 use postroad_cluster::Fault;
 

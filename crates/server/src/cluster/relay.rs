@@ -2,8 +2,11 @@
 
 use crate::ServeError;
 use crate::broker::Bound;
-use crate::cluster::call::{self, CLIENT, SECRET, SPEAKS};
-use crate::http::{Certified, Limits, MemberGate, Places, member_routes};
+use crate::cluster::Transport;
+use crate::cluster::call::{self, SECRET, SPEAKS};
+use crate::connection::Arrival;
+use crate::http::{Limits, MemberGate, Origin, Places, Visitor, member_routes};
+use crate::listener::Connections;
 use crate::tls::{self, Certificates};
 use crate::wire::Wire;
 use axum::Router;
@@ -12,13 +15,14 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
 use postroad_config::Protocol;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 
 /// The path at which a leader takes the clients of others.
 pub(crate) const RELAY: &str = "/cluster/amqp";
@@ -36,10 +40,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Relay {
     /// The URL of the leader, while one is known.
     pub(crate) leader: watch::Receiver<Option<String>>,
-    pub(crate) secret: [u8; 16],
+    pub(crate) transport: Transport,
     pub(crate) certificates: Certificates,
     /// Places for clients.
-    pub(crate) places: Arc<Semaphore>,
+    pub(crate) places: Arc<Connections>,
 }
 
 impl Relay {
@@ -70,32 +74,35 @@ impl Relay {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else { continue };
+            let Some((conn, arrival)) = self.places.arrive(peer).await else { continue };
             let relay = self.clone();
             tokio::task::spawn_local(async move {
-                let _place = place;
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
-                match Wire::accept(stream, tls.then_some(&relay.certificates)).await {
-                    Ok(stream) => relay.pass_on(stream, protocol, peer).await,
-                    Err(error) => tls::report(peer, &error),
-                }
+                relay.pass_on(stream, (protocol, tls), arrival).await;
+                relay.places.leave(conn);
             });
         }
     }
 
-    async fn pass_on(&self, mut client: Wire, protocol: Protocol, peer: SocketAddr) {
-        let mut headers = vec![
-            (SECRET, call::hex(&self.secret)),
-            (CLIENT, peer.to_string()),
-            (SPEAKS, protocol.as_str().to_owned()),
-        ];
-        headers.extend(client.certified().map(|name| Certified(name).header(&self.secret)));
+    /// A client is a newcomer here until the leader has it, and there until it has logged in.
+    async fn pass_on(&self, stream: TcpStream, (protocol, tls): (Protocol, bool), mut arrival: Arrival) {
+        let peer = arrival.peer;
+        let accepted = tokio::select! {
+            accepted = Wire::accept(stream, tls.then_some(&self.certificates)) => accepted,
+            () = arrival.give_way.told() => return,
+        };
+        let Ok(client) = accepted.map_err(|error| tls::report(peer, &error)) else { return };
+        let origin = Origin { peer, tls, certified: client.certified() };
+        let headers = || {
+            let secrets = &self.transport.common().secrets;
+            [(SECRET, secrets.shown()), (SPEAKS, protocol.as_str().to_owned()), origin.header(secrets)]
+        };
         let connecting = async {
             loop {
                 let leader = self.leader.clone().wait_for(Option::is_some).await.ok()?.clone()?;
                 let connected = tokio::select! {
-                    connected = call::upgrade(&leader, &self.certificates, RELAY, headers.clone()) => connected,
+                    connected = call::upgrade(&leader, &self.certificates, RELAY, headers()) => connected,
                     () = self.is_deposed(&leader) => Err("another one leads".to_owned()),
                 };
                 match connected {
@@ -105,14 +112,27 @@ impl Relay {
                 tokio::time::sleep(REST).await;
             }
         };
-        let Ok(Some((leader, mut stream))) = tokio::time::timeout(PATIENCE, connecting).await else {
+        let Ok(connected) = tokio::time::timeout(PATIENCE, connecting).await else {
             return tracing::warn!(%peer, "a client leaves: the cluster has no leader");
         };
+        // This member's role has ended. The client connects again.
+        let Some((leader, stream)) = connected else { return };
+        drop(arrival);
+        self.pipe(client, stream, &leader).await;
+    }
+
+    /// Carries bytes between a client and a leader, as long as that one leads.
+    async fn pipe(
+        &self,
+        mut client: impl AsyncRead + AsyncWrite + Unpin,
+        mut stream: TokioIo<hyper::upgrade::Upgraded>,
+        leader: &str,
+    ) {
         tokio::select! {
             // How it ended is the client's and the leader's to say.
             _ = tokio::io::copy_bidirectional(&mut client, &mut stream) => {}
             // One that stands still, or is cut off, closes no connection.
-            () = self.is_given_up(&leader) => {}
+            () = self.is_given_up(leader) => {}
         }
     }
 
@@ -133,12 +153,15 @@ impl Relay {
         let ready = |State(relay): State<Self>| async move {
             if relay.leader.borrow().is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
         };
+        let believing =
+            axum::middleware::map_request_with_state(self.transport.clone(), Origin::believe_members);
         Router::new()
             .route("/healthz", get(healthy))
             .route("/readyz", get(ready))
             .fallback(ask_leader)
             .with_state(self)
             .merge(member_routes(gate, None))
+            .layer(believing)
     }
 }
 
@@ -177,12 +200,17 @@ async fn healthy() -> &'static str {
 async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Response {
     let leader = relay.leader.borrow().clone();
     let Some(leader) = leader else {
+        let members = relay.transport.situation();
         return unavailable(
             "NO_QUORUM",
-            "this member reaches no leader: try again, or at another member. A cluster serves only while most of its voters reach each other",
+            &format!(
+                "no leader is reached: {members}. A cluster serves only while most of its voters reach each other"
+            ),
         );
     };
-    Certified::pass_on(&mut request, &relay.secret);
+    Origin::pass_on(&mut request, &relay.transport.common().secrets);
+    let visitor =
+        request.extensions().get::<Visitor>().filter(|_| request.uri().path().starts_with("/api/")).cloned();
     // A WebSocket goes through as bytes, too.
     let client = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
     let answered = tokio::select! {
@@ -192,14 +220,25 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
     match answered {
         Ok(mut answer) => {
             if let Some(client) = client.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
+                let Some(conn) = relay.places.enter() else {
+                    return unavailable(
+                        "UNAVAILABLE",
+                        "this member has as many connections as max_connections allows",
+                    );
+                };
                 let server = hyper::upgrade::on(&mut answer);
                 tokio::spawn(async move {
                     if let (Ok(client), Ok(server)) = (client.await, server.await) {
-                        let (mut client, mut server) = (TokioIo::new(client), TokioIo::new(server));
-                        // How it ended is for those two to say.
-                        let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+                        relay.pipe(TokioIo::new(client), TokioIo::new(server), &leader).await;
                     }
+                    relay.places.leave(conn);
                 });
+            } else if answer.status() == StatusCode::OK {
+                // The leader has let this client in. Without a free place it stays a newcomer.
+                let _ = visitor.map(|visitor| visitor.admit());
+                let given_up = async move { relay.is_given_up(&leader).await };
+                return answer
+                    .map(|body| Body::from_stream(Body::new(body).into_data_stream().take_until(given_up)));
             }
             answer.map(Body::new)
         }

@@ -47,7 +47,7 @@ struct Backup {
 }
 
 impl Backups {
-    /// Backups of this journal; a member of a cluster gives none.
+    /// Backups of this journal, if there is one.
     #[must_use]
     pub fn of(reader: Option<Reader>) -> Self {
         Self { reader, held: Arc::default() }
@@ -95,11 +95,15 @@ pub(super) async fn begin(
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     let backups = &app.info.backups;
-    let text = "a member of a cluster can't be backed up yet: the other members have what it has";
+    let text = "this broker has no journal";
     let reader = backups.reader.clone().ok_or_else(|| ApiError::unavailable(text))?;
     if backups.held().all.len() >= AT_ONCE {
         let text = format!("{AT_ONCE} backups are being made: wait for one to end");
         return Err(ApiError::coded(Code::LimitReached, "backups", text));
+    }
+    if let Some(gate) = &app.info.gate {
+        // Two followers may have confirmed what this disk lacks.
+        gate.ask(crate::cluster::FromMember::Written).await?;
     }
     let pinned = tokio::task::spawn_blocking(move || reader.pin()).await;
     let moment = Arc::new(pinned.map_err(|_| ApiError::odd_answer())?.map_err(|error| unreadable(&error))?);
@@ -108,6 +112,7 @@ pub(super) async fn begin(
         "broker": app.info.name,
         "version": app.info.version,
         "journal": STANDARD.encode(moment.journal().0),
+        "cluster": app.info.gate.is_some(),
         "last": moment.last().0,
         "control": STANDARD.encode(moment.control()),
         "segments": segments,

@@ -4,6 +4,7 @@
 //! A connection is a newcomer until a request on it was admitted: one with a login where logins are needed. Health checks never
 //! are more than that, and never have to be: newcomers that send their request at once always get their answer.
 
+use super::Origin;
 use crate::newcomers::{GiveWay, Newcomer, Newcomers};
 use crate::tls::{self, Certificates};
 use crate::websocket::Upgraded;
@@ -138,7 +139,7 @@ impl Places {
 
 /// The client at the other end of a connection, as every request on it knows it.
 #[derive(Clone, Debug)]
-pub(super) struct Visitor {
+pub(crate) struct Visitor {
     place: Arc<Place>,
 }
 
@@ -156,13 +157,8 @@ enum Stage {
 }
 
 impl Visitor {
-    /// Its address.
-    pub(super) fn peer(&self) -> SocketAddr {
-        self.place.peer
-    }
-
     /// A request on this connection may do more than look at the broker's health. `false`: there are too many such connections.
-    pub(super) fn admit(&self) -> bool {
+    pub(crate) fn admit(&self) -> bool {
         let mut stage = self.place.stage.lock().unwrap_or_else(PoisonError::into_inner);
         if matches!(*stage, Stage::New(_)) && self.place.places.admit(self.place.peer.ip()) {
             *stage = Stage::Admitted;
@@ -201,14 +197,12 @@ async fn serve_one(
     router: Router,
     mut stop: watch::Receiver<bool>,
 ) {
-    let (peer, limits) = (visitor.peer(), visitor.place.places.limits);
-    let certified = stream.certified().map(super::Certified);
+    let (peer, limits) = (visitor.place.peer, visitor.place.places.limits);
+    let origin = Origin { peer, tls: matches!(stream, Wire::Tls(_)), certified: stream.certified() };
     let answer = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(visitor.clone());
-        if let Some(certified) = &certified {
-            request.extensions_mut().insert(certified.clone());
-        }
+        request.extensions_mut().insert(origin.clone());
         router.clone().call(request)
     });
     let stream = TokioIo::new(Patient { stream, patience: limits.unread, deadline: None });
@@ -234,10 +228,10 @@ async fn serve_one(
 }
 
 /// A connection that is HTTP's no more. Its place is free for others.
-pub(super) fn into_socket(upgraded: hyper::upgrade::Upgraded) -> Option<Upgraded> {
+pub(super) fn into_socket(upgraded: hyper::upgrade::Upgraded, origin: Origin) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<Patient>>().ok()?;
     let socket = parts.io.into_inner().stream.detach().ok()?;
-    Some(Upgraded { socket, read: parts.read_buf, protocol: Protocol::Amqp, relayed: None, certified: None })
+    Some(Upgraded { socket, read: parts.read_buf, protocol: Protocol::Amqp, relayed: false, origin })
 }
 
 /// A connection whose other end must take what is written to it.

@@ -1,9 +1,9 @@
 //! Access to the HTTP interface: logins, and no requests that a foreign web page makes in an operator's browser.
 
-use super::App;
 use super::connections::Visitor;
 use super::errors::ApiError;
 use super::session;
+use super::{App, Origin};
 use crate::login::{Caller, Logins, Via};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, header};
@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_config::Protocol;
 use postroad_model::refusal::{Code, Refusal};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Lets a request through, or answers it.
 pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Next) -> Response {
@@ -35,8 +35,8 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
     } else {
         let asks_itself =
             request.headers().contains_key("sec-fetch-site") && !is_navigation(request.headers());
-        let certified = app.info.certified(&request);
-        match log_in(&app.info.logins, request.headers(), certified, visitor.as_ref()).await {
+        let origin = Origin::of(&request);
+        match log_in(&app.info.logins, request.headers(), origin).await {
             // The handler of the request can ask for the caller.
             Ok(caller) => drop(request.extensions_mut().insert(caller)),
             Err(error) if asks_itself => return error.without_challenge().into_response(),
@@ -52,11 +52,9 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
 async fn log_in(
     logins: &Logins,
     headers: &HeaderMap,
-    certified: Option<String>,
-    visitor: Option<&Visitor>,
+    Origin { peer, certified, .. }: Origin,
 ) -> Result<Caller, ApiError> {
-    let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-    let via = Via { protocol: Protocol::Http, peer: visitor.map_or(nowhere, Visitor::peer) };
+    let via = Via { protocol: Protocol::Http, peer };
     let Some((user, password)) = credentials(headers) else {
         return certified
             .and_then(|name| logins.by_certificate(&name, via))
@@ -79,7 +77,7 @@ fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
 /// A page of somebody else made the request.
 pub(super) fn foreign_page(request: &Request) -> ApiError {
     let origin = request.headers().get(header::ORIGIN).and_then(|origin| origin.to_str().ok());
-    let peer = request.extensions().get::<Visitor>().map(|visitor| visitor.peer().to_string());
+    let peer = Origin::of(request).peer.to_string();
     tracing::warn!(
         origin,
         peer,

@@ -9,6 +9,8 @@ use super::definitions::{changed, shown};
 use super::errors::{ApiError, ApiResult};
 use super::handle::AdminError;
 use super::users::{check_not_in_file, follow};
+use crate::cluster::Amendment;
+use crate::link_files::LinkFiles;
 use crate::login::since_1970;
 use crate::passwords::{keep, random};
 use axum::Json;
@@ -24,11 +26,9 @@ use postroad_model::refusal::Code;
 use postroad_tls::Vouching;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
 
 /// How long the other operator has to paste the line.
 const VALID_MS: u64 = 3_600_000;
@@ -44,7 +44,7 @@ pub(crate) struct Reach {
     pub(super) ports: Vec<(u16, bool)>,
     tls: TlsSettings,
     /// Where the passwords and authorities of accepted invitations are kept.
-    secrets: PathBuf,
+    secrets: LinkFiles,
 }
 
 impl Reach {
@@ -69,7 +69,6 @@ impl Reach {
             format!("{scheme}://{host}:{}", address.port())
         };
         let (near, far): (Vec<_>, Vec<_>) = amqp().partition(|(listener, _)| listener.is_loopback());
-        let secrets = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
         Self {
             addresses: wanted.map(address).collect(),
             ports: far
@@ -78,7 +77,7 @@ impl Reach {
                 .map(|(listener, (_, address))| (address.port(), listener.tls))
                 .collect(),
             tls: config.tls.clone(),
-            secrets: secrets.join("secrets"),
+            secrets: LinkFiles::of(config),
         }
     }
 }
@@ -139,11 +138,22 @@ pub(super) async fn invite(
         return Err(ApiError::bad_value(&to, "broker", "a broker can't be linked to itself"));
     }
     check_not_in_file(&app.info.logins, &to)?;
-    let address = addresses(&app.info.reach, body.remove("address"))?;
+    let (members, is_whole) = members(&app);
+    let known = if members.is_empty() { &app.info.reach.addresses } else { &members };
+    let address = addresses(known, body.remove("address"))?;
     if let Some((other, _)) = body.iter().next() {
         return Err(ApiError::bad_value("invitation", other, format!("an invitation has no '{other}'")));
     }
-    let (ca, mut warnings) = vouching(&app.info.reach.tls, &address).await?;
+    // The other members show certificates of their own, from the same authority.
+    let is_own = |address: &&String| !members.iter().skip(1).any(|other| other == *address);
+    let own: Vec<String> = address.iter().filter(is_own).cloned().collect();
+    let (ca, mut warnings) =
+        vouching(&app.info.reach.tls, if own.is_empty() { &known[..1] } else { &own }).await?;
+    if !is_whole && address == *known {
+        warnings.push(
+            "the AMQP address of a member is not known: name those of all members with --address".to_owned(),
+        );
+    }
     let (from, password, until) = (app.info.name.clone(), random(), since_1970() + VALID_MS);
     let clear = password.clone();
     let kept = tokio::task::spawn_blocking(move || keep(&clear)).await.map_err(|_| ApiError::odd_answer())?;
@@ -167,10 +177,19 @@ pub(super) async fn invite(
     })))
 }
 
+/// The known AMQP addresses of a cluster's members, this one's first, and whether these are all.
+fn members(app: &App) -> (Vec<String>, bool) {
+    let tls = app.info.reach.ports.iter().any(|(_, tls)| *tls);
+    let listeners = app.info.gate.as_ref().map(|gate| gate.transport().listeners(tls)).unwrap_or_default();
+    let scheme = if tls { "amqps" } else { "amqp" };
+    let urls = listeners.iter().flatten().map(|(host, port)| format!("{scheme}://{host}:{port}"));
+    (urls.collect(), listeners.iter().all(Option::is_some))
+}
+
 /// The addresses that were written, else those that the broker knows itself.
-fn addresses(reach: &Reach, written: Option<Value>) -> ApiResult<Vec<String>> {
+fn addresses(known: &[String], written: Option<Value>) -> ApiResult<Vec<String>> {
     let address = match written {
-        None | Some(Value::Null) => reach.addresses.clone(),
+        None | Some(Value::Null) => known.to_vec(),
         Some(Value::String(address)) => vec![address],
         Some(value) => serde_json::from_value(value).map_err(|_| {
             ApiError::bad_value(
@@ -245,50 +264,37 @@ pub(super) async fn accept(
         Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => LinkSettings::default(),
         Err(error) => return Err(error.into()),
     };
-    let settings = kept(&app.info.reach.secrets, held, invitation).await?;
+    let settings = kept(&app, held, invitation).await?;
     changed(change, Request::PutDefinition { name, definition: settings.wrap() }).await
 }
 
 /// Keeps the secrets in files of their own, and names them in the settings of the link.
-async fn kept(folder: &Path, held: LinkSettings, invitation: Invitation) -> ApiResult<LinkSettings> {
-    let folder = folder.to_owned();
-    let written = tokio::task::spawn_blocking(move || {
-        let ca = folder.join(format!("link-{}.pem", invitation.from));
-        let password = folder.join(format!("link-{}.password", invitation.from));
-        std::fs::DirBuilder::new().mode(0o700).recursive(true).create(&folder)?;
-        write(&password, &invitation.password)?;
-        let has_authorities = !invitation.ca.is_empty();
-        if has_authorities {
-            write(&ca, &invitation.pem())?;
-        }
-        let auth = LinkAuth {
-            user: invitation.to,
-            password_file: Some(password.display().to_string()),
-            ..LinkAuth::default()
-        };
-        Ok::<_, io::Error>(LinkSettings {
-            to: invitation.from,
-            address: invitation.address,
-            auth: Some(auth),
-            ca: if has_authorities { ca.display().to_string() } else { String::new() },
-            initiate: Initiate::Always,
-            enabled: true,
-            ..held
-        })
-    });
-    let written = written.await.map_err(|_| ApiError::odd_answer())?;
-    written
-        .map_err(|error| ApiError::unavailable(format!("the secrets of the link can't be written: {error}")))
-}
-
-/// Replaces a file that only the broker's user may read: all of it, or nothing.
-fn write(path: &Path, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    let mut file =
-        std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(&beside, path)
+async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResult<LinkSettings> {
+    let (folder, [password, ca]) = (app.info.reach.secrets.clone(), LinkFiles::names(&invitation.from));
+    let pem = (!invitation.ca.is_empty()).then(|| invitation.pem());
+    let auth =
+        LinkAuth { user: invitation.to, password_file: Some(folder.path(&password)), ..LinkAuth::default() };
+    let settings = LinkSettings {
+        to: invitation.from,
+        address: invitation.address,
+        auth: Some(auth),
+        ca: if pem.is_some() { folder.path(&ca) } else { String::new() },
+        initiate: Initiate::Always,
+        enabled: true,
+        ..held
+    };
+    let mut files = BTreeMap::from([(password, invitation.password)]);
+    files.extend(pem.map(|pem| (ca, pem)));
+    if let Some(gate) = &app.info.gate {
+        gate.amend(Amendment::LinkFiles(files.clone())).await.ok_or_else(super::members::busy)?;
+    }
+    let written = tokio::task::spawn_blocking(move || folder.write(&files))
+        .await
+        .map_err(|_| ApiError::odd_answer())?;
+    written.map_err(|error| {
+        ApiError::unavailable(format!("the secrets of the link can't be written: {error}"))
+    })?;
+    Ok(settings)
 }
 
 #[cfg(test)]

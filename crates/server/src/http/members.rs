@@ -1,27 +1,25 @@
 //! `/api/v1/members`, for operators and for who wants to join; and `/cluster`, for the members themselves.
 
-use super::App;
+use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
+use super::{App, Origin};
 use crate::cluster::{
-    CARD, CLIENT, Card, Changed, FromMember, LETTERS, MEMBER, MemberView, Post, RELAY, SECRET, SPEAKS, STATE,
-    hex,
+    Amendment, Changed, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberInfo, MemberView, PACKETS, RELAY,
+    SECRET, SPEAKS, STATE, Transport, send_state,
 };
 use crate::websocket::Upgraded;
-use aws_lc_rs::constant_time::verify_slices_are_equal;
-use axum::body::{Body, Bytes};
-use axum::extract::{Path, Request, State};
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::body::Body;
+use axum::extract::{FromRequest, Path, Request, State};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use postroad_cluster::Unchanged;
 use postroad_config::{Protocol, member_url};
-use postroad_durable::member::{StateCopy, StateError};
 use postroad_journal::Reader;
 use postroad_model::refusal::Code;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -29,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 #[derive(Clone, Debug)]
 pub(crate) struct Founder {
     /// Its facts. Without an address it is reached where the second member found it.
-    pub(crate) card: Card,
+    pub(crate) info: MemberInfo,
     /// Takes the URL at which it is to be reached.
     pub(crate) found: mpsc::UnboundedSender<String>,
 }
@@ -42,17 +40,18 @@ const PIECES: usize = 4;
 /// The way to the other members, and for them.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberGate {
-    secret: [u8; 16],
-    post: Post,
+    transport: Transport,
     engine: mpsc::UnboundedSender<FromMember>,
     /// Present at a member that leads.
     reader: Option<Reader>,
+    /// Held while the secret is rotated.
+    rotation: std::sync::Arc<tokio::sync::Mutex<()>>,
 }
 
 impl MemberGate {
-    /// Letters go to `post`, everything else to `engine`.
-    pub(crate) const fn new(secret: [u8; 16], post: Post, engine: mpsc::UnboundedSender<FromMember>) -> Self {
-        Self { secret, post, engine, reader: None }
+    /// Packets go to `transport`, everything else to `engine`.
+    pub(crate) fn new(transport: Transport, engine: mpsc::UnboundedSender<FromMember>) -> Self {
+        Self { transport, engine, reader: None, rotation: std::sync::Arc::default() }
     }
 
     /// The same for a member that leads, whose messages are read with this.
@@ -60,18 +59,35 @@ impl MemberGate {
         Self { reader: Some(reader), ..self }
     }
 
-    async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> FromMember) -> ApiResult<T> {
+    /// Asks this member's loop. `None` if it can't answer now.
+    pub(crate) async fn answer<T>(
+        &self,
+        question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
+    ) -> Option<T> {
         let (answer, answered) = oneshot::channel();
-        let unavailable =
-            || ApiError::unavailable("the members of the cluster change, or elect a leader: try again");
-        self.engine.send(question(answer)).map_err(|_| unavailable())?;
-        let answered = tokio::time::timeout(ANSWER, answered).await;
-        answered.ok().and_then(Result::ok).ok_or_else(unavailable)
+        self.engine.send(question(answer)).ok()?;
+        tokio::time::timeout(ANSWER, answered).await.ok()?.ok()
     }
 
-    /// The secret that only members know.
-    pub(super) const fn secret(&self) -> &[u8] {
-        &self.secret
+    pub(super) async fn ask<T>(
+        &self,
+        question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
+    ) -> ApiResult<T> {
+        self.answer(question).await.ok_or_else(busy)
+    }
+
+    /// Changes what the members have in common. `None` if they have not confirmed it in time.
+    pub(crate) async fn amend(&self, amendment: Amendment) -> Option<()> {
+        self.answer(|answer| FromMember::Amend(amendment, answer)).await
+    }
+
+    /// Whether this member's role has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.engine.is_closed()
+    }
+
+    pub(crate) const fn transport(&self) -> &Transport {
+        &self.transport
     }
 
     /// The members; none while this one changes its role.
@@ -80,10 +96,14 @@ impl MemberGate {
     }
 
     /// Whether a request shows what only members know.
-    fn knows(&self, request: &Request) -> bool {
-        let given = text(request, &SECRET).unwrap_or_default();
-        verify_slices_are_equal(hex(&self.secret).as_bytes(), given.as_bytes()).is_ok()
+    fn knows(&self, headers: &HeaderMap) -> bool {
+        let shown = headers.get(SECRET).and_then(|shown| shown.to_str().ok());
+        shown.is_some_and(|shown| self.transport.common().secrets.admit(shown))
     }
+}
+
+pub(super) fn busy() -> ApiError {
+    ApiError::unavailable(Unchanged::Busy.to_string())
 }
 
 fn text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
@@ -94,7 +114,7 @@ fn text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Joining {
     /// The facts of the new member.
-    pub(crate) card: Card,
+    pub(crate) info: MemberInfo,
     /// The URL at which it reaches the cluster.
     pub(crate) found_at: String,
 }
@@ -118,40 +138,79 @@ pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<Value>> {
 }
 
 /// Lets a new member join. A broker of its own becomes the first member of a cluster, for which it starts anew.
-pub(super) async fn join(State(app): State<App>, Json(joining): Json<Joining>) -> ApiResult<Json<Joined>> {
-    let Joining { card, found_at } = joining;
-    for url in [&card.address, &found_at] {
+pub(super) async fn join(
+    State(app): State<App>,
+    Params(NoParams {}): Params<NoParams>,
+    Json(joining): Json<Joining>,
+) -> ApiResult<Json<Joined>> {
+    let Joining { info, found_at } = joining;
+    for url in [&info.address, &found_at] {
         if member_url(url, false, 0).as_ref() != Ok(url) {
             return Err(conflict(&format!("'{url}' is no address of a member: write http(s)://HOST:PORT")));
         }
     }
     let Some(gate) = &app.info.gate else {
-        let Some(Founder { card: mut own, found }) = app.info.founder.clone() else {
+        let Some(Founder { info: mut own, found }) = app.info.founder.clone() else {
             return Err(ApiError::unavailable("this broker can't become a member of a cluster"));
         };
         if own.address.is_empty() {
             own.address = found_at;
         }
-        own.check(&card).map_err(|mismatch| conflict(&mismatch))?;
+        own.check(&info).map_err(|mismatch| conflict(&mismatch))?;
         // A broker that stops founds nothing.
         let _ = found.send(own.address);
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
-    gate.post.card().check(&card).map_err(|mismatch| conflict(&mismatch))?;
-    let member = gate.ask(|answer| FromMember::Admit(card.address, answer)).await?;
+    gate.transport.info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
+    let member = gate.ask(|answer| FromMember::Admit(info.address, answer)).await?;
     // Each of these reasons may pass.
     let member = member.map_err(|refusal| ApiError::unavailable(refusal.to_string()))?;
-    Ok(Json(Joined { member, secret: hex(&gate.secret) }))
+    Ok(Json(Joined { member, secret: gate.transport.common().secrets.shown() }))
 }
 
 /// Lets another member lead. This one ends its clients' connections.
-pub(super) async fn lead(State(app): State<App>, Path(member): Path<u64>) -> ApiResult<Json<Value>> {
+pub(super) async fn lead(
+    State(app): State<App>,
+    Path(member): Path<u64>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
     tell(&app, member, FromMember::Lead).await
 }
 
 /// Ends the membership of another member.
-pub(super) async fn remove(State(app): State<App>, Path(member): Path<u64>) -> ApiResult<Json<Value>> {
+pub(super) async fn remove(
+    State(app): State<App>,
+    Path(member): Path<u64>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
     tell(&app, member, FromMember::Remove).await
+}
+
+/// Replaces the members' secret. The old one ends only when every disk has the new one, so no member is locked out.
+pub(super) async fn rotate_secret(
+    State(app): State<App>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
+    let gate = gate_of(&app)?;
+    let _alone = gate.rotation.try_lock().map_err(|_| busy())?;
+    if let Some(silent) = gate.ask(FromMember::List).await?.iter().find(|view| !view.reached) {
+        let member = silent.member;
+        return Err(conflict(&format!(
+            "member {member} does not answer, and would be locked out: start or remove it"
+        )));
+    }
+    for step in [Amendment::AddSecret, Amendment::DropOldSecrets] {
+        gate.amend(step).await.ok_or_else(busy)?;
+        gate.amend(Amendment::Confirm).await.ok_or_else(busy)?;
+        gate.ask(FromMember::Written).await?;
+        gate.ask(FromMember::Everywhere).await?;
+    }
+    tracing::info!("the members have a new secret");
+    Ok(Json(json!({})))
+}
+
+fn gate_of(app: &App) -> ApiResult<&MemberGate> {
+    app.info.gate.as_ref().ok_or_else(|| conflict(&"this broker is no cluster, so it has no members"))
 }
 
 async fn tell(
@@ -159,11 +218,9 @@ async fn tell(
     member: u64,
     order: impl FnOnce(u64, Changed) -> FromMember,
 ) -> ApiResult<Json<Value>> {
-    let gate =
-        app.info.gate.as_ref().ok_or_else(|| conflict(&"this broker is no cluster, so it has no members"))?;
-    match gate.ask(|answer| order(member, answer)).await? {
+    match gate_of(app)?.ask(|answer| order(member, answer)).await? {
         Ok(member) => Ok(Json(json!({ "member": member }))),
-        Err(busy @ Unchanged::Busy) => Err(ApiError::unavailable(busy.to_string())),
+        Err(Unchanged::Busy) => Err(busy()),
         Err(refusal) => Err(conflict(&refusal)),
     }
 }
@@ -184,7 +241,7 @@ fn stranger() -> Response {
 
 /// What members ask each other. `sockets` leads to who serves clients, at a member that leads.
 pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSender<Upgraded>>) -> Router {
-    let routes = Router::new().route(LETTERS, get(letters));
+    let routes = Router::new().route(PACKETS, get(packets)).route(MESSAGES, post(messages));
     let routes = match sockets {
         Some(sockets) => {
             let relay = move |State(gate): State<MemberGate>, request| relay(gate, request, sockets.clone());
@@ -195,43 +252,70 @@ pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSen
     routes.with_state(gate)
 }
 
-/// A member sends letters from now on.
-async fn letters(State(gate): State<MemberGate>, request: Request) -> Response {
+/// The answer of a single broker to members that call it. It may have been one of them, and have lost its disk. Anybody can call,
+/// so this raises an alarm and stops nothing.
+pub(super) async fn no_member(State(app): State<App>, request: Request) -> Response {
+    if request.headers().contains_key(INFO) {
+        let (statistics, peer) = (&app.info.statistics, Origin::of(&request).peer.ip());
+        if statistics.table().called_as_member.replace((peer, statistics.now())).is_none() {
+            tracing::error!(%peer, "a cluster takes this single broker for its member: if it lost its disk, start it with --join and an empty folder");
+        }
+    }
+    conflict(
+        &"the broker at this address is no member of a cluster: start it with --join and an empty folder",
+    )
+    .into_response()
+}
+
+/// A member sends packets from now on.
+async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
     let from = text(&request, &MEMBER).and_then(|member| member.parse().ok());
-    let Some(from) = from.filter(|_| gate.knows(&request)) else {
+    let Some(from) = from.filter(|_| gate.knows(request.headers())) else {
         return stranger();
     };
-    let Ok(card) = serde_json::from_str::<Card>(text(&request, &CARD).unwrap_or_default()) else {
+    let Ok(info) = serde_json::from_str::<MemberInfo>(text(&request, &INFO).unwrap_or_default()) else {
         return conflict(&"the member does not say its version: install the same on all members")
             .into_response();
     };
-    if let Err(mismatch) = gate.post.card().check(&card) {
+    if let Err(mismatch) = gate.transport.info().check(&info) {
         return conflict(&mismatch).into_response();
     }
-    upgrade(request, move |connection| gate.post.came(from, card, connection))
+    upgrade(request, move |connection| gate.transport.came(from, info, connection))
+}
+
+/// The leader asks for messages that are damaged on its disk.
+async fn messages(State(gate): State<MemberGate>, request: Request) -> Response {
+    if !gate.knows(request.headers()) {
+        return stranger();
+    }
+    match Json::<Lacking>::from_request(request, &()).await {
+        Ok(Json(lacking)) => {
+            gate.ask(|answer| FromMember::Messages(lacking, answer)).await.map(Json).into_response()
+        }
+        Err(rejection) => rejection.into_response(),
+    }
 }
 
 /// A member passes a client on.
 async fn relay(gate: MemberGate, request: Request, sockets: mpsc::UnboundedSender<Upgraded>) -> Response {
-    let client = text(&request, &CLIENT).and_then(|client| client.parse::<SocketAddr>().ok());
-    let Some(client) = client.filter(|_| gate.knows(&request)) else {
+    if !gate.knows(request.headers()) {
         return stranger();
-    };
-    let certified = super::Certified::of(&request, Some(gate.secret()));
+    }
     let speaks = text(&request, &SPEAKS);
     let protocol =
         [Protocol::Mqtt, Protocol::Stomp].into_iter().find(|protocol| speaks == Some(protocol.as_str()));
     let protocol = protocol.unwrap_or(Protocol::Amqp);
     upgrade(request, move |connection| {
         // A broker that stops serves nobody.
-        let _ = sockets.send(Upgraded { protocol, relayed: Some(client), certified, ..connection });
+        let _ = sockets.send(Upgraded { protocol, relayed: true, ..connection });
     })
 }
 
 fn upgrade(mut request: Request, take: impl FnOnce(Upgraded) + Send + 'static) -> Response {
+    let origin = Origin::of(&request);
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
-        match upgraded.await.map(super::connections::into_socket) {
+        match upgraded.await.map(|upgraded| super::connections::into_socket(upgraded, origin)) {
             Ok(Some(connection)) => take(connection),
             Ok(None) => tracing::error!("a member's connection has no TCP socket"),
             Err(error) => tracing::debug!(%error, "a member left before it had its connection"),
@@ -241,10 +325,12 @@ fn upgrade(mut request: Request, take: impl FnOnce(Upgraded) + Send + 'static) -
     (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
 }
 
-/// Everything that the leader has: pieces, each behind a 0 and its length (4 bytes, little-endian); the last one behind a 1.
+/// Everything that the leader has.
 async fn state(State(gate): State<MemberGate>, request: Request) -> Response {
     let member = text(&request, &MEMBER).and_then(|member| member.parse::<u64>().ok());
-    let (Some(member), Some(reader)) = (member.filter(|_| gate.knows(&request)), gate.reader.clone()) else {
+    let (Some(member), Some(reader)) =
+        (member.filter(|_| gate.knows(request.headers())), gate.reader.clone())
+    else {
         return stranger();
     };
     let copy = match gate.ask(FromMember::Copy).await {
@@ -255,7 +341,7 @@ async fn state(State(gate): State<MemberGate>, request: Request) -> Response {
     let (pieces, mut sent) = mpsc::channel(PIECES);
     // Reads from the disk.
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = send_state(copy, &reader, member, &pieces) {
+        if let Err(error) = send_state(copy, (&reader, &gate), member, &pieces) {
             tracing::error!(member, %error, "the state can't be copied to a member");
             let _ = pieces.blocking_send(Err(error));
         }
@@ -263,27 +349,4 @@ async fn state(State(gate): State<MemberGate>, request: Request) -> Response {
     let body = Body::from_stream(futures_util::stream::poll_fn(move |context| sent.poll_recv(context)));
     let kind = (header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     ([kind], body).into_response()
-}
-
-type Piece = Result<Bytes, StateError>;
-
-fn send_state(
-    mut copy: StateCopy,
-    reader: &Reader,
-    member: u64,
-    to: &mpsc::Sender<Piece>,
-) -> Result<(), StateError> {
-    let send = |kind: u8, piece: &[u8]| {
-        let length = u32::try_from(piece.len()).unwrap_or(u32::MAX).to_le_bytes();
-        let framed: Vec<u8> = [kind].iter().chain(&length).chain(piece).copied().collect();
-        to.blocking_send(Ok(framed.into())).is_ok()
-    };
-    while let Some(pieces) = copy.next(reader)? {
-        if !pieces.iter().all(|piece| send(0, piece)) {
-            // The member has gone; it will ask again.
-            return Ok(());
-        }
-    }
-    send(1, &copy.end(member));
-    Ok(())
 }

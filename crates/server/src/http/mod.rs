@@ -10,7 +10,6 @@ mod backups;
 mod body;
 mod busy;
 mod causes;
-mod certified;
 mod clients;
 mod configuration;
 mod connections;
@@ -31,6 +30,7 @@ mod members;
 mod metrics;
 mod named_objects;
 mod network;
+mod origin;
 mod overview;
 mod paging;
 mod preview;
@@ -52,12 +52,12 @@ mod users;
 
 pub use answers::Answers;
 pub use backups::Backups;
-pub(crate) use certified::Certified;
-pub(crate) use connections::{Limits, Places};
+pub(crate) use connections::{Limits, Places, Visitor};
 pub use handle::{AdminCall, AdminError, AdminHandle, ReloadCall};
 pub(crate) use invitations::Reach;
 pub(crate) use members::{Founder, Joined, Joining, MemberGate, member_routes};
 pub use metrics::{Metric, metric_list};
+pub(crate) use origin::Origin;
 pub(crate) use remote::answer_remote;
 pub use routes::{Path, paths};
 pub(crate) use streams::compare_streams;
@@ -115,11 +115,6 @@ pub struct ServerInfo {
 }
 
 impl ServerInfo {
-    /// The name in the certificate of a request's client.
-    fn certified(&self, request: &axum::extract::Request) -> Option<String> {
-        Certified::of(request, self.gate.as_ref().map(MemberGate::secret))
-    }
-
     /// A broker that starts now and lets everybody in who can connect.
     #[must_use]
     pub fn new(name: String) -> Self {
@@ -159,7 +154,13 @@ pub fn router(handle: AdminHandle, info: ServerInfo) -> Router {
         .with_state(app.clone())
         .merge(routes::router(&app))
         .layer(from_fn_with_state(app.clone(), guard::guard));
-    let open = Router::new()
+    let single = app
+        .info
+        .gate
+        .is_none()
+        .then(|| Router::new().route(crate::cluster::PACKETS, get(members::no_member)));
+    let open = single
+        .unwrap_or_default()
         .route("/healthz", get(status::healthz))
         .route("/readyz", get(status::readyz))
         .route("/api/v1/session", post(session::log_in))

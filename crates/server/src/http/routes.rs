@@ -302,11 +302,12 @@ fn of_users() -> [Route; 7] {
     ]
 }
 
-fn of_members() -> [Route; 4] {
+fn of_members() -> [Route; 5] {
     let removes = "Remove member {member} from the cluster";
     [
         look("/members", "The machines of this cluster", get(members::list)),
         change("POST", "/members", "Let another machine join", post(members::join)),
+        change("POST", "/members/secret", "Give the members a new secret", post(members::rotate_secret)),
         change("DELETE", "/members/{member}", removes, delete(members::remove)),
         change("POST", "/members/{member}/lead", "Let member {member} lead the cluster", post(members::lead)),
     ]

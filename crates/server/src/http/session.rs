@@ -5,9 +5,9 @@
 
 use super::App;
 use super::body::{JsonBody, NoParams, Params};
-use super::connections::Visitor;
 use super::errors::{ApiError, ApiResult};
 use super::guard::{foreign_page, is_foreign};
+use super::origin::Origin;
 use crate::login::{Caller, Via};
 use crate::passwords::Password;
 use axum::extract::{FromRequest, Request, State};
@@ -17,7 +17,6 @@ use axum::{Extension, Json};
 use postroad_config::Protocol;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -119,7 +118,7 @@ async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
     if is_foreign(request.headers()) {
         return Err(foreign_page(&request));
     }
-    let visitor = request.extensions().get::<Visitor>().cloned();
+    let via = Via { protocol: Protocol::Http, peer: Origin::of(&request).peer };
     let name = cookie_name(request.headers());
     // The page's own address says whether the browser uses TLS, also behind a proxy.
     let origin = request.headers().get(header::ORIGIN);
@@ -131,8 +130,6 @@ async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
         _ => Err(ApiError::bad_value("session", key, format!("a login needs '{key}', a text"))),
     };
     let (user, password) = (text("user")?, text("password")?);
-    let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-    let via = Via { protocol: Protocol::Http, peer: visitor.map_or(nowhere, |visitor| visitor.peer()) };
     let kept = app.info.logins.password_of(&user);
     let caller = app.info.logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?;
     let token = app.info.sessions.begin(caller, kept);

@@ -68,14 +68,15 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
         return answer;
     };
     let accept = derive_accept_key(key.as_bytes());
+    let mut origin = super::Origin::of(&request);
     // A browser shows its certificate whichever page asks.
-    let certified = gate.info.certified(&request).filter(|_| !is_foreign(request.headers()));
+    origin.certified.take_if(|_| is_foreign(request.headers()));
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
-        match upgraded.await.map(super::connections::into_socket) {
+        match upgraded.await.map(|upgraded| super::connections::into_socket(upgraded, origin)) {
             // A broker that stops serves nobody.
             Ok(Some(upgraded)) => {
-                drop(gate.sockets.send(Upgraded { protocol, certified, ..upgraded }));
+                drop(gate.sockets.send(Upgraded { protocol, ..upgraded }));
             }
             Ok(None) => tracing::error!("a WebSocket has no TCP socket"),
             Err(error) => tracing::debug!(%error, "a client left before it had its WebSocket"),

@@ -7,11 +7,14 @@ use postroad_api::{Alarm, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 12] = [
+pub(crate) const CODES: [&str; 15] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
     "MEMBER_SILENT",
+    "MEMBER_DAMAGED",
+    "MEMBER_EXPECTED",
+    "MEMBER_FILE_DIFFERS",
     "BROKER_SILENT",
     "LINK_CUT",
     "LINK_WARNED",
@@ -47,6 +50,8 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     let now = table.at();
     alarms.extend(of_certificates(&table.certificates, now));
     alarms.extend(table.members.iter().filter_map(|member| silent(member, now)));
+    alarms.extend(table.members.iter().flat_map(|member| of_leader(member, now)));
+    alarms.extend(table.called_as_member.and_then(|call| expected(call, now)));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(warned));
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
@@ -114,6 +119,38 @@ fn silent(view: &crate::cluster::MemberView, now: WallMs) -> Option<Alarm> {
         what: format!("Member {} at {} does not answer", view.member, view.address),
         why: "The cluster has one copy less. Start that machine, or replace it; its log and the leader's say more.".to_owned(),
         since: now.saturating_sub(view.silent_ms),
+        ..Alarm::default()
+    })
+}
+
+fn of_leader(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<Item = Alarm> {
+    let member = view.member;
+    let alarm = Alarm { noun: "member".into(), object: member.to_string(), since: now, ..Alarm::default() };
+    let damaged = view.concerns.damage.as_ref().map(|damage| Alarm {
+        code: "MEMBER_DAMAGED".into(),
+        severity: Severity::Bad,
+        what: format!("The disk of member {member} is damaged"),
+        why: format!("Messages are read at other members. Let it join with an empty folder. {damage}."),
+        ..alarm.clone()
+    });
+    let differs = view.concerns.file_differs.as_ref().filter(|all| !all.is_empty()).map(|all| Alarm {
+        code: "MEMBER_FILE_DIFFERS".into(),
+        severity: Severity::Warn,
+        what: format!("The file of member {member} differs from the cluster in {}", all.join(", ")),
+        why: "The cluster's settings count. 'postroad config reload' replaces them by the file's.".to_owned(),
+        ..alarm
+    });
+    damaged.into_iter().chain(differs)
+}
+
+fn expected((peer, at): (std::net::IpAddr, WallMs), now: WallMs) -> Option<Alarm> {
+    (now.saturating_sub(at) < PATIENCE).then(|| Alarm {
+        code: "MEMBER_EXPECTED".into(),
+        severity: Severity::Bad,
+        noun: "broker".into(),
+        what: format!("The cluster of {peer} calls this single broker as a member"),
+        why: "Messages sent here don't reach the cluster. Move them, then start with --join and an empty folder.".to_owned(),
+        since: at,
         ..Alarm::default()
     })
 }

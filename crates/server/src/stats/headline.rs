@@ -18,6 +18,8 @@ type Sentence = fn((usize, u64), Situation<'_>) -> String;
 const SENTENCES: &[(&str, Sentence)] = &[
     ("DISK_FULL", |_, _| "The disk is full: publishers are refused.".to_owned()),
     ("MEMBER_SILENT", |(count, _), _| counted(count, "member does", "members do", "not answer.")),
+    ("MEMBER_EXPECTED", |_, _| "A cluster takes this broker for its member.".to_owned()),
+    ("MEMBER_DAMAGED", |_, _| "The disk of a member is damaged.".to_owned()),
     ("BROKER_SILENT", |(count, _), _| counted(count, "broker does", "brokers do", "not answer.")),
     ("LINK_CUT", |(count, _), situation| {
         let way = if situation.other_way { "cut; queues take another way." } else { "cut." };
@@ -32,6 +34,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("CERTIFICATE_UNUSABLE", |(count, _), _| {
         counted(count, "new certificate", "new certificates", "can't be used.")
     }),
+    ("MEMBER_FILE_DIFFERS", |_, _| "The leader's file differs from the cluster's settings.".to_owned()),
     ("CLIENT_STUCK", |(count, _), _| counted(count, "client stands", "clients stand", "still.")),
     ("MESSAGES_REFUSED", |(count, _), _| counted(count, "store refuses", "stores refuse", "messages.")),
     ("LINK_WARNED", |(count, _), _| counted(count, "link has", "links have", "a warning.")),

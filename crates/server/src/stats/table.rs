@@ -103,6 +103,8 @@ impl LinkLine {
 pub(crate) struct Table {
     /// The members, if this broker is a cluster.
     pub(super) members: Vec<crate::cluster::MemberView>,
+    /// The latest call of a cluster at this single broker: from where, and when.
+    pub(crate) called_as_member: Option<(std::net::IpAddr, WallMs)>,
     at: WallMs,
     status: Option<StatusView>,
     /// By kind, as whether it is a queue, and name.

@@ -56,7 +56,7 @@ impl Broker {
         }
     }
 
-    /// Does what follows of letters and ticks.
+    /// Does what follows of packets and ticks.
     pub(crate) fn attend(&mut self) -> Result<(), DurableError> {
         self.engine.attend()?;
         self.pass_on();

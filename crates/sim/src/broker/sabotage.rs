@@ -20,6 +20,8 @@ pub enum Sabotage {
     OldLineKept,
     /// A flow reserves a block of numbers, and takes them all for given after a start.
     NumbersInBlocks,
+    /// One of several equal routes counts as longer.
+    NeglectedRoute,
     /// What a commit takes from queues is recorded a step after what it puts there.
     SplitCommit,
     /// The position of a shared object is recorded without the event that it passed.

@@ -34,7 +34,7 @@ pub(crate) fn found(world: &mut World) -> Result<(), Violation> {
         now: 0,
         machines,
         homes: [(1, 0)].into(),
-        letters: Vec::new(),
+        packets: Vec::new(),
         serving: 0,
         term: (Term::default(), world.written.len() as u64),
         inherited: BTreeMap::new(),

@@ -5,12 +5,16 @@ use super::{Cluster, MACHINES, failover, same};
 use crate::broker::{Broker, Sabotage};
 use crate::check::Violation;
 use crate::world::World;
-use postroad_cluster::{Group, Letter, MemberId, Saved};
+use postroad_cluster::{Group, MemberId, Packet, Saved};
 use postroad_journal::{Disk, MemDisk, MemFault};
 
 /// Something goes wrong now, or soon.
 pub(crate) fn strike(world: &mut World) -> Result<(), Violation> {
     let Some(cluster) = &mut world.cluster else { return Ok(()) };
+    if let Some(broker) = world.broker.as_mut().filter(|_| cluster.now.is_multiple_of(4)) {
+        // The fault meets a change of the settings, unless another change is under way.
+        let _ = broker.member().0.amend(cluster.now.to_string());
+    }
     let follower = (cluster.serving + 1 + cluster.random.index(MACHINES - 1)) % MACHINES;
     if let Some(doomed) = cluster.doomed.take().filter(|doomed| *doomed != cluster.serving) {
         cluster.machines[doomed].die(&mut cluster.random);
@@ -136,7 +140,7 @@ fn restore(world: &mut World) -> Result<(), Violation> {
 pub(crate) fn end_all(world: &mut World) -> Result<(), Violation> {
     let Some(cluster) = &mut world.cluster else { return Ok(()) };
     cluster.calm = true;
-    cluster.letters.clear();
+    cluster.packets.clear();
     for machine in &mut cluster.machines {
         (machine.until, machine.priority) = (Until::default(), 0);
     }
@@ -170,11 +174,11 @@ pub(super) fn phantom(leader: &Broker, sabotage: Sabotage) -> Option<Group> {
     Some(Group::new(other, 0, Saved { at, members, vote, safe: at.index, before: at, entries: Vec::new() }))
 }
 
-pub(super) fn answer_without_disk(phantom: &mut Group, from: MemberId, letter: &Letter) -> Vec<Letter> {
-    if phantom.receive(0, from, &letter.bytes).is_ok() {
+pub(super) fn answer_without_disk(phantom: &mut Group, from: MemberId, packet: &Packet) -> Vec<Packet> {
+    if phantom.receive(0, from, &packet.bytes).is_ok() {
         while let Some(work) = phantom.work() {
             phantom.written(work.number);
         }
     }
-    phantom.take_letters()
+    phantom.take_packets()
 }

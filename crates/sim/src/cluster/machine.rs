@@ -3,7 +3,7 @@
 use crate::broker::{Broker, Config, Sabotage};
 use crate::check::Violation;
 use crate::random::Random;
-use postroad_cluster::{Fault, Group, Letter, MemberId, TICK_MS, Vote};
+use postroad_cluster::{Fault, Group, MemberId, Packet, TICK_MS, Vote};
 use postroad_durable::member::{StateCopy, StateError, StateWriter};
 use postroad_durable::{DurableError, OpenError, OpenedFollower};
 use postroad_journal::{Error, MemDisk, Reader, Work};
@@ -30,9 +30,9 @@ pub(super) struct Until {
     /// Its disk syncs nothing.
     pub(super) slow: u64,
     pub(super) full: u64,
-    /// It runs a version with other letters.
+    /// It runs a version with other packets.
     pub(super) foreign: u64,
-    /// Its letters to each machine are lost.
+    /// Its packets to each machine are lost.
     pub(super) cut: [u64; super::MACHINES],
 }
 
@@ -105,13 +105,13 @@ impl Machine {
         }
     }
 
-    /// One turn of the process; the letters that it sends.
+    /// One turn of the process; the packets that it sends.
     pub(super) fn turn(
         &mut self,
         now: u64,
         syncs: bool,
         sabotage: Sabotage,
-    ) -> Result<Vec<Letter>, DurableError> {
+    ) -> Result<Vec<Packet>, DurableError> {
         let now = self.clock(now);
         let ticks = now >= self.next_tick;
         if ticks {
@@ -123,7 +123,7 @@ impl Machine {
                     opened.follower.tick(now);
                 }
                 follow(opened, syncs, sabotage)?;
-                Ok(opened.follower.take_letters())
+                Ok(opened.follower.take_packets())
             }
             Role::Leads(broker) => {
                 if ticks {
@@ -133,7 +133,7 @@ impl Machine {
                     broker.disk_idle()?;
                 }
                 broker.attend()?;
-                Ok(broker.member().0.take_letters())
+                Ok(broker.member().0.take_packets())
             }
             _ => Ok(Vec::new()),
         }
@@ -149,8 +149,12 @@ impl Machine {
     ) -> Result<(), StateError> {
         let setup = config.setup(self.member);
         let mut writer = StateWriter::open(Arc::new(self.disk.clone()), setup.journal, setup.seed, vote)?;
-        while let Some(pieces) = copy.next(from)? {
-            pieces.iter().try_for_each(|piece| writer.write(piece))?;
+        let read = |wanted: &[_]| {
+            let loaded = postroad_durable::read_messages(from, wanted);
+            loaded.iter().all(|read| read.bytes.is_ok()).then_some(loaded)
+        };
+        while let Some(piece) = copy.next(read)? {
+            writer.write(&piece)?;
         }
         writer.finish(&copy.end(self.member)).map(drop)
     }

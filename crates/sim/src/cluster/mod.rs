@@ -6,7 +6,7 @@
 //! - **same**: members at the same entry have the same state, and followers forget the messages that are gone;
 //! - **back**: when the faults are over, one member leads and all others follow.
 //!
-//! This file moves time and letters. `machine` is one process with its disk, `failover` connects them with the world, `faults` is what
+//! This file moves time and packets. `machine` is one process with its disk, `failover` connects them with the world, `faults` is what
 //! goes wrong, `same` compares the members.
 
 pub(crate) mod failover;
@@ -18,13 +18,13 @@ use crate::broker::{Config, Sabotage, Term};
 use crate::check::Violation;
 use crate::random::Random;
 use machine::{Machine, Role};
-use postroad_cluster::{Fault, Group, Letter, MemberId, Position, TICK_MS, Vote};
+use postroad_cluster::{Fault, Group, MemberId, Packet, Position, TICK_MS, Vote};
 use postroad_durable::DurableError;
 use std::collections::BTreeMap;
 
 const MACHINES: usize = 3;
 
-/// A letter on its way.
+/// A packet on its way.
 #[derive(Debug)]
 struct Sent {
     due: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Cluster {
     machines: [Machine; MACHINES],
     /// The machine of each member that there ever was.
     homes: BTreeMap<MemberId, usize>,
-    letters: Vec<Sent>,
+    packets: Vec<Sent>,
     /// The machine whose broker is the world's.
     serving: usize,
     /// That broker's term, and the steps of all before it.
@@ -53,7 +53,7 @@ pub(crate) struct Cluster {
     inherited: BTreeMap<u64, Position>,
     /// The next fault is the death of the leader and of this machine.
     doomed: Option<usize>,
-    /// No letter is lost.
+    /// No packet is lost.
     calm: bool,
     /// All three have voted since a disk was last lost, so one more may be.
     is_whole: bool,
@@ -95,7 +95,7 @@ impl Cluster {
 
     fn deliver(&mut self, at: usize) -> Result<(), Violation> {
         let (now, machine) = (self.now, &mut self.machines[at]);
-        for Sent { from, bytes, .. } in self.letters.extract_if(.., |sent| sent.to == at && sent.due <= now) {
+        for Sent { from, bytes, .. } in self.packets.extract_if(.., |sent| sent.to == at && sent.due <= now) {
             let Some((end, vote)) = machine.group().map(|group| (group.end(), group.vote())) else {
                 continue;
             };
@@ -122,7 +122,7 @@ impl Cluster {
         let machine = &mut self.machines[at];
         let syncs = self.now >= machine.until.slow && self.random.one_in(2);
         match machine.turn(self.now, syncs, self.config.sabotage) {
-            Ok(letters) => letters.into_iter().for_each(|letter| self.send(at, &letter)),
+            Ok(packets) => packets.into_iter().for_each(|packet| self.send(at, &packet)),
             Err(error @ (DurableError::Deposed | DurableError::Journal(_))) => {
                 self.notes.push(format!("member {} ends: {error}", machine.member));
                 machine.die(&mut self.random);
@@ -132,26 +132,26 @@ impl Cluster {
         Ok(())
     }
 
-    fn send(&mut self, at: usize, letter: &Letter) {
+    fn send(&mut self, at: usize, packet: &Packet) {
         let (now, from) = (self.now, self.machines[at].member);
         if let Some(phantom) =
-            self.phantom.as_mut().filter(|phantom| phantom.me() == letter.to && at == self.serving)
+            self.phantom.as_mut().filter(|phantom| phantom.me() == packet.to && at == self.serving)
         {
-            let answers = faults::answer_without_disk(phantom, from, letter).into_iter();
+            let answers = faults::answer_without_disk(phantom, from, packet).into_iter();
             let sent =
-                |answer: Letter| Sent { due: now, from: letter.to, to: at, bytes: answer.bytes.to_vec() };
+                |answer: Packet| Sent { due: now, from: packet.to, to: at, bytes: answer.bytes.to_vec() };
             let is_cut = self.machines[at].until.cut.iter().all(|until| now < *until);
-            self.letters.extend(answers.filter(|_| is_cut).map(sent));
+            self.packets.extend(answers.filter(|_| is_cut).map(sent));
         }
-        let Some(&to) = self.homes.get(&letter.to) else { return };
+        let Some(&to) = self.homes.get(&packet.to) else { return };
         if now < self.machines[at].until.cut[to] || (!self.calm && self.random.one_in(40)) {
             return;
         }
-        let mut bytes = letter.bytes.to_vec();
+        let mut bytes = packet.bytes.to_vec();
         bytes[0] +=
             u8::from((now < self.machines[at].until.foreign) != (now < self.machines[to].until.foreign));
         let most = if !self.calm && self.random.one_in(50) { 3_000 } else { 10 };
-        self.letters.push(Sent { due: now + self.random.below(most), from, to, bytes });
+        self.packets.push(Sent { due: now + self.random.below(most), from, to, bytes });
     }
 
     /// The leader admits a machine, and gives it the state.

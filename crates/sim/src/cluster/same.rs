@@ -17,6 +17,12 @@ pub(crate) fn check(world: &mut World) -> Result<(), Violation> {
     for _ in 0..PATIENCE {
         stir(world)?;
         let Some((leader, followers)) = level(world) else { continue };
+        if followers
+            .windows(2)
+            .any(|two| two[0].follower.identity().settings != two[1].follower.identity().settings)
+        {
+            return Err(Violation::new("same", "two members have different settings"));
+        }
         followers.into_iter().try_for_each(|follower| compare(world, leader, follower))?;
         if let Some(cluster) = &mut world.cluster {
             cluster.is_whole = true;

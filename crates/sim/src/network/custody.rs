@@ -55,6 +55,11 @@ impl Account {
         }
     }
 
+    /// The number of messages that were ever stored here.
+    pub(super) fn arrivals(&self) -> u64 {
+        self.arrived.len() as u64
+    }
+
     fn add(&mut self, payload: Vec<u8>) -> Result<Vec<Record>, Violation> {
         let records = postroad_record::decode_step(&payload);
         self.written.push(payload);
@@ -156,11 +161,12 @@ impl Account {
 
 /// Checks a step of one broker, and enters it in its account. After a restore the neighbours' records no longer agree.
 pub(super) fn check_step(network: &mut Network, at: usize, payload: Vec<u8>) -> Result<(), Violation> {
+    let is_row = network.names != super::shares::NAMES;
     let Network { accounts, messages, restores, .. } = network;
     for record in accounts[at].add(payload)? {
         let own = &accounts[at];
         own.check(&record)?;
-        if restores.is_empty() {
+        if is_row && restores.is_empty() {
             accounts[..at].last().map_or(Ok(()), |sender| own.check_taken(&record, sender))?;
             accounts.get(at + 1).map_or(Ok(()), |receiver| own.check_given(&record, receiver))?;
         }

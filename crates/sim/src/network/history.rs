@@ -39,37 +39,37 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
     count(network)
 }
 
+pub(super) fn queue(name: &str) -> Request {
+    Request::PutQueue { name: name.into(), settings: QueueSettings::default(), force: false }
+}
+
+pub(super) fn link(to: &str, cost: u16) -> Request {
+    let backoff = Backoff { first: 50, max: 400, ..Backoff::default() };
+    let address = vec![format!("amqp://{to}")];
+    let settings = LinkSettings { to: to.into(), address, backoff, cost, ..LinkSettings::default() };
+    Request::PutDefinition { name: to.into(), definition: Definition::Link(Box::new(settings)) }
+}
+
 fn define(network: &mut Network) -> Result<(), Violation> {
-    let queue = |name: &str| Request::PutQueue {
-        name: name.into(),
-        settings: QueueSettings::default(),
-        force: false,
-    };
-    let link = |to: &str| {
-        let backoff = Backoff { first: 50, max: 400, ..Backoff::default() };
-        let address = vec![format!("amqp://{to}")];
-        let settings = LinkSettings { to: to.into(), address, backoff, ..LinkSettings::default() };
-        Request::PutDefinition { name: to.into(), definition: Definition::Link(Box::new(settings)) }
-    };
     let join =
         JoinSettings { source: "news".into(), destination: "news@B".into(), ..JoinSettings::default() };
     let (names, last) = (network.names, network.nodes.len() - 1);
     if last > 1 {
         // Who knows no way to a broker can't make a join to it.
         for (node, next) in network.nodes.iter_mut().zip(&names[1..]) {
-            node.push(Input::Admin(Box::new(link(next))));
+            node.push(Input::Admin(Box::new(link(next, 1))));
         }
         settle(network)?;
     }
     let first = vec![
-        link(names[1]),
+        link(names[1], 1),
         queue("jobs"),
         Request::PutChannel { name: "news".into(), settings: ChannelSettings::default() },
         Request::CreateJoin { name: None, settings: join },
     ];
     let mut second: Vec<Request> = WAYS.iter().map(|(_, name)| queue(name)).collect();
     if network.random.one_in(3) {
-        second.push(link(names[last - 1]));
+        second.push(link(names[last - 1], 1));
     }
     for (node, requests) in [(0, first), (last, second)] {
         requests.into_iter().for_each(|request| network.nodes[node].push(Input::Admin(Box::new(request))));
@@ -139,7 +139,7 @@ fn operate(network: &mut Network) {
     }
 }
 
-fn connect(network: &mut Network, at: usize) {
+pub(super) fn connect(network: &mut Network, at: usize) {
     let node = &mut network.nodes[at];
     if node.broker.is_some() {
         let (conn, mono) = (node.conns.take(), network.now.mono);
@@ -150,7 +150,7 @@ fn connect(network: &mut Network, at: usize) {
 }
 
 /// Attaches a receiver for each queue, without credit.
-fn read_all(client: &mut Client) {
+pub(super) fn read_all(client: &mut Client) {
     for (_, queue) in WAYS {
         let place = Place::Queue(queue.to_owned());
         let (presettled, second, from_oldest, no_local) = (false, false, false, false);
@@ -199,7 +199,7 @@ fn strike(network: &mut Network, at: usize) -> Result<(), Violation> {
 }
 
 /// Lets everything happen that can happen at this moment.
-fn settle(network: &mut Network) -> Result<(), Violation> {
+pub(super) fn settle(network: &mut Network) -> Result<(), Violation> {
     let mut quiet = 0;
     for _ in 0..ROUNDS {
         let mut moved = false;
@@ -241,7 +241,12 @@ fn heal(network: &mut Network) -> Result<(), Violation> {
         (0..WAYS.len()).for_each(|way| client.credit(way, 1_000_000, false));
     }
     // A call that is never answered is given up after 10 seconds.
-    for _ in 0..60 {
+    wait(network, 60)
+}
+
+/// Lets time pass in peace.
+pub(super) fn wait(network: &mut Network, half_seconds: u32) -> Result<(), Violation> {
+    for _ in 0..half_seconds {
         network.now.mono += 500;
         network.now.wall += 500;
         settle(network)?;

@@ -3,12 +3,14 @@
 //!
 //! `node` is a broker with its disk, `wire` a connection between two; `history` is what happens and what must come of it;
 //! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
+//! `shares` is another network, with equal ways.
 
 mod copies;
 mod custody;
 mod history;
 pub(crate) mod node;
 mod sabotage;
+mod shares;
 mod wire;
 
 use crate::broker::Input;
@@ -74,13 +76,24 @@ struct Network {
 /// Runs a plan. A run that breaks a promise is run again with a trace.
 #[must_use]
 pub fn run(plan: &Plan) -> Outcome {
-    let outcome = attempt(plan, 0);
-    if outcome.violation.is_none() { outcome } else { attempt(plan, plan.trace) }
+    run_on(plan, names(plan.brokers), history::play)
 }
 
-fn attempt(plan: &Plan, trace_lines: usize) -> Outcome {
+/// The same for five brokers with three equal ways.
+#[must_use]
+pub fn run_shares(plan: &Plan) -> Outcome {
+    run_on(plan, shares::NAMES, shares::play)
+}
+
+type Play = fn(&mut Network, &Plan) -> Result<(), Violation>;
+
+fn run_on(plan: &Plan, names: &'static [&'static str], play: Play) -> Outcome {
+    let outcome = attempt(plan, names, play, 0);
+    if outcome.violation.is_none() { outcome } else { attempt(plan, names, play, plan.trace) }
+}
+
+fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines: usize) -> Outcome {
     let mut random = Random::new(plan.seed);
-    let names = names(plan.brokers);
     let nodes: Vec<Node> = names.iter().map(|name| Node::new(name, plan.sabotage, &mut random)).collect();
     let seats = names.iter().map(|_| Seat::default()).collect();
     let mut network = Network {
@@ -102,7 +115,7 @@ fn attempt(plan: &Plan, trace_lines: usize) -> Outcome {
         trace: VecDeque::new(),
         trace_lines,
     };
-    let result = caught(|| history::play(&mut network, plan));
+    let result = caught(|| play(&mut network, plan));
     let violation = result.err().map(|violation| (violation, network.trace.iter().cloned().collect()));
     Outcome { tally: network.tally, digest: network.digest, violation }
 }

@@ -1,14 +1,17 @@
 //! Work of a leader's engine loop for the other members.
 
 use crate::clock::Clock;
-use crate::cluster::post::Post;
+use crate::cluster::damage::{Lacking, Spares};
+use crate::cluster::transport::Transport;
+use crate::cluster::{Amendment, Common};
 use crate::engine_loop::{EffectSender, EngineLoopError};
 use bytes::Bytes;
-use postroad_cluster::{Fault, Group, MemberId, Progress, TICK_MS, Unchanged};
+use postroad_cluster::{Fault, Group, MemberId, Position, Progress, TICK_MS, Unchanged};
 use postroad_durable::DurableEngine;
 use postroad_durable::member::StateCopy;
+use postroad_engine::Wanted;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -18,11 +21,11 @@ const HAND_OVER_MS: u64 = 1_000;
 /// Requests of another member, or of an operator of the cluster.
 #[derive(Debug)]
 pub(crate) enum FromMember {
-    /// A letter for the group.
-    Letter {
+    /// A packet for the group.
+    Packet {
         /// The sender.
         from: MemberId,
-        /// The letter.
+        /// The packet.
         bytes: Bytes,
     },
     /// Somebody wants to join who is reached at this URL.
@@ -33,6 +36,18 @@ pub(crate) enum FromMember {
     Remove(MemberId, Changed),
     /// A member needs the whole state.
     Copy(oneshot::Sender<StateCopy>),
+    /// Change what the members have in common. The answer comes when a majority has the change.
+    Amend(Amendment, oneshot::Sender<()>),
+    /// Answer when this disk has everything that is safe now.
+    Written(oneshot::Sender<()>),
+    /// The same for the disks of all other members.
+    Everywhere(oneshot::Sender<()>),
+    /// A message can't be read here, for this reason. The answer is the last entry, and the members that can be asked.
+    Damaged(Wanted, String, oneshot::Sender<(Position, Vec<String>)>),
+    /// The leader asks a follower for messages.
+    Messages(Lacking, oneshot::Sender<Spares>),
+    /// This member's file differs from the cluster's settings in these.
+    FileDiffers(Vec<String>),
     /// List the members.
     List(oneshot::Sender<Vec<MemberView>>),
 }
@@ -58,10 +73,22 @@ pub(crate) struct MemberView {
     disk_full: bool,
     priority: Option<u8>,
     version: Option<String>,
+    /// Known of the leader only.
+    #[serde(flatten)]
+    pub(crate) concerns: Concerns,
+}
+
+/// The leader's findings about itself.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Concerns {
+    /// The first damage on its disk.
+    pub(crate) damage: Option<String>,
+    /// The settings in which its file differs from the cluster's.
+    pub(crate) file_differs: Option<Vec<String>>,
 }
 
 /// The members as their leader sees them.
-pub(crate) fn views(group: &Group, post: &Post) -> Vec<MemberView> {
+pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
     let (followers, members) = (group.followers(), group.members());
     let view = |(&member, address): (&MemberId, &String)| {
         let is_own = member == group.me();
@@ -76,18 +103,29 @@ pub(crate) fn views(group: &Group, post: &Post) -> Vec<MemberView> {
             _ => "copy",
         };
         let (behind, disk_full) = (group.last().saturating_sub(has), reached && priority.is_none());
-        let card = if is_own { Some(post.card().clone()) } else { post.card_of(member) };
-        let (address, version) = (address.clone(), card.map(|card| card.version));
-        MemberView { member, address, role, reached, silent_ms, behind, disk_full, priority, version }
+        let info = if is_own { Some(transport.info().clone()) } else { transport.info_of(member) };
+        let (address, version) = (address.clone(), info.map(|info| info.version));
+        MemberView {
+            member,
+            address,
+            role,
+            reached,
+            silent_ms,
+            behind,
+            disk_full,
+            priority,
+            version,
+            concerns: Concerns::default(),
+        }
     };
     members.addresses.iter().map(view).collect()
 }
 
 /// The other members, at the loop of the one that leads.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct LeaderTasks {
     inbox: mpsc::UnboundedReceiver<FromMember>,
-    post: Post,
+    transport: Transport,
     next_tick: u64,
     /// Copies of the state that wait until all that they hold is safe.
     copies: Vec<(StateCopy, oneshot::Sender<StateCopy>)>,
@@ -96,26 +134,38 @@ pub(crate) struct Part {
     successor: Option<(MemberId, Changed)>,
     /// The same for a member that joins or leaves.
     changing: Option<(MemberId, Changed)>,
+    amendments: VecDeque<(Amendment, oneshot::Sender<()>)>,
+    /// The result of the amendment that is under way.
+    amending: Option<(Common, oneshot::Sender<()>)>,
+    /// Requests that wait until this disk has an entry, and until all others have one.
+    written: Vec<(u64, oneshot::Sender<()>)>,
+    everywhere: Vec<(u64, oneshot::Sender<()>)>,
+    concerns: Concerns,
 }
 
-impl Part {
-    /// Letters come from `inbox` and go to `post`.
-    pub(crate) const fn new(inbox: mpsc::UnboundedReceiver<FromMember>, post: Post) -> Self {
+impl LeaderTasks {
+    /// Packets come from `inbox` and go to `transport`.
+    pub(crate) fn new(inbox: mpsc::UnboundedReceiver<FromMember>, transport: Transport) -> Self {
         Self {
             inbox,
-            post,
+            transport,
             next_tick: 0,
             copies: Vec::new(),
             known: BTreeMap::new(),
             successor: None,
             changing: None,
+            amendments: VecDeque::new(),
+            amending: None,
+            written: Vec::new(),
+            everywhere: Vec::new(),
+            concerns: Concerns::default(),
         }
     }
 
     /// The next thing that another member wants; never, if there is none.
-    pub(crate) async fn next(part: &mut Option<Self>) -> FromMember {
-        if let Some(part) = part
-            && let Some(message) = part.inbox.recv().await
+    pub(crate) async fn next(leader: &mut Option<Self>) -> FromMember {
+        if let Some(leader) = leader
+            && let Some(message) = leader.inbox.recv().await
         {
             return message;
         }
@@ -146,11 +196,12 @@ impl Part {
         clock: Clock,
         message: FromMember,
     ) -> Result<(), EngineLoopError> {
+        let safe = engine.group().map_or(0, Group::safe);
         match message {
-            FromMember::Letter { from, bytes } => match engine.receive(clock.mono(), from, &bytes) {
+            FromMember::Packet { from, bytes } => match engine.receive(clock.mono(), from, &bytes) {
                 Ok(()) => {}
                 Err(error @ (Fault::Misbehaved(..) | Fault::Version(..))) => {
-                    tracing::warn!(from, %error, "a letter is ignored");
+                    tracing::warn!(from, %error, "a packet is ignored");
                 }
                 Err(fault) => return Err(EngineLoopError::Member(fault)),
             },
@@ -168,10 +219,71 @@ impl Part {
                 self.copies.extend(engine.copy_state().map(|copy| (copy, answer)));
             }
             FromMember::List(answer) => {
-                drop(answer.send(engine.group().map(|group| views(group, &self.post)).unwrap_or_default()));
+                let mut views = engine.group().map(|group| views(group, &self.transport)).unwrap_or_default();
+                if let Some(own) = views.iter_mut().find(|view| view.role == "leader") {
+                    own.concerns = self.concerns.clone();
+                }
+                drop(answer.send(views));
             }
+            FromMember::Amend(amendment, answer) => {
+                if matches!(amendment, Amendment::Settings(_)) {
+                    self.concerns.file_differs = Some(Vec::new());
+                }
+                self.amendments.push_back((amendment, answer));
+            }
+            // A reload may have been faster than the comparison.
+            FromMember::FileDiffers(settings) => drop(self.concerns.file_differs.get_or_insert(settings)),
+            FromMember::Written(answer) => self.written.push((safe, answer)),
+            FromMember::Everywhere(answer) => self.everywhere.push((safe, answer)),
+            FromMember::Damaged(wanted, reason, answer) => {
+                // A read also fails where the message was consumed or moved meanwhile.
+                if self.concerns.damage.is_none()
+                    && engine.engine().message_on_disk(wanted.body) == Some(wanted)
+                {
+                    tracing::error!(
+                        reason,
+                        "this member's disk is damaged: messages are read at other members. Replace it"
+                    );
+                    self.concerns.damage = Some(reason);
+                }
+                if let Some(group) = engine.group().filter(|group| group.has_lease(clock.mono())) {
+                    let others = views(group, &self.transport)
+                        .into_iter()
+                        .filter(|view| view.reached && view.member != group.me());
+                    drop(answer.send((group.end(), others.map(|view| view.address).collect())));
+                }
+            }
+            FromMember::Messages(..) => {}
         }
         Ok(())
+    }
+
+    /// Proposes one amendment after the other, each when the one before is safe.
+    fn amend(&mut self, engine: &mut DurableEngine<EffectSender>) {
+        if engine.group().is_none_or(|group| group.leading().is_none() || group.is_changing()) {
+            return;
+        }
+        if let Some((common, answer)) = self.amending.take() {
+            self.transport.adopt(common);
+            // The asker may have gone.
+            let _ = answer.send(());
+        }
+        if let Some((amendment, answer)) = self.amendments.pop_front() {
+            let common = Common::clone(&self.transport.common()).amended(amendment);
+            // Only a member that hands over is refused. The asker then gets no answer, and says so.
+            self.amending = engine.amend(common.text()).is_ok().then_some((common, answer));
+        }
+    }
+
+    /// Answers the requests that wait for disks.
+    fn tell_written(&mut self, group: &Group) {
+        let is_everywhere = |entry| group.followers().values().all(|follower| follower.has >= entry);
+        let here = self.written.extract_if(.., |(entry, _)| *entry <= group.on_disk());
+        let everywhere =
+            self.everywhere.extract_if(.., |(entry, answer)| answer.is_closed() || is_everywhere(*entry));
+        for (_, answer) in here.chain(everywhere).filter(|_| group.leading().is_some()) {
+            let _ = answer.send(());
+        }
     }
 
     /// A change of the members is answered when a majority has it. Else the next leader could give the same number again.
@@ -235,24 +347,26 @@ impl Part {
                 () = wait => {}
             }
         }
-        // The letters leave on another thread.
+        // The packets leave on another thread.
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
     }
 
-    /// Sends the letters that are due.
+    /// Sends the packets that are due.
     pub(crate) fn turn(&mut self, engine: &mut DurableEngine<EffectSender>, clock: Clock) {
         let now = clock.mono();
         if now >= self.next_tick {
             engine.tick(now);
             self.next_tick = now + TICK_MS;
         }
-        let letters = engine.take_letters();
+        self.amend(engine);
+        let packets = engine.take_packets();
         let Some(group) = engine.group() else { return };
         if group.members().addresses != self.known {
             self.known.clone_from(&group.members().addresses);
-            self.post.members(self.known.clone());
+            self.transport.members(self.known.clone());
         }
-        self.post.send(letters);
+        self.transport.send(packets);
+        self.tell_written(group);
         if let Some((member, answer)) =
             self.changing.take_if(|_| group.leading().is_some() && !group.is_changing())
         {
@@ -263,7 +377,9 @@ impl Part {
             let _ = answer.send(Ok(member));
         }
         // Under another leader that entry may be another one.
-        let is_safe = |copy: &StateCopy| group.leading().is_some() && copy.index() <= group.safe();
+        // Its messages are read from this disk, which may be the slowest.
+        let is_safe =
+            |copy: &StateCopy| group.leading().is_some() && copy.index() <= group.safe().min(group.on_disk());
         for (copy, answer) in self.copies.extract_if(.., |(copy, _)| is_safe(copy)) {
             // The asker may have gone.
             let _ = answer.send(copy);

@@ -3,13 +3,17 @@
 use crate::broker::{Begun, Bound, Broker, Leading, setup};
 use crate::clock::Clock;
 use crate::cluster::call::hex;
-use crate::cluster::follow::{Desk, Next};
-use crate::cluster::part::Part;
-use crate::cluster::post::Post;
+use crate::cluster::common::Settings;
+use crate::cluster::follow::{FollowerLoop, Next};
+use crate::cluster::lead::LeaderTasks;
 use crate::cluster::relay::{Relay, turning_away};
-use crate::cluster::{Card, MemberError, join};
+use crate::cluster::transport::Transport;
+use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, join};
 use crate::engine_loop::EngineLoopError;
 use crate::http::MemberGate;
+use crate::link_files::LinkFiles;
+use crate::listener::Connections;
+use crate::login::Users;
 use crate::storage::{Storage, refused, start_writer};
 use crate::tls::Certificates;
 use crate::{End, ServeError, ServeOptions, Signals, StorageError, watch};
@@ -21,15 +25,13 @@ use postroad_journal::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 
 /// How long the parts of an earlier role may keep the data folder.
 const LEAVE: Duration = Duration::from_secs(10);
 /// How long a member waits that could not fetch the state.
 const REST: Duration = Duration::from_millis(500);
-/// Messages of a cluster are no longer than this: a member that takes one in takes in nothing else meanwhile.
-const LONGEST_MESSAGE: u64 = 16 << 20;
 
 /// The file that says why the member in a data folder must not go on. Only one leader knows that a member has lost entries; under
 /// the next one that member could vote.
@@ -54,7 +56,7 @@ impl Node<'_> {
     pub(crate) fn serve(mut self, first: Reading) -> Result<(), ServeError> {
         let note = self.config.data_dir.join(RETIRED);
         // The note names the member: `recover` may have made another broker of the folder since.
-        let who = first.identity().map(|own| format!("member {} of {}: ", own.me, hex(&own.secret[..2])));
+        let who = first.identity().map(|own| format!("member {} of {}: ", own.me, hex(&own.cluster[..2])));
         let who = who.unwrap_or_default();
         if let Some(why) = std::fs::read_to_string(&note).unwrap_or_default().strip_prefix(&who) {
             return Err(MemberError::Retired(why.to_owned()).into());
@@ -74,26 +76,30 @@ impl Node<'_> {
             return Err(MemberError::NoListener.into());
         }
         let certificates = Certificates::watched(&self.config.tls)?;
-        let (mut reading, mut post) = (Some(first), None);
+        let (mut reading, mut transport) = (Some(first), None);
         loop {
             let read = reading.take().map_or_else(|| self.read(), Ok)?;
             let mut opened =
                 read.follow(self.clock.mono()).map_err(|error| refused(&self.config.data_dir, error))?;
             let identity = opened.follower.identity().clone();
-            self.take_settings(&identity)?;
             opened.follower.set_priority(self.config.cluster.priority);
-            let post = match &post {
-                Some(post) => post,
-                None => post.insert(Post::start(&identity, self.card(&opened)?, certificates.clone())?),
+            let transport = match &transport {
+                Some(transport) => transport,
+                None => transport.insert(Transport::start(
+                    identity.me,
+                    LinkFiles::of(&self.config),
+                    self.info(&opened)?,
+                    certificates.clone(),
+                )?),
             };
-            if !self.live(opened, &identity, post, &certificates)? {
+            if !self.live(opened, &identity, transport, &certificates)? {
                 return Ok(());
             }
         }
     }
 
     /// This member's facts. Its address is the one that the cluster knows.
-    fn card(&self, opened: &OpenedFollower) -> Result<Card, MemberError> {
+    fn info(&self, opened: &OpenedFollower) -> Result<MemberInfo, MemberError> {
         let group = opened.follower.group();
         let address = group.members().addresses.get(&group.me()).ok_or(Fault::Removed)?;
         if let Some(advertise) = join::advertised(&self.config)?.filter(|advertised| advertised != address) {
@@ -103,8 +109,13 @@ impl Node<'_> {
                 "a member keeps the address with which it joined: `advertise` is ignored"
             );
         }
-        let card = Card::new(&self.config, address.clone());
-        if !card.has_tls()
+        let mut info = MemberInfo::new(&self.config, address.clone());
+        let of = |protocol| self.bound.iter().filter(move |bound| bound.protocol == protocol);
+        let http = of(Protocol::Http).min_by_key(|bound| bound.loopback).map(|bound| bound.address.ip());
+        let amqp = of(Protocol::Amqp)
+            .filter(|bound| bound.address.ip().is_unspecified() || Some(bound.address.ip()) == http);
+        info.amqp = amqp.map(|bound| (bound.address.port(), bound.tls)).collect();
+        if !info.has_tls()
             && self.bound.iter().any(|bound| bound.protocol == Protocol::Http && !bound.loopback)
         {
             tracing::warn!(
@@ -112,7 +123,7 @@ impl Node<'_> {
                 "the members talk without TLS: anybody on their network can read all messages, and pose as a member"
             );
         }
-        Ok(card)
+        Ok(info)
     }
 
     /// Reads the folder again. Parts of the role before may still be about to leave it.
@@ -130,17 +141,35 @@ impl Node<'_> {
         }
     }
 
-    /// All members are one broker: its name is theirs, and so are its settings where a member has no file of its own.
-    fn take_settings(&mut self, identity: &Identity) -> Result<(), MemberError> {
-        let settings: postroad_model::settings::BrokerSettings = serde_json::from_str(&identity.settings)?;
-        if self.config.development {
-            self.config.broker = settings;
-        } else {
-            self.config.broker.name = settings.name;
+    /// The settings with which this member begins to lead: the cluster's. `engine` is told where its own file differs.
+    fn settings(
+        &self,
+        transport: &Transport,
+        engine: mpsc::UnboundedSender<FromMember>,
+    ) -> Result<Settings, ServeError> {
+        let settings = transport.common().settings.clone();
+        if settings.mode != self.config.security.mode {
+            // Only members of one mode elect each other, so most of them were started with this one.
+            tracing::warn!(
+                "the members were started with another [security] mode: the cluster takes settings and users from this file"
+            );
+            let mut settings = settings.proposed_by(&self.config)?;
+            settings.mode = self.config.security.mode;
+            let amendment = Amendment::Settings(Box::new(settings.clone()));
+            drop(engine.send(FromMember::Amend(amendment, tokio::sync::oneshot::channel().0)));
+            return Ok(settings);
         }
-        let longest = &mut self.config.broker.max_message_size;
-        *longest = LONGEST_MESSAGE.min(*longest);
-        Ok(())
+        if !self.config.development {
+            let (common, options) = (transport.common(), self.options.clone());
+            // Comparing passwords takes time, and clients wait.
+            self.runtime.spawn_blocking(move || {
+                match crate::configuration(&options).and_then(|file| common.settings.differences(&file)) {
+                    Ok(differences) => drop(engine.send(FromMember::FileDiffers(differences))),
+                    Err(error) => tracing::error!(%error, "this member's file can't be compared with the cluster's settings"),
+                }
+            });
+        }
+        Ok(settings)
     }
 
     /// Follows, and what comes of that. `false`: it was told to stop.
@@ -148,40 +177,40 @@ impl Node<'_> {
         &mut self,
         opened: OpenedFollower,
         identity: &Identity,
-        post: &Post,
+        transport: &Transport,
         certificates: &Certificates,
     ) -> Result<bool, ServeError> {
         let OpenedFollower { follower, writer, keeper, reader, recovered } = opened;
         let (events, mut journal) = mpsc::unbounded_channel();
         let writer = start_writer(writer, keeper, events)?;
         let (owner, mut inbox) = mpsc::unbounded_channel();
-        post.deliver_to(owner.clone());
-        let gate = MemberGate::new(identity.secret, post.clone(), owner);
+        transport.deliver_to(owner.clone());
+        let gate = MemberGate::new(transport.clone(), owner.clone());
         let (leader, known) = tokio::sync::watch::channel(None);
         let places = usize::try_from(self.config.limits.max_connections).unwrap_or(usize::MAX);
         let relay = Relay {
             leader: known,
-            secret: identity.secret,
+            transport: transport.clone(),
             certificates: certificates.clone(),
-            places: Arc::new(Semaphore::new(places.min(Semaphore::MAX_PERMITS))),
+            places: Arc::new(Connections::new(places)),
         };
-        tracing::info!(member = identity.me, broker = %self.config.broker.name, "a member of a cluster");
+        tracing::info!(member = identity.me, "a member of a cluster");
         let sockets = self.sockets()?;
-        let desk = Desk {
+        let following = FollowerLoop {
             writer: &writer,
+            reader: &reader,
             journal: &mut journal,
             inbox: &mut inbox,
-            post,
+            transport,
             leader: &leader,
             clock: self.clock,
         };
-        let signals = &mut *self.signals;
-        let next = self.runtime.block_on(LocalSet::new().run_until(async {
-            for bound in sockets {
-                tokio::task::spawn_local(relay.clone().serve(bound, gate.clone()));
-            }
-            desk.follow(Box::new(follower), signals).await
-        }))?;
+        let relayed = LocalSet::new();
+        let listeners = sockets.into_iter().map(|bound| relay.clone().serve(bound, gate.clone()));
+        let listeners: Vec<_> = listeners.map(|serving| relayed.spawn_local(serving)).collect();
+        let next = relayed.block_on(self.runtime, following.follow(Box::new(follower), self.signals))?;
+        listeners.iter().for_each(tokio::task::JoinHandle::abort);
+        drop(leader);
         let follower = match next {
             Next::Lead(follower) => follower,
             Next::Stop => {
@@ -189,32 +218,37 @@ impl Node<'_> {
                 return Ok(false);
             }
             Next::Fetch(from, vote) => {
-                // Letters would pile up meanwhile.
-                drop((writer, reader, inbox));
-                return from.map_or(Ok(true), |from| self.fetch((&from, certificates), identity, vote));
+                // Packets would pile up meanwhile.
+                drop((writer, reader, inbox, relayed));
+                return from.map_or(Ok(true), |from| self.fetch(&from, transport, identity, vote));
             }
         };
         tracing::info!(member = identity.me, "leading");
-        let engine = follower.lead(&self.config.broker, self.clock.now().wall);
+        let settings = self.settings(transport, owner)?;
+        let config = settings.at(&self.config);
+        let (gate, users) = (gate.leads(reader.clone()), Users::made(settings.users));
+        let engine = follower.lead(&config.broker, self.clock.now().wall);
         let storage = Storage { engine, writer, reader, recovered };
-        let leading = Some(Leading { part: Part::new(inbox, post.clone()), gate });
+        let leading = Some(Leading { leader: LeaderTasks::new(inbox, transport.clone()), gate, users });
         let bound = Some(self.sockets()?);
         let begun = Begun { storage, journal, clock: self.clock, bound, leading, founder: None };
-        self.lead(begun)
+        self.lead(&config, begun, &relayed)
     }
 
     /// Replaces this member's state by the leader's. `false`: it was told to stop.
     fn fetch(
         &mut self,
-        leader: (&str, &Certificates),
+        from: &str,
+        transport: &Transport,
         identity: &Identity,
         vote: Vote,
     ) -> Result<bool, ServeError> {
-        let from = leader.0;
+        let leader = (from, transport.certificates());
         tracing::warn!(from, "this member is too far behind: it fetches the whole state");
         let fetching = async {
-            if let Err(why) =
-                join::fetch(&self.config, leader, (identity.me, hex(&identity.secret)), vote).await?
+            if let join::Fetched::Later(why) =
+                join::fetch(&self.config, leader, (identity.me, transport.common().secrets.shown()), vote)
+                    .await?
             {
                 tracing::warn!(from, why, "the state can't be fetched yet");
                 tokio::time::sleep(REST).await;
@@ -237,21 +271,15 @@ impl Node<'_> {
         again.collect()
     }
 
-    fn lead(&mut self, begun: Begun) -> Result<bool, ServeError> {
-        // Users who were taken out of the file since the start must not come back with an election.
-        match crate::configuration(self.options)
-            .and_then(|now| crate::login::Users::read(&now).map(|_| now.users))
-        {
-            Ok(users) => self.config.users = users,
-            Err(error) => {
-                tracing::error!(%error, "the configuration can't be read again: this member leads with the users that it had")
-            }
-        }
-        let mut broker = match Broker::run(&self.config, self.options.engine_thread, begun) {
+    /// Leads. Requests that this member has `relayed` still get their answers: one of them may have asked for this hand-over.
+    fn lead(&mut self, config: &Config, begun: Begun, relayed: &LocalSet) -> Result<bool, ServeError> {
+        let mut broker = match Broker::run(config, self.options.engine_thread, begun) {
             Err(ServeError::DurableEngine(postroad_durable::DurableError::Deposed)) => return Ok(true),
             started => started?,
         };
-        let ended = self.runtime.block_on(watch(&mut broker, self.options, self.signals));
+        let mut reloads = broker.reload_requests();
+        let ended =
+            relayed.block_on(self.runtime, watch(&mut broker, &mut reloads, self.options, self.signals));
         match ended {
             Err(ServeError::Engine(EngineLoopError::Deposed)) => {
                 tracing::warn!("this member leads no more: clients are passed on to the next leader");
@@ -268,7 +296,7 @@ impl Node<'_> {
                 tracing::info!("stopped");
                 Ok(false)
             }
-            Ok(End::Found(_)) => Ok(true),
+            Ok(End::Found(..)) => Ok(true),
             Err(error) => Err(error),
         }
     }

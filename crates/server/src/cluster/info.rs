@@ -7,15 +7,18 @@ use serde::{Deserialize, Serialize};
 
 /// A member's facts. Later versions may add some.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Card {
+pub(crate) struct MemberInfo {
     /// The URL at which it is reached.
     pub(crate) address: String,
     /// The program's version, for operators.
     pub(crate) version: String,
-    /// The versions of its letters and its records.
+    /// The versions of its packets and its records.
     formats: (u8, u8),
     /// Whether it asks clients for a login.
-    secure: bool,
+    pub(super) secure: bool,
+    /// The port of each AMQP listener at the host of `address`, and whether it has TLS.
+    #[serde(default)]
+    pub(super) amqp: Vec<(u16, bool)>,
 }
 
 /// Why another machine can't be a member beside this one.
@@ -25,10 +28,8 @@ pub(crate) enum Mismatch {
         "Postroad {} (formats {:?}) can't be in one cluster with Postroad {} (formats {:?}): install the same version",
         .0[0].version, .0[0].formats, .0[1].version, .0[1].formats
     )]
-    Version(Box<[Card; 2]>),
-    #[error(
-        "the member at {0} would let everybody in when it leads: give all members the same [security] and users"
-    )]
+    Version(Box<[MemberInfo; 2]>),
+    #[error("the member at {0} would let everybody in when it leads: give all members the same [security]")]
     Open(String),
     #[error(
         "the member at {0} would get the cluster's messages without TLS: give its HTTP listener `tls = true`"
@@ -36,16 +37,28 @@ pub(crate) enum Mismatch {
     Plain(String),
 }
 
-impl Card {
-    /// The card of this process.
+impl MemberInfo {
+    /// The info of this process.
     pub(crate) fn new(config: &Config, address: String) -> Self {
         let secure = config.security.mode != SecurityMode::Open;
-        Self { address, version: env!("CARGO_PKG_VERSION").to_owned(), formats: (PROTOCOL, FORMAT), secure }
+        Self {
+            address,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            formats: (PROTOCOL, FORMAT),
+            secure,
+            amqp: Vec::new(),
+        }
     }
 
     /// Whether the others reach it with TLS.
     pub(crate) fn has_tls(&self) -> bool {
         self.address.starts_with("https://")
+    }
+
+    /// Host and port of its AMQP listener with TLS, or without.
+    pub(super) fn listener(&self, tls: bool) -> Option<(String, u16)> {
+        let (port, _) = self.amqp.iter().find(|(_, has_tls)| *has_tls == tls)?;
+        Some((self.address.parse::<axum::http::Uri>().ok()?.host()?.to_owned(), *port))
     }
 
     /// Checks that both can be members of one cluster.

@@ -1,4 +1,4 @@
-//! Letters between members, as bytes. Nothing that came over a wire reaches the parser of `raft`.
+//! Packets between members, as bytes. Nothing that came over a wire reaches the parser of `raft`.
 
 use crate::entry::{Kind, Position};
 use crate::fault::Fault;
@@ -7,19 +7,19 @@ use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
 use serde::{Deserialize, Serialize};
 
-/// The version of the letters, and the first byte of each. Members of different versions don't work together.
-pub const PROTOCOL: u8 = 1;
+/// The version of the packets, and the first byte of each. Members of different versions don't work together.
+pub const PROTOCOL: u8 = 2;
 
 /// Bytes for another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Letter {
+pub struct Packet {
     /// Whom it is for.
     pub to: MemberId,
     /// For [`Group::receive`](crate::Group::receive) there.
     pub bytes: Bytes,
 }
 
-/// The content of a letter.
+/// The content of a packet.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Content {
     /// The receiver. Another member may have taken over its address.
@@ -41,20 +41,20 @@ impl Content {
     pub(crate) fn read(from: MemberId, bytes: &[u8]) -> Result<Self, Fault> {
         match bytes {
             [PROTOCOL, rest @ ..] => postcard::from_bytes(rest)
-                .map_err(|error| Fault::Misbehaved(from, format!("a letter that can't be read: {error}"))),
+                .map_err(|error| Fault::Misbehaved(from, format!("a packet that can't be read: {error}"))),
             [version, ..] => Err(Fault::Version(from, *version)),
-            [] => Err(Fault::Misbehaved(from, "an empty letter".to_owned())),
+            [] => Err(Fault::Misbehaved(from, "an empty packet".to_owned())),
         }
     }
 
-    pub(crate) fn letter(&self) -> Letter {
+    pub(crate) fn packet(&self) -> Packet {
         // Invariant: only a writer that has no room fails, and a list has.
-        let bytes = postcard::to_allocvec(&(PROTOCOL, self)).expect("a list takes every letter");
-        Letter { to: self.to, bytes: bytes.into() }
+        let bytes = postcard::to_allocvec(&(PROTOCOL, self)).expect("a list takes every packet");
+        Packet { to: self.to, bytes: bytes.into() }
     }
 }
 
-/// The subject of a letter.
+/// The subject of a packet.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Text {
     /// A message of `raft`.
@@ -70,7 +70,7 @@ pub(crate) enum Text {
     Removed,
 }
 
-/// The kinds of messages that members send each other; the place in this list is the number in the letter.
+/// The kinds of messages that members send each other; the place in this list is the number in the packet.
 const KINDS: [MessageType; 9] = [
     MessageType::MsgAppend,
     MessageType::MsgAppendResponse,

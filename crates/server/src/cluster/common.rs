@@ -1,0 +1,136 @@
+//! Settings, users and secrets that all members have in common. They are replicated as JSON, and change by entries of the log.
+
+use crate::ServeError;
+use crate::cluster::Secrets;
+use crate::passwords::{is_kept_as, keep};
+use postroad_config::{Config, DeadLetterSettings, SecurityMode, User};
+use postroad_model::definition::UserSettings;
+use postroad_model::settings::BrokerSettings;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Messages of a cluster are no longer than this: a member that takes one in takes in nothing else meanwhile.
+const LONGEST_MESSAGE: u64 = 16 << 20;
+
+/// Everything that the next leader needs besides the engine's state.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Common {
+    pub(crate) settings: Settings,
+    pub(crate) secrets: Secrets,
+    /// Passwords and authorities of accepted invitations, by file name.
+    pub(crate) link_files: BTreeMap<String, String>,
+}
+
+/// A change of [`Common`].
+#[derive(Debug)]
+pub(crate) enum Amendment {
+    Settings(Box<Settings>),
+    LinkFiles(BTreeMap<String, String>),
+    AddSecret,
+    DropOldSecrets,
+    /// No change. A disk learns only with the next entry that an entry is safe.
+    Confirm,
+}
+
+impl Common {
+    /// The first member brings its own settings.
+    pub(crate) fn founded(config: &Config) -> Result<Self, ServeError> {
+        let settings = Settings::read(config, &config.broker.name, &BTreeMap::new())?;
+        let link_files = crate::link_files::LinkFiles::of(config).read();
+        let link_files = link_files
+            .map_err(|source| crate::StorageError::Folder { folder: config.data_dir.clone(), source })?;
+        Ok(Self { settings, link_files, secrets: Secrets::default() }.amended(Amendment::AddSecret))
+    }
+
+    pub(super) fn amended(mut self, amendment: Amendment) -> Self {
+        match amendment {
+            Amendment::Settings(settings) => self.settings = *settings,
+            Amendment::LinkFiles(files) => self.link_files.extend(files),
+            Amendment::AddSecret => self.secrets.add(),
+            Amendment::DropOldSecrets => self.secrets.drop_old(),
+            Amendment::Confirm => {}
+        }
+        self
+    }
+
+    pub(crate) fn text(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
+}
+
+/// The parts of a configuration file that decide about messages and rights.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    pub(super) broker: BrokerSettings,
+    dead_letters: DeadLetterSettings,
+    pub(super) mode: SecurityMode,
+    /// Passwords are salted codes; empty for a user without one.
+    pub(crate) users: BTreeMap<String, UserSettings>,
+}
+
+impl Settings {
+    fn read(config: &Config, name: &str, known: &BTreeMap<String, UserSettings>) -> Result<Self, ServeError> {
+        let user = |user: &User| {
+            // An unchanged password keeps its code, so that the user's consoles stay logged in.
+            let code = |clear: String| match known.get(&user.name) {
+                Some(known) if is_kept_as(&known.password, &clear) => known.password.clone(),
+                _ => keep(&clear),
+            };
+            let password = crate::login::read_password(user)?.map(code).unwrap_or_default();
+            let (certificate, groups, brokers) = (user.certificate, user.groups.clone(), user.speaks_for());
+            Ok((user.name.clone(), UserSettings { password, certificate, groups, brokers, invited_until: 0 }))
+        };
+        let users = config.users.iter().map(user).collect::<Result<_, ServeError>>()?;
+        let broker = BrokerSettings {
+            name: name.to_owned(),
+            max_message_size: config.broker.max_message_size.min(LONGEST_MESSAGE),
+            ..with_memory(&config.broker, &BrokerSettings::default())
+        };
+        Ok(Self { broker, dead_letters: config.dead_letters, mode: config.security.mode, users })
+    }
+
+    /// The settings that a file proposes in place of these. Takes some milliseconds for each password.
+    pub(crate) fn proposed_by(&self, file: &Config) -> Result<Self, ServeError> {
+        // The mode changes with a start only.
+        Ok(Self { mode: self.mode, ..Self::read(file, &self.broker.name, &self.users)? })
+    }
+
+    /// The configuration with which a machine leads. Its users only name their groups: logins go by [`Self::users`].
+    pub(crate) fn at(&self, machine: &Config) -> Config {
+        let user = |(name, user): (&String, &UserSettings)| User {
+            name: name.clone(),
+            password: None,
+            certificate: user.certificate,
+            link: !user.brokers.is_empty(),
+            brokers: user.brokers.clone(),
+            groups: user.groups.clone(),
+        };
+        Config {
+            broker: with_memory(&self.broker, &machine.broker),
+            dead_letters: self.dead_letters,
+            users: self.users.iter().map(user).collect(),
+            ..machine.clone()
+        }
+    }
+
+    /// The settings and users in which a file differs from these.
+    pub(super) fn differences(&self, file: &Config) -> Result<Vec<String>, ServeError> {
+        let other = self.proposed_by(file)?;
+        let [own, theirs] = [self, &other].map(|settings| serde_json::json!(settings.broker));
+        let keys = own.as_object().into_iter().flatten().filter(|(key, value)| theirs[*key] != **value);
+        let mut found: Vec<String> = keys.map(|(key, _)| key.clone()).collect();
+        if self.dead_letters != other.dead_letters {
+            found.push("dlq_expose_properties or dlq_compat".to_owned());
+        }
+        if self.users != other.users {
+            found.push("[[user]]".to_owned());
+        }
+        Ok(found)
+    }
+}
+
+/// Each machine has its own amount of memory.
+fn with_memory(settings: &BrokerSettings, machine: &BrokerSettings) -> BrokerSettings {
+    let &BrokerSettings { memory, client_memory, cache, .. } = machine;
+    BrokerSettings { memory, client_memory, cache, ..settings.clone() }
+}

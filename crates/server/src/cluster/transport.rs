@@ -1,0 +1,384 @@
+//! Packets between members, on a thread of its own: it goes on while the member changes its role. Each member sends over connections
+//! that it has made, and the other end says now and then that packets arrive. What is lost is sent again by who wrote it.
+
+use crate::ServeError;
+use crate::cluster::Common;
+use crate::cluster::call::{self, INFO, MEMBER, SECRET};
+use crate::cluster::info::MemberInfo;
+use crate::cluster::lead::FromMember;
+use crate::link_files::LinkFiles;
+use crate::tls::Certificates;
+use crate::websocket::Upgraded;
+use bytes::{Buf, Bytes, BytesMut};
+use postroad_cluster::{MemberId, Packet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, LocalSet};
+use tokio::time::Instant;
+
+/// The path at which members take packets.
+pub(crate) const PACKETS: &str = "/cluster/packets";
+/// Packets that wait for a connection at most; others are dropped.
+const WAITING: usize = 1_024;
+/// Bytes of a packet at most.
+const LONGEST: u32 = 1 << 30;
+/// How long a member that can't be reached is left alone.
+const REST: Duration = Duration::from_millis(100);
+/// Different reasons that are logged while a member can not be reached.
+const REASONS: usize = 16;
+/// How long packets may go out without a word that they arrive.
+const SILENCE: Duration = Duration::from_secs(2);
+/// How long a member may send nothing before its connection is closed. Its machine may be gone.
+const GONE: Duration = Duration::from_secs(10);
+/// After so long without packets an empty one is sent.
+const IDLE: Duration = Duration::from_millis(500);
+/// How often the word is sent that packets arrive.
+const WORD: Duration = Duration::from_millis(200);
+
+/// Sends packets, and knows what this member knows of the cluster in any role. Clones share one thread, which ends with the last of them.
+#[derive(Clone, Debug)]
+pub(crate) struct Transport {
+    orders: mpsc::UnboundedSender<Order>,
+    runtime: tokio::runtime::Handle,
+    own: Arc<Own>,
+}
+
+/// This member, as all its threads see it.
+#[derive(Debug)]
+struct Own {
+    me: MemberId,
+    info: MemberInfo,
+    certificates: Certificates,
+    link_files: LinkFiles,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    members: BTreeMap<MemberId, String>,
+    /// The members to which this one has a connection.
+    reached: BTreeSet<MemberId>,
+    /// The latest info of each member that has connected.
+    infos: BTreeMap<MemberId, MemberInfo>,
+    /// Without secrets until the log is applied, so nobody is let in.
+    common: Arc<Common>,
+}
+
+impl Own {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Debug)]
+enum Order {
+    Members(BTreeMap<MemberId, String>),
+    Packets(Vec<Packet>),
+    /// Every caller must show a secret again.
+    HangUp,
+    Came(MemberId, String, Box<Upgraded>),
+    Owner(mpsc::UnboundedSender<FromMember>),
+}
+
+impl Transport {
+    /// Starts the thread, for the packets of this member.
+    pub(crate) fn start(
+        me: MemberId,
+        link_files: LinkFiles,
+        info: MemberInfo,
+        certificates: Certificates,
+    ) -> Result<Self, ServeError> {
+        let (orders, inbox) = mpsc::unbounded_channel();
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Thread)?;
+        let own = Arc::new(Own { me, info, certificates, link_files, known: Mutex::default() });
+        let transport = Self { orders, runtime: runtime.handle().clone(), own: Arc::clone(&own) };
+        let thread = std::thread::Builder::new().name("postroad-members".to_owned());
+        let run = move || {
+            let switch = Switch {
+                own,
+                lines: BTreeMap::new(),
+                members: BTreeMap::new(),
+                callers: BTreeMap::new(),
+                owner: Rc::default(),
+            };
+            runtime.block_on(LocalSet::new().run_until(switch.run(inbox)));
+        };
+        thread.spawn(run).map_err(ServeError::Thread)?;
+        Ok(transport)
+    }
+
+    /// Runs a task on this thread.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+    }
+
+    pub(super) fn certificates(&self) -> &Certificates {
+        &self.own.certificates
+    }
+
+    /// The cluster's settings and secrets, as far as this member has applied the log.
+    pub(crate) fn common(&self) -> Arc<Common> {
+        Arc::clone(&self.own.known().common)
+    }
+
+    /// The cluster has these settings and secrets from now on.
+    pub(super) fn adopt(&self, common: Common) {
+        if let Err(error) = self.own.link_files.write(&common.link_files) {
+            tracing::error!(%error, "the secrets of links can't be written: these links will fail when this member leads");
+        }
+        let revokes = common.secrets.revoke_any_of(&self.common().secrets);
+        self.own.known().common = Arc::new(common);
+        if revokes {
+            self.order(Order::HangUp);
+        }
+    }
+
+    /// Host and port of each member's AMQP listener with TLS, or without, where that is known. This member is the first.
+    pub(crate) fn listeners(&self, tls: bool) -> Vec<Option<(String, u16)>> {
+        let known = self.own.known();
+        let others = known.members.keys().filter(|member| **member != self.own.me);
+        let others = others.map(|member| known.infos.get(member)?.listener(tls));
+        std::iter::once(self.info().listener(tls)).chain(others).collect()
+    }
+
+    /// Which members this one reaches, in words. Only a leader checks logins, so a secured cluster names no addresses.
+    pub(super) fn situation(&self) -> String {
+        let known = self.own.known();
+        let lines = known.members.iter().map(|(member, address)| {
+            let at = if self.info().secure { String::new() } else { format!(" at {address}") };
+            let state = match known.reached.contains(member) {
+                _ if *member == self.own.me => "is this one",
+                true => "answers",
+                false => "does not answer",
+            };
+            format!("member {member}{at} {state}")
+        });
+        lines.collect::<Vec<_>>().join(", ")
+    }
+
+    /// The facts of this member.
+    pub(crate) fn info(&self) -> &MemberInfo {
+        &self.own.info
+    }
+
+    /// The facts of another one.
+    pub(crate) fn info_of(&self, member: MemberId) -> Option<MemberInfo> {
+        self.own.known().infos.get(&member).cloned()
+    }
+
+    /// These are the members, and where each is reached.
+    pub(crate) fn members(&self, addresses: BTreeMap<MemberId, String>) {
+        self.own.known().members.clone_from(&addresses);
+        self.order(Order::Members(addresses));
+    }
+
+    /// Sends packets, in this order.
+    pub(crate) fn send(&self, packets: Vec<Packet>) {
+        if !packets.is_empty() {
+            self.order(Order::Packets(packets));
+        }
+    }
+
+    /// A member has connected to send packets.
+    pub(crate) fn came(&self, from: MemberId, info: MemberInfo, connection: Upgraded) {
+        let address = info.address.clone();
+        self.own.known().infos.insert(from, info);
+        self.order(Order::Came(from, address, Box::new(connection)));
+    }
+
+    /// From now on packets that arrive go here.
+    pub(crate) fn deliver_to(&self, owner: mpsc::UnboundedSender<FromMember>) {
+        self.order(Order::Owner(owner));
+    }
+
+    fn order(&self, order: Order) {
+        // The thread ends only with its last order.
+        let _ = self.orders.send(order);
+    }
+}
+
+type Owner = Rc<RefCell<Option<mpsc::UnboundedSender<FromMember>>>>;
+
+struct Switch {
+    own: Arc<Own>,
+    lines: BTreeMap<MemberId, Line>,
+    members: BTreeMap<MemberId, String>,
+    /// The address of each member that is connected, and the task that reads its packets. Callers are answered also if they are
+    /// unknown here: they may have joined while this member was away, or must be told that they were removed.
+    callers: BTreeMap<MemberId, (String, JoinHandle<()>)>,
+    owner: Owner,
+}
+
+/// The way to one member.
+struct Line {
+    address: String,
+    packets: mpsc::Sender<Bytes>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Switch {
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>) {
+        while let Some(order) = orders.recv().await {
+            let left = self.callers.extract_if(.., |_, (_, reading)| reading.is_finished()).count();
+            let changed = left > 0 || !matches!(order, Order::Packets(_));
+            match order {
+                Order::Members(addresses) => self.members = addresses,
+                Order::Packets(packets) => {
+                    for Packet { to, bytes } in packets {
+                        if let Some(line) = self.lines.get(&to) {
+                            // One that is lost is written again.
+                            let _ = line.packets.try_send(bytes);
+                        }
+                    }
+                }
+                Order::Came(from, address, connection) => {
+                    let owner = Rc::clone(&self.owner);
+                    let reading = tokio::task::spawn_local(async move {
+                        if let Err(error) = receive(from, *connection, &owner).await {
+                            tracing::debug!(from, %error, "a member's connection is lost");
+                        }
+                    });
+                    if let Some((_, older)) = self.callers.insert(from, (address, reading)) {
+                        older.abort();
+                    }
+                }
+                Order::HangUp => {
+                    std::mem::take(&mut self.callers).values().for_each(|(_, reading)| reading.abort())
+                }
+                Order::Owner(owner) => *self.owner.borrow_mut() = Some(owner),
+            }
+            if changed {
+                self.set_lines();
+            }
+        }
+    }
+
+    fn set_lines(&mut self) {
+        let callers = self.callers.iter().map(|(member, (address, _))| (*member, address.clone()));
+        let addresses: BTreeMap<MemberId, String> = callers.chain(self.members.clone()).collect();
+        self.lines.retain(|member, line| addresses.get(member) == Some(&line.address));
+        for (&member, address) in addresses.iter().filter(|(member, _)| **member != self.own.me) {
+            if self.lines.contains_key(&member) {
+                continue;
+            }
+            let (packets, inbox) = mpsc::channel(WAITING);
+            let carrying = carry(member, address.clone(), inbox, Arc::clone(&self.own));
+            let task = tokio::task::spawn_local(carrying);
+            self.lines.insert(member, Line { address: address.clone(), packets, task });
+        }
+    }
+}
+
+/// Brings packets to a member, over one connection after the other.
+async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<Bytes>, own: Arc<Own>) {
+    let mut told = Vec::new();
+    loop {
+        let headers = [
+            (MEMBER, own.me.to_string()),
+            (SECRET, own.known().common.secrets.shown()),
+            (INFO, serde_json::json!(own.info).to_string()),
+        ];
+        let connected = call::upgrade(&address, &own.certificates, PACKETS, headers).await;
+        let error = match connected {
+            Ok(stream) => {
+                if !std::mem::take(&mut told).is_empty() {
+                    tracing::info!(member, address, "a member is reached again");
+                }
+                own.known().reached.insert(member);
+                match carry_over(stream, &mut packets).await {
+                    Ok(()) => return,
+                    Err(error) => error.to_string(),
+                }
+            }
+            Err(error) => error,
+        };
+        own.known().reached.remove(&member);
+        if told.len() < REASONS && !told.contains(&error) {
+            tracing::warn!(member, address, error, "a member can't be reached");
+            told.push(error);
+        }
+        tokio::time::sleep(REST).await;
+        // They are old by now.
+        while packets.try_recv().is_ok() {}
+    }
+}
+
+async fn carry_over(
+    stream: impl AsyncRead + AsyncWrite,
+    packets: &mut mpsc::Receiver<Bytes>,
+) -> std::io::Result<()> {
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let listen = async {
+        let mut words = [0; 64];
+        loop {
+            moves(SILENCE, reader.read(&mut words)).await?;
+        }
+    };
+    let send = async {
+        while let Some(packet) =
+            tokio::time::timeout(IDLE, packets.recv()).await.unwrap_or(Some(Bytes::new()))
+        {
+            let length = u32::try_from(packet.len()).ok().filter(|length| *length <= LONGEST);
+            let head = length.ok_or_else(|| std::io::Error::other("a packet is too long"))?.to_le_bytes();
+            writer.write_all_buf(&mut Buf::chain(&head[..], packet)).await?;
+            writer.flush().await?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        ended = listen => ended,
+        ended = send => ended,
+    }
+}
+
+/// Waits for a read that must bring something within a time.
+async fn moves(within: Duration, read: impl Future<Output = std::io::Result<usize>>) -> std::io::Result<()> {
+    match tokio::time::timeout(within, read).await?? {
+        0 => Err(std::io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Passes on the packets of a member, and tells it now and then that they arrive.
+async fn receive(from: MemberId, connection: Upgraded, owner: &Owner) -> std::io::Result<()> {
+    let stream = connection.socket.attach()?;
+    let (reader, mut writer) = tokio::io::split(stream);
+    let mut reader = BufReader::new(AsyncReadExt::chain(std::io::Cursor::new(connection.read), reader));
+    let mut told = Instant::now();
+    loop {
+        let length = tokio::time::timeout(GONE, reader.read_u32_le()).await??;
+        if length > LONGEST {
+            return Err(std::io::Error::other("a packet is too long"));
+        }
+        let mut packet = BytesMut::with_capacity(length.min(2 << 20) as usize);
+        let mut rest = (&mut reader).take(length.into());
+        loop {
+            // A large packet may take long, as long as it moves.
+            if told.elapsed() >= WORD {
+                told = Instant::now();
+                writer.write_all(&[0]).await?;
+                writer.flush().await?;
+            }
+            if packet.len() == length as usize {
+                break;
+            }
+            moves(GONE, rest.read_buf(&mut packet)).await?;
+        }
+        if let Some(owner) = owner.borrow().as_ref().filter(|_| length > 0) {
+            // Between two roles nobody takes it, and it is sent again.
+            let _ = owner.send(FromMember::Packet { from, bytes: packet.freeze() });
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The facts of a client's connection, on their way to the login. In a cluster the connection may end at a follower. The follower
+//! passes the facts on in a header, signed with the cluster's secret.
+
+use crate::cluster::{Secrets, Transport};
+use axum::extract::{Request, State};
+use axum::http::{HeaderName, HeaderValue};
+use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
+
+/// The origin of a request, as its extension.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    /// The client's address.
+    pub(crate) peer: SocketAddr,
+    pub(crate) tls: bool,
+    /// The verified name in its certificate.
+    pub(crate) certified: Option<String>,
+}
+
+const HEADER: HeaderName = HeaderName::from_static("postroad-client");
+
+impl Origin {
+    /// The origin of a request. One that came over no socket has the address 0.0.0.0.
+    pub(super) fn of(request: &Request) -> Self {
+        let nowhere = Self { peer: ([0, 0, 0, 0], 0).into(), tls: false, certified: None };
+        request.extensions().get().cloned().unwrap_or(nowhere)
+    }
+
+    /// The header with which a member vouches for these facts.
+    pub(crate) fn header(&self, secrets: &Secrets) -> (HeaderName, String) {
+        (HEADER, secrets.sign(serde_json::json!(self).to_string().as_bytes()))
+    }
+
+    /// Prepares a client's request for the leader.
+    pub(crate) fn pass_on(request: &mut Request, secrets: &Secrets) {
+        let (name, text) = Self::of(request).header(secrets);
+        request.headers_mut().insert(name, HeaderValue::try_from(text).expect("base64 is text for a header"));
+    }
+
+    /// A layer: the origin for which a member vouches replaces that of the connection.
+    pub(crate) async fn believe_members(State(transport): State<Transport>, mut request: Request) -> Request {
+        let signed = request.headers().get(HEADER).and_then(|signed| signed.to_str().ok());
+        let text = signed.and_then(|signed| transport.common().secrets.verify(signed));
+        if let Some(origin) = text.and_then(|text| serde_json::from_slice::<Self>(&text).ok()) {
+            request.extensions_mut().insert(origin);
+        }
+        request
+    }
+}
