@@ -130,3 +130,19 @@ def test_a_switch_belongs_to_a_channel(broker):
     answer = broker.api.call("PUT", "channels", "none", "interest", body={"can_send": True})
     assert answer.status == 404
     proves("INT-12")
+
+
+def test_events_wait_through_a_restart_for_a_neighbour_whose_link_has_another_name(make_broker):
+    a, b = make_broker(name="A"), make_broker(name="B")
+    a.channels("c", can_send=True)
+    b.channels("c", can_receive=True)
+    b.object("c", "desk")
+    a.link(b, "uplink", to="")
+    eventually(lambda: [n["state"] for n in a.api.must("GET", "channels", "c", "interest")["neighbours"]], ["forwarding"])
+    b.stop()
+    a.connect().sender("c").send_all([1, 2], durable=True)
+    client = a.restart("stop").connect()
+    # A new subscriber makes the broker look at the channel's joins.
+    client.receiver("c")
+    client.sender("c").send(3, durable=True)
+    assert b.start().connect().receiver("c::desk").accept(3) == [1, 2, 3]

@@ -1,6 +1,7 @@
 """Rights of links: a neighbour that logged in may bring and get what its user may send and receive."""
 
 import pytest
+from proton import int32
 
 from harness import eventually, proves
 from test_topics import command
@@ -79,6 +80,19 @@ def test_messages_for_queues_that_a_neighbour_may_not_send_to_are_dead_letters(p
     assert (letter.body, letter.annotations["x-opt-postroad-dl-reason"]) == ("stolen", "NOT_AUTHORIZED")
     assert (b.depth("SECRET", "queues"), a.link_state("B")) == (0, "running")
     proves("NET-E09")
+
+
+def test_neither_reports_nor_rules_bring_what_a_neighbour_may_not_send(pair):
+    a, b = pair
+    a.queues("answers")
+    b.queues("PAY", "refused")
+    b.configure(USERS + '[[dlq_rule]]\naction = "retry"\ninterval = "1s"\n[[dlq_rule]]\naction = "forward"\nto = "refused"\n')
+    b.api.must("POST", "config", "reload")
+    sender = a.connect().sender("PAY@B")
+    for reply_to in ("PAY@B", "answers"):
+        sender.send(reply_to, reply_to=reply_to, properties={"JMS_IBM_Report_Exception": int32(0x7000000)})
+    assert a.connect().receiver("answers").accept(1) == ["answers"]
+    eventually(lambda: b.depths("queue:refused", "queue:PAY"), [2, 0])
 
 
 def test_what_consumers_elsewhere_want_needs_rights_too(pair):

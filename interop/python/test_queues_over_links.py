@@ -89,3 +89,17 @@ def test_a_full_queue_does_not_make_the_link_send_everything_again_and_again(lin
     receiver = line["B"].connect().receiver("narrow")
     assert [body for _ in range(40) for body in receiver.accept(10)] == list(range(400))
     assert line["C"].show("queues", "B")["delivered_total"] - before < 5 * 400
+
+
+def test_two_dead_letters_of_one_event_both_reach_the_neighbour(line):
+    a = line["A"]
+    line.queue("errors", "AB")
+    a.channels("twice")
+    for name in "xy":
+        a.object("twice", name, dead_letter_queue="errors")
+    client = a.connect()
+    client.sender("twice").send("bad", durable=True)
+    for name in "xy":
+        client.receiver(f"twice::{name}").receive().reject()
+    client.round_trip()
+    assert line["B"].connect().receiver("errors").accept(2) == ["bad", "bad"]

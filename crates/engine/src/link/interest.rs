@@ -134,7 +134,7 @@ impl Plan<'_> {
         if let Some(wanted) = self.wanted.get(to) {
             return Ok(standing_of(wanted));
         }
-        if !links.lead_to(to) {
+        if !links.may_lead_to(to) {
             return Err("no link leads to the neighbour any more");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
@@ -202,9 +202,7 @@ impl Engine {
     pub(crate) fn end_interest(&mut self, key: JoinKey, reason: &str) {
         let Some(join) = self.state().joins.get(&key) else { return };
         let (channel, to) = (join.settings.source.clone(), join.interested.clone().unwrap_or_default());
-        let queue = self.state().queue_of(key).and_then(|queue| self.state().store(queue));
-        let queued = queue.map_or(0, |queue| queue.log.len());
-        let not_sent = queued + self.broker.delete_join_now(key);
+        let not_sent = self.broker.delete_join_now(key);
         if not_sent == 0 {
             tracing::info!(%channel, %to, reason, "a neighbour gets a channel's events no more");
         } else {

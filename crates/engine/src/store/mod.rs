@@ -359,9 +359,11 @@ impl Store {
     /// The event's origin (DUP-2): the one it arrived with, else this store, under the uid that it had then.
     #[must_use]
     pub(crate) fn origin_of(&self, event: &StoredEvent) -> Origin {
-        if let Some(origin) = event.extra.as_ref().and_then(|extra| extra.origin) {
-            return origin;
-        }
+        event.extra.as_ref().and_then(|extra| extra.origin).unwrap_or_else(|| self.own_origin(event))
+    }
+
+    /// The origin that an event would have if it had been published here.
+    pub(crate) fn own_origin(&self, event: &StoredEvent) -> Origin {
         let at = self.identities.partition_point(|&(first, _)| first <= event.id);
         let store = self.identities.get(at.saturating_sub(1)).map_or(self.uid, |&(_, uid)| uid);
         Origin { store, event: event.id }
