@@ -23,7 +23,8 @@ def test_a_damaged_message_is_read_at_another_member(make_cluster):
     c = make_cluster()
     first, (second, third) = c.leader(), c.followers()
     first.queues("q")
-    send(first, ["damaged once", "damaged everywhere", "sound"])
+    # The journal writes its last block again and again, which would undo the damage.
+    send(first, ["damaged once", "damaged everywhere", "sound", "x" * 100_000])
     c.await_whole()
     # A member that has followed has no message in memory.
     c.hand_over(second)

@@ -252,7 +252,7 @@ fn serve_alone(
             match cluster::Common::founded(&broker.config()) {
                 Ok(common) => return Ok(End::Found(address, common.text())),
                 Err(error) => {
-                    tracing::error!(%error, "this broker can't become the first member of a cluster")
+                    tracing::error!(%error, "this broker can't become the first member of a cluster");
                 }
             }
         }

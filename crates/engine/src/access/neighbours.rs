@@ -12,10 +12,10 @@ use crate::state::State;
 use crate::store::Store;
 use postroad_model::definition::Right;
 use postroad_model::id::StoreKey;
-use postroad_model::refusal::Refusal;
-use postroad_model::transit::{Carried, Transit};
 use postroad_model::message::Message;
+use postroad_model::refusal::Refusal;
 use postroad_model::report::ReportOptions;
+use postroad_model::transit::{Carried, Transit};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::sync::Arc;
 
@@ -97,16 +97,29 @@ impl State {
     }
 
     /// The reports that a neighbour's message may cause. Those that go back over its link need no right.
-    pub(crate) fn reports_of_neighbour(&self, conn: ConnId, asked: ReportOptions, message: &Message) -> ReportOptions {
-if !self.knows_users() || message.reply_to().is_none() { return asked; }
-let Some((link, user)) = self.links.of_conn(conn).and_then(|link| Some((link, self.user_of(link)?))) else { return asked };
-let place = crate::report::reply_address(message).and_then(|to| resolve(self, &Ask::new(&to, Intent::Put), &mut ()));
-if matches!(place, Ok(Place::Away { xmitq, .. }) if link.served_queues().contains(&xmitq)) { return asked; }
-self.reports_for(user, asked, message).unwrap_or_else(|refusal| {
-tracing::warn!(link = %link.name, error = %refusal, "a neighbour's message gets no reports");
-ReportOptions::default().not_returned()
-})
-}
+    pub(crate) fn reports_of_neighbour(
+        &self,
+        conn: ConnId,
+        asked: ReportOptions,
+        message: &Message,
+    ) -> ReportOptions {
+        if !self.knows_users() || message.reply_to().is_none() {
+            return asked;
+        }
+        let Some((link, user)) = self.links.of_conn(conn).and_then(|link| Some((link, self.user_of(link)?)))
+        else {
+            return asked;
+        };
+        let place = crate::report::reply_address(message)
+            .and_then(|to| resolve(self, &Ask::new(&to, Intent::Put), &mut ()));
+        if matches!(place, Ok(Place::Away { xmitq, .. }) if link.served_queues().contains(&xmitq)) {
+            return asked;
+        }
+        self.reports_for(user, asked, message).unwrap_or_else(|refusal| {
+            tracing::warn!(link = %link.name, error = %refusal, "a neighbour's message gets no reports");
+            ReportOptions::default().not_returned()
+        })
+    }
 
     /// Whether a neighbour may get messages of a queue, channel or topic.
     pub(crate) fn may_get(&self, link: &Link, of: &Subject) -> bool {

@@ -219,9 +219,9 @@ impl Broker {
         let (leaves, now) = (store.leaves_at(&entry.event), self.storage.state.now.wall);
         let none = Extra::default();
         let extra = entry.event.extra.as_deref().unwrap_or(&none);
-// Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
-let is_dead = extra.dead.is_some() && !store.is_transmission();
-let origin = if is_dead { store.own_origin(&entry.event) } else { store.origin_of(&entry.event) };
+        // Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
+        let is_dead = extra.dead.is_some() && !store.is_transmission();
+        let origin = if is_dead { store.own_origin(&entry.event) } else { store.origin_of(&entry.event) };
         let after = entry.after.max(if durable { under_way } else { Step(0) }).max(consumer.after).max(added);
         let (durable_event, priority) = (entry.event.durable, entry.event.priority);
         let message = self.storage.state.answerable(message, extra);

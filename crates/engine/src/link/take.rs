@@ -175,8 +175,8 @@ impl Engine {
                 .broker
                 .stop_flow(producer, Refusal::new(Code::BadValue, shorten(&inflow.name), text));
         }
-let report = self.state().reports_of_neighbour(conn, carried.report, &message.message);
-let arriving = Arriving { message, carried: Carried { report, ..carried }, conn };
+        let report = self.state().reports_of_neighbour(conn, carried.report, &message.message);
+        let arriving = Arriving { message, carried: Carried { report, ..carried }, conn };
         let allowed = match target {
             Some(store) => self.state().check_publication(conn, store, &arriving.carried),
             None => Ok(()),

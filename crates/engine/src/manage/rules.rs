@@ -156,11 +156,14 @@ impl Storage {
 
 impl State {
     fn matches(&self, rule: &Rule, event: &StoredEvent) -> bool {
-let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
-let was_forbidden = dead.is_some_and(|dead| [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str()));
-if was_forbidden && rule.settings.action == DeadLetterAction::Retry {
-// A retry has the broker's rights, so only an operator may decide on it.
-return false; }
+        let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+        let was_forbidden = dead.is_some_and(|dead| {
+            [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str())
+        });
+        if was_forbidden && rule.settings.action == DeadLetterAction::Retry {
+            // A retry has the broker's rights, so only an operator may decide on it.
+            return false;
+        }
         let message = self.bodies.get(event.body);
         let matches = |when: &Selector| message.is_some_and(|message| when.matches(&View { message, event }));
         rule.when.as_ref().is_none_or(matches)

@@ -176,8 +176,8 @@ impl Broker {
         {
             return false;
         }
-// A neighbour gets the dead letter under its number here.
-self.storage.prove_identity(dead_store);
+        // A neighbour gets the dead letter under its number here.
+        self.storage.prove_identity(dead_store);
         let copy = self.store_event(dead_store, event.body, &facts, copy.extra);
         self.storage.note_dead_letter();
         self.storage.copy_outcome_annotations(

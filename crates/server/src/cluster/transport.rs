@@ -255,7 +255,7 @@ impl Switch {
                     }
                 }
                 Order::HangUp => {
-                    std::mem::take(&mut self.callers).values().for_each(|(_, reading)| reading.abort())
+                    std::mem::take(&mut self.callers).values().for_each(|(_, reading)| reading.abort());
                 }
                 Order::Owner(owner) => *self.owner.borrow_mut() = Some(owner),
             }
