@@ -103,3 +103,13 @@ def test_two_dead_letters_of_one_event_both_reach_the_neighbour(line):
         client.receiver(f"twice::{name}").receive().reject()
     client.round_trip()
     assert line["B"].connect().receiver("errors").accept(2) == ["bad", "bad"]
+
+
+def test_a_second_join_may_pass_the_broker_where_the_event_was_published(line):
+    a, b, c = (line[name] for name in "ABC")
+    for broker, channel in ((b, "first"), (c, "second"), (a, "third")):
+        broker.channels(channel)
+    b.join("first", "second@C")
+    eventually(lambda: c.api.call("POST", "joins", body={"source": "second", "destination": "third@A"}).code, None)
+    b.connect().sender("first").send("on", durable=True)
+    eventually(lambda: a.depth("third"), 1)
