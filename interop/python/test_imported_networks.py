@@ -52,6 +52,20 @@ def test_a_duplex_connector_of_activemq_carries_queues_both_ways(moved):
     private.nothing()
 
 
+def test_two_connectors_of_activemq_face_each_other(moved):
+    text = '<networkConnectors><networkConnector uri="static:(tcp://127.0.0.1:{})"/></networkConnectors>'.format
+    a = moved("activemq", text(1), "A")
+    b = moved("activemq", text(a.amqp_port), "B")
+    a.config.write_text(a.config.read_text().replace('amqp://127.0.0.1:1"', f'{b.url}"'))
+    a.api.must("POST", "config", "reload")
+    for sender, receiver in ((a, b), (b, a)):
+        queue = f"orders.{receiver.name}"
+        for broker in (a, b):
+            broker.queues(queue)
+        sender.connect().sender(queue).send("over", durable=True)
+        assert receiver.connect().receiver(queue).receive(30).body == "over"
+
+
 def test_channels_of_ibm_mq_carry_requests_and_answers(moved):
     cloud = moved("mqsc", """
 DEFINE QLOCAL(TO.SITE) USAGE(XMITQ)

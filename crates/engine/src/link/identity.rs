@@ -119,9 +119,11 @@ impl State {
             );
             return Err(mismatch(name, text));
         }
-        // Else any broker that is called could take the messages of another one.
-        let other =
-            self.links.table.values().find(|other| other.key != link.key && other.settings.to == name);
+        // Else any broker that is called could take the messages of another one. Without logins any caller can take
+        // a link that was made for a caller, so there is nothing to protect: two brokers may simply call each other.
+        let mut others =
+            self.links.table.values().filter(|other| other.key != link.key && other.settings.to == name);
+        let other = others.find(|other| self.knows_users() || !self.is_made_for_caller(other));
         match other.filter(|_| to.is_empty()) {
             Some(other) => {
                 let text = format!(
@@ -135,14 +137,15 @@ impl State {
         }
     }
 
+    fn is_made_for_caller(&self, link: &Link) -> bool {
+        let defined = self.definitions.get(&(Noun::Link, link.name.to_string()));
+        defined.is_some_and(|defined| defined.made_by == MadeBy::FirstUse)
+    }
+
     /// Refuses callers that come with ever new names: each leaves a definition here.
     fn check_made_links(&self, neighbour: &str) -> Result<(), Refusal> {
-        let is_made = |link: &&Link| {
-            let defined = self.definitions.get(&(Noun::Link, link.name.to_string()));
-            defined.is_some_and(|defined| defined.made_by == MadeBy::FirstUse)
-        };
         let (mut for_it, mut all) = (0, 0);
-        for link in self.links.table.values().filter(is_made) {
+        for link in self.links.table.values().filter(|link| self.is_made_for_caller(link)) {
             for_it += usize::from(link.settings.to == neighbour);
             all += 1;
         }
