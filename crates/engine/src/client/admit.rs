@@ -65,7 +65,6 @@ impl Admitted {
     pub(crate) fn extra_len(&self) -> usize {
         let envelope = self.envelope.as_ref().and_then(|envelope| envelope.destination.as_ref());
         self.message_id.as_ref().map_or(0, String::len)
-            + self.topic.as_ref().map_or(0, |topic| topic.name.len())
             + envelope.map_or(0, |to| to.store.len() + to.broker.len())
             + self.topic.as_ref().map_or(0, |topic| topic.name.len())
     }

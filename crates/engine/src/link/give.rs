@@ -211,7 +211,10 @@ impl Broker {
         let (message, added) = self.storage.state.with_added(message, store, id, Source::Queue);
         let (leaves, now) = (store.leaves_at(&entry.event), self.storage.state.now.wall);
         let none = Extra::default();
-        let (origin, extra) = (store.origin_of(&entry.event), entry.event.extra.as_deref().unwrap_or(&none));
+        let extra = entry.event.extra.as_deref().unwrap_or(&none);
+        // Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
+        let is_dead = extra.dead.is_some() && !store.is_transmission();
+        let origin = if is_dead { store.own_origin(&entry.event) } else { store.origin_of(&entry.event) };
         let after = entry.after.max(if durable { under_way } else { Step(0) }).max(consumer.after).max(added);
         let (durable_event, priority) = (entry.event.durable, entry.event.priority);
         let message = self.storage.state.answerable(message, extra);
@@ -417,16 +420,20 @@ impl Storage {
     fn neighbour_regressed(&mut self, key: FlowKey, conn: ConnId, stored: u64) {
         let flow = &self.state.links.outflows[key];
         let (first, last, queue) = (stored + 1, flow.told, flow.queue);
+        let join = self.state.join_of(queue).and_then(|join| self.state.joins.get(&join));
+        let (of, result) = match join {
+            Some(join) => (format!("join '{}'", join.name), "those that its source still has are sent again"),
+            None => (format!("queue '{}'", self.state.address_of(queue)), "they are lost"),
+        };
         tracing::error!(
-            code = %Code::ReceiverRegressed, to = %flow.to, first, last,
+            code = %Code::ReceiverRegressed, to = %flow.to, first, last, of, result,
             "the neighbour lacks messages that it had confirmed: was it restored from a copy?"
         );
         let text = format!(
-            "broker '{}' was restored from an old copy, and lacks messages {first} to {last} of '{}'",
-            flow.to,
-            self.state.address_of(queue)
+            "broker '{}' was restored from an old copy, and lacks messages {first} to {last} of {of}: {result}",
+            flow.to
         );
-        self.state.links.warn(conn, Concern::OldCopy, text);
+        self.state.links.warn(conn, Concern::Lacks(queue), text);
         if let Some(join) = self.state.join_of(queue) {
             self.restart_join(join);
         }
@@ -531,10 +538,12 @@ impl Links {
             return Arc::clone(&known.after);
         }
         let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
-        transit.path.push(id);
         if behind.is_some() {
+            // A join begins a new way, which may pass brokers where the event has been. Joins find their own loops.
+            transit.path.clear();
             transit.destination = behind.cloned();
         }
+        transit.path.push(id);
         if transit.from.is_none()
             && let Some(store) = &extra.origin_store
         {
