@@ -118,6 +118,13 @@ def test_links_by_invitation_outlive_the_leader_and_its_disk(c, secured):
     first.kill()
     shutil.rmtree(first.data)
     eventually(lambda: [c.leader().link_state(name) for name in "HG"], ["running", "running"], FAILOVER_S)
+    backups = str(first.folder / "backups")
+    assert c.leader().cli("backup", backups).returncode == 0
+    for member in c.members:
+        member.end()
+    assert first.cli("restore", backups, "--instead", "--data-dir", str(first.data)).returncode == 0
+    first.start()
+    eventually(lambda: first.link_state("H"), "running", FAILOVER_S)
 
 
 def test_the_secret_on_an_old_disk_is_refused_after_a_rotation(c):

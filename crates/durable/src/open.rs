@@ -330,13 +330,16 @@ impl Reading {
     }
 
     /// Makes a broker of its own of what a member has, all of it, also if nobody else had it. For when the others are lost. The next
-    /// start takes it for a broker that crashed, so its stores get new identities.
+    /// start takes it for a broker that crashed, so its stores get new identities. Gives the cluster's latest settings.
     ///
     /// # Errors
     /// If this is no member, or the folder can't be written; then it is what it was.
-    pub fn leave_cluster(self) -> Result<(), StateError> {
+    pub fn leave_cluster(self) -> Result<Vec<u8>, StateError> {
         let Self { mut engine, journal, found, .. } = self;
         let resumed = found.finish().ok_or(StateError::Unreadable)?;
+        let turns = resumed.saved.entries.iter().filter(|entry| entry.kind == postroad_cluster::Kind::Turn);
+        let amended = turns.map(|entry| &entry.context[..]).rfind(|context| !context.is_empty());
+        let settings = amended.unwrap_or(resumed.frame.identity.settings.as_bytes()).to_vec();
         for (step, place) in resumed.steps {
             engine.replay(&step.payload, place).map_err(|_| StateError::Unreadable)?;
         }
@@ -347,7 +350,7 @@ impl Reading {
         for piece in pieces {
             writer.write(&piece)?;
         }
-        writer.finish_alone()
+        writer.finish_alone().map(|()| settings)
     }
 
     /// Makes a broker of its own the first member of a cluster, which is reached at this URL. The next start finds a member.

@@ -18,6 +18,9 @@ pub const MAX_TABLE: usize = 64 * 1024 * 1024;
 /// Bytes that each neighbour may still add to a full table. So the one that has filled it loses its link, and others keep theirs.
 const RESERVE: usize = 1024 * 1024;
 
+/// A broker that adds more to a full table is no longer told of. Else this one would use up its own reserve at its neighbours.
+const PASSED_ON: usize = RESERVE / 4;
+
 /// Size of one message with entries, in bytes. A single large entry may exceed it.
 const PIECE: usize = 32 * 1024;
 
@@ -82,6 +85,8 @@ pub(crate) struct Table {
     echo: Option<u64>,
     /// How much of its reserve each neighbour has used since the table is full. A new connection gets no new one.
     reserves: BTreeMap<BrokerId, usize>,
+    /// Bytes by which each broker's entries have grown since the table is full.
+    excess: BTreeMap<BrokerId, usize>,
 }
 
 impl Table {
@@ -89,7 +94,15 @@ impl Table {
         let mut entries = Entries::default();
         entries.introduce(own, name);
         entries.begin_anew(own, incarnation, 0);
-        Self { reach, own, entries, neighbours: BTreeMap::new(), echo: None, reserves: BTreeMap::new() }
+        Self {
+            reach,
+            own,
+            entries,
+            neighbours: BTreeMap::new(),
+            echo: None,
+            reserves: BTreeMap::new(),
+            excess: BTreeMap::new(),
+        }
     }
 
     /// A neighbour is connected. Its first message is the checksum.
@@ -154,7 +167,8 @@ impl Table {
             return Some(Say::Versions { reach, all: true, known: self.compared(to).collect() });
         }
         while let Some(mut next) = neighbour.owed.first_entry() {
-            let broker = self.entries.broker(*next.key());
+            let floods = self.excess.get(next.key()).is_some_and(|excess| *excess > PASSED_ON);
+            let broker = self.entries.broker(*next.key()).filter(|_| !floods);
             let changes = broker.and_then(|broker| piece(*next.key(), broker, next.get_mut()));
             match changes {
                 Some(changes) if changes.upto < changes.newest => {
@@ -295,8 +309,11 @@ impl Table {
         }
         if self.entries.bytes() > MAX_TABLE {
             self.reserves.insert(from, (used + self.entries.bytes()).saturating_sub(held.max(MAX_TABLE)));
+            let excess = self.excess.entry(id).or_default();
+            *excess = (*excess + self.entries.bytes()).saturating_sub(held.max(MAX_TABLE));
         } else {
             self.reserves.clear();
+            self.excess.clear();
         }
         if let Some(broker) = self.entries.broker_mut(id) {
             broker.version.number = upto;
@@ -311,6 +328,7 @@ impl Table {
     pub(crate) fn tidy(&mut self, now: u64, is_there: impl Fn(BrokerId) -> bool) {
         let own = self.own;
         self.entries.tidy(now, |id| id == own || is_there(id));
+        self.excess.retain(|id, _| self.entries.broker(*id).is_some());
         // Once a tick at most. Two brokers that run with the same id would otherwise flood the network with incarnations.
         let Some(heard) = self.echo.take() else { return };
         if let Some(own) = self.entries.broker_mut(self.own).filter(|own| heard >= own.version.incarnation) {

@@ -214,7 +214,7 @@ pub fn recover(options: &ServeOptions) -> Result<(), ServeError> {
     if !reading.is_member() {
         return Err(MemberError::NoMember(config.data_dir.display().to_string()).into());
     }
-    Ok(reading.leave_cluster().map_err(MemberError::from)?)
+    Ok(reading.leave_cluster().map(drop).map_err(MemberError::from)?)
 }
 
 /// How a broker came to its end.

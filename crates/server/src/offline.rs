@@ -42,8 +42,13 @@ pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>),
 /// # Errors
 /// [`ServeError`] if the data can't be used.
 pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
-    let reading = Storage::read(folder, setup(&Config::development("restore"), Clock::new()))?;
-    reading.leave_cluster().map_err(crate::MemberError::from)?;
+    let config = Config { data_dir: folder.to_owned(), ..Config::development("restore") };
+    let reading = Storage::read(folder, setup(&config, Clock::new()))?;
+    let settings = reading.leave_cluster().map_err(crate::MemberError::from)?;
+    let common: crate::cluster::Common =
+        serde_json::from_slice(&settings).map_err(crate::MemberError::from)?;
+    let written = crate::link_files::LinkFiles::of(&config).write(&common.link_files);
+    written.map_err(|source| StorageError::Folder { folder: config.data_dir, source })?;
     Ok(())
 }
 

@@ -297,7 +297,7 @@ fn no_neighbour_can_fill_the_memory() {
 fn the_neighbour_that_fills_the_table_is_refused_and_the_others_are_not() {
     let (mut a, mut b) = pair();
     let flood = |a: &mut Network, number: u64| {
-        let value = Value::Wanted(Wanted::new(1, ["x".repeat(1_000).into()]));
+        let value = Value::Wanted(Wanted::new(1, ["x".repeat(4_000).into()]));
         let entries = vec![(number, queue(&format!("q{number}")), Some(value))];
         let changes = Changes {
             broker: id(2),
@@ -311,7 +311,11 @@ fn the_neighbour_that_fills_the_table_is_refused_and_the_others_are_not() {
         a.hear(id(2), Say::Changes { reach: Reach::Wide, changes }, 0)
     };
     a.attach(id(2));
-    let refused = (1..100_000).find(|number| flood(&mut a, *number).is_err()).unwrap();
+    let mut is_refused = |number| {
+        talk(&mut a, &mut b, 0);
+        flood(&mut a, number).is_err()
+    };
+    let refused = (1..100_000).find(|number| is_refused(*number)).unwrap();
     assert!(a.wide.entries.bytes() >= crate::MAX_TABLE);
     // A new connection gives it no new room.
     a.detach(id(2));
