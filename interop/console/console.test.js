@@ -103,6 +103,47 @@ test('a join is drawn, and messages flow over it', options, async () => {
   assert.equal(new Set(ids).size, 3);
 });
 
+test('a join is changed and deleted', options, async () => {
+  const filters = async () => (await network.sites.munich.rest('GET', '/joins')).items.map((join) => join.filter);
+  await open('joins');
+  await page.getByRole('button', { name: 'prices at munich' }).click();
+  await page.getByRole('heading', { name: 'Join prices' }).waitFor();
+  await page.getByLabel('Only events where').fill('total > 5');
+  await page.getByRole('button', { name: 'Save' }).click();
+  await page.getByText('Changed.').waitFor();
+  assert.deepEqual(await filters(), ['total > 5']);
+  await page.getByRole('button', { name: 'Delete' }).click();
+  await page.locator('.sure .danger').click();
+  await eventually('its end', async () => !(await filters()).length);
+});
+
+test('a message is sent, moved and deleted, and one that was not counted stays', options, async () => {
+  const { lyon } = network.sites;
+  for (const name of ['first', 'second']) await lyon.rest('PUT', `/queues/${name}`, {});
+  const counted = (name, depth) => eventually('the count', async () => {
+    const store = await lyon.rest('GET', `/stores/queue/${name}`);
+    return store.depth === depth && store;
+  });
+  await counted('first', 0);
+  await open('store/lyon/queue/first');
+  await page.getByRole('button', { name: 'Send a message' }).click();
+  await page.getByLabel('Text').fill('{"id":9007199254740993}');
+  await page.getByRole('button', { name: 'Send', exact: true }).click();
+  await page.getByText('"id": 9007199254740993').waitFor();
+  await page.getByLabel('To the queue or channel').fill('second');
+  await page.getByRole('button', { name: 'Move 1' }).click();
+  const json = await counted('second', 1);
+  await page.route('**/stores/queue/second', (route) => route.fulfill({ json }));
+  await lyon.rest('POST', '/messages', { to: 'second', message_id: 'later', body: 'x' });
+  await open('store/lyon/queue/second');
+  await page.getByText('postroad queue browse second --at lyon').waitFor();
+  await page.getByRole('button', { name: 'Delete 1' }).click();
+  await page.locator('.sure .danger').click();
+  await page.getByText('1 message deleted.').waitFor();
+  assert.deepEqual(await take(lyon, 'second', 1), ['later']);
+  proves('CON-5');
+});
+
 test('a dead letter is retried, and a client gets it', options, async () => {
   const { warsaw } = network.sites;
   await warsaw.rest('PUT', '/queues/parts', { dead_letter_per_source: true });
@@ -192,10 +233,13 @@ test('a hundred brokers and ten thousand stores stay usable', options, async () 
   const links = names.slice(1).map((b, i) => ({ a: names[Math.floor(i / 3)], b, state: 'running', there: 1, back: 1, waits: 0, since: 1, samples: [1] }));
   const answer = { name: names[0], headline: 'Everything flows.', brokers, links, alarms: [], changes: [] };
   await page.route('**/api/v1/network', (route) => route.fulfill({ json: answer }));
-  const began = Date.now();
+  // The page's own processor time: other programs on this machine must not count.
+  const tools = await page.context().newCDPSession(page);
+  await tools.send('Performance.enable', { timeDomain: 'threadTicks' });
   await open('network');
   await page.getByText('100 brokers, 99 links, 10,000 stores, 500 clients').waitFor();
-  assert.ok(Date.now() - began < 5_000, `it took ${Date.now() - began} ms`);
+  const { value } = (await tools.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration');
+  assert.ok(value > 0 && value < 5, `it took ${value} s`);
   const [real] = (await network.sites.hamburg.rest('GET', '/stores')).items;
   const items = Array.from({ length: 100 }, (_, i) => ({ ...real, name: `store-${i}`, waits: i }));
   await page.route('**/api/v1/at/*/stores?*', (route) => route.fulfill({ json: { items, total: items.length } }));

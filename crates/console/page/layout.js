@@ -29,7 +29,7 @@ function cost(spots, links) {
     for (const [p, q] of one) sum += Math.hypot((p.x - q.x) / 300, (p.y - q.y) / 170);
     if (one.length > 1) sum += .35;
     spots.forEach((town, at) => { if (!links[i].includes(at) && one.some(piece => distance(town, piece) < 46)) sum += 6 });
-    for (let j = 0; j < i; j++) if (one.some(a => roads[j].some(b => crosses(a, b) || overlaps(a, b)))) sum += 4;
+    for (let j = 0; j < i; j++) if (one.some(a => roads[j].some(b => crosses(a, b) || links.length < 20 && overlaps(a, b)))) sum += 4;
   });
   spots.forEach((a, i) => spots.forEach((b, j) => { if (i < j && a.x === b.x && Math.abs(a.y - b.y) < 130) sum += 20 }));
   return sum;

@@ -246,8 +246,9 @@ impl Deletion {
             return print::json(&answer);
         }
         print::file_still_defines(&answer);
-        // A hint only: the caller may lack the right to this list.
-        let kept = api.list(&Path::of("deleted")).unwrap_or_default();
+        // A hint for people only, who may lack the right to this list.
+        let kept = std::io::stderr().is_terminal().then(|| api.list(&Path::of("deleted")));
+        let kept = kept.and_then(Result::ok).unwrap_or_default();
         if let Some(kept) = kept.last().filter(|kept| kept["name"] == answer["name"]) {
             print::note(&format!("'postroad undelete {}' brings it back", member(kept, "name")));
         }
