@@ -106,6 +106,30 @@ def test_a_join_sends_the_events_that_waited_for_its_link(make_broker):
     assert b.connect().receiver("copy").accept(2) == ["crossed", "waited"]
 
 
+@pytest.mark.parametrize("retention, bodies", [("log", "abc"), ("interest", "ac")])
+def test_a_join_comes_back_after_a_crash_and_tells_of_a_gap(broker, retention, bodies):
+    broker.channels("orders", type="persistent", retention=retention)
+    broker.queues("copy", type="persistent")
+    broker.join("orders", "copy")
+    broker.connect().sender("orders").send("a")
+    broker.settled()
+    must(broker.cli("queue", "delete", "copy", "--discard", "--cascade"))
+    broker.restart().connect().sender("orders").send("b")
+    eventually(lambda: broker.depth("orders"), 2 if retention == "log" else 0)
+    assert ("may miss" in must(broker.cli("undelete", "copy")).stderr) == (retention == "interest")
+    broker.connect().sender("orders").send("c")
+    assert broker.connect().receiver("copy").accept(len(bodies)) == list(bodies)
+
+
+def test_events_that_wait_for_a_link_go_only_with_discard(broker):
+    broker.channels("orders", retention="interest")
+    broker.api.must("PUT", "links", "B", body={"to": "B", "initiate": "never"})
+    broker.join("orders", "copy@B")
+    broker.connect().sender("orders").send("waits")
+    eventually(lambda: broker.depth("orders"), 0)
+    assert "for other brokers (1)" in broker.cli("channel", "delete", "orders", "--cascade").stderr
+
+
 def test_a_client_that_subscribed_again_loses_no_backlog(broker):
     def subscribe():
         broker.channels("orders", retention="interest")

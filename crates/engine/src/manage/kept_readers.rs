@@ -8,7 +8,7 @@ use crate::storage::Storage;
 use crate::store::job::Job;
 use crate::work::Task;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
-use postroad_model::settings::JoinSettings;
+use postroad_model::settings::{JoinSettings, Retention};
 use postroad_record::{KeptJoin, KeptObject, KeptReader, Owner, Place, Record, Work};
 
 /// Records these joins and the durable objects of a store. The caller deletes them.
@@ -100,7 +100,7 @@ pub(super) fn restore(storage: &mut Storage, store: StoreKey, is_renamed: bool) 
             KeptReader::Join(join) if is_renamed => {
                 Some(format!("join '{}' stays deleted: it was defined for the old name", join.name))
             }
-            KeptReader::Join(join) => restore_join(storage, join),
+            KeptReader::Join(join) => restore_join(storage, store, join),
             KeptReader::Object(object) => restore_object(storage, store, queue, *object),
         });
     }
@@ -108,9 +108,10 @@ pub(super) fn restore(storage: &mut Storage, store: StoreKey, is_renamed: bool) 
     warnings
 }
 
-fn restore_join(storage: &mut Storage, kept: Box<KeptJoin>) -> Option<String> {
+fn restore_join(storage: &mut Storage, undeleted: StoreKey, kept: Box<KeptJoin>) -> Option<String> {
     let (state, name) = (&storage.state, kept.name.clone());
-    let source = state.stores.of_identity(kept.source);
+    // A crash gives a store a further identity.
+    let source = state.all_stores().find(|source| source.was_identity(kept.source));
     let Some(source) = source.filter(|source| !state.is_gone(source) && *source.name == kept.settings.source)
     else {
         return Some(format!("join '{name}' stays deleted: its source is gone"));
@@ -122,6 +123,11 @@ fn restore_join(storage: &mut Storage, kept: Box<KeptJoin>) -> Option<String> {
         return Some(text);
     }
     let KeptJoin { settings, cursor, dropped, made_by, .. } = *kept;
+    let oldest = source.log.first().map_or(source.next_id, |entry| entry.event.id);
+    // Such a channel does not even number events that nobody reads.
+    let forgets = source.channel().is_some_and(|channel| channel.settings.retention == Retention::Interest);
+    let may_miss =
+        source.key != undeleted && (settings.archive || forgets || oldest > cursor.saturating_add(1));
     // Nothing has recorded arrivals for an archive meanwhile.
     let cursor = if settings.archive { source.last_arrival() } else { cursor };
     let source = match storage
@@ -137,6 +143,8 @@ fn restore_join(storage: &mut Storage, kept: Box<KeptJoin>) -> Option<String> {
     };
     let warning = (dropped > 0)
         .then(|| format!("join '{name}' is back without up to {dropped} events that only it held"));
+    let missed = || format!("join '{name}' is back, but may miss events that came to its source meanwhile");
+    let warning = warning.or_else(|| may_miss.then(missed));
     let join = JoinKey(storage.state.next_join);
     storage.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
     warning

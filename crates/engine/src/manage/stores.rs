@@ -165,6 +165,9 @@ impl Engine {
         for join in joins.iter().filter_map(|join| self.state().joins.get(join)) {
             self.state().check_changeable(Noun::Join, &join.name)?;
         }
+        if !discard {
+            check_forwarded(self.state(), &name, &joins)?;
+        }
         super::deleted::delete(&mut self.broker, key, joins);
         Ok(Response::Deleted { name })
     }
@@ -269,6 +272,19 @@ fn check_empty(store: &Store) -> Result<(), Refusal> {
     let text =
         format!("{} holds {count} {what}{ending}: discard them as well, or purge it first", noun.named(name));
     Err(Refusal::new(code, name.to_string(), text))
+}
+
+/// Refuses to delete joins whose events wait for a link: their channel may not have them any more.
+fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
+    let defined = joins.iter().filter(|key| state.joins[*key].interested.is_none());
+    let waiting: u64 = defined.map(|&join| state.waits_for_link(join)).sum();
+    if waiting == 0 {
+        return Ok(());
+    }
+    let text = format!(
+        "joins of '{name}' hold events for other brokers ({waiting}): wait, or discard them for good"
+    );
+    Err(Refusal::new(Code::ChannelNotEmpty, name, text))
 }
 
 /// The kind of a store.

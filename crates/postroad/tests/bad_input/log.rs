@@ -22,10 +22,11 @@ fn a_log_that_nobody_reads_holds_up_nobody() {
     let mut witness = broker.witness();
     broker.log_reader(Reader::Pauses);
     // More than a pipe and the broker's buffer hold.
-    for _ in 0..1_500 {
-        provoke(&broker);
+    for _ in 0..15 {
+        (0..100).for_each(|_| provoke(&broker));
+        // Also keeps its connection from falling idle on a slow machine.
+        witness.goes_on();
     }
-    witness.goes_on();
     broker.log_reader(Reader::GoesOn);
     broker.wait_for("log lines are missing here");
     witness.goes_on();
