@@ -33,6 +33,7 @@ mod coordinator;
 mod deliver;
 mod detach;
 mod dynamic;
+mod failover;
 mod links;
 mod peer;
 mod producer;
@@ -42,8 +43,9 @@ mod report;
 mod source;
 mod staging;
 
-pub use adapter::{Adapter, Login, LoginRequest};
+pub use adapter::Adapter;
 pub use config::{AdapterConfig, DeadLetterCompat, DeadLetterView};
 pub use peer::Outgoing;
+pub use postroad_model::login::{Login, LoginRequest};
 pub use refusal::amqp_error;
 pub use staging::Staging;

@@ -2,13 +2,14 @@
 //! they promise is durable.
 
 use crate::clock::Clock;
-use crate::cluster::Part;
+use crate::cluster::LeaderTasks;
 use crate::http::AdminCall;
 use crate::loader::Loader;
+use crate::mailbox::EffectSender;
 use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
-use postroad_engine::{Command, ConnId, Effect, Loaded, RemoteRequest};
+use postroad_engine::{Command, ConnId, Loaded, RemoteRequest};
 use postroad_journal::{Event, Writer};
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeMap;
@@ -24,9 +25,6 @@ const LAST_CHECKPOINT_MS: u64 = 5_000;
 const GOODBYE_MS: u64 = 1_000;
 /// Messages taken from the inbox at once by a engine loop that has waited.
 const INBOX: usize = 256;
-
-/// The way to a connection.
-pub(crate) type EffectSender = mpsc::UnboundedSender<Vec<Effect>>;
 
 /// Inputs of the engine loop.
 #[derive(Debug)]
@@ -112,7 +110,7 @@ pub(crate) struct EngineLoop {
     disk_full: bool,
     shutdown: Shutdown,
     /// The other members, if this is one of a cluster.
-    part: Option<Part>,
+    leader: Option<LeaderTasks>,
 }
 
 /// How far the orderly stop is. Times are monotonic milliseconds.
@@ -149,13 +147,13 @@ impl EngineLoop {
             was_asked: false,
             disk_full: false,
             shutdown: Shutdown::Running,
-            part: None,
+            leader: None,
         }
     }
 
     /// The same with the other members, if this is one of a cluster.
-    pub(crate) fn with_members(self, part: Option<Part>) -> Self {
-        Self { part, ..self }
+    pub(crate) fn with_members(self, leader: Option<LeaderTasks>) -> Self {
+        Self { leader, ..self }
     }
 
     /// Works until the broker stops.
@@ -177,14 +175,14 @@ impl EngineLoop {
             more |= std::mem::take(&mut self.was_asked);
             self.helpers.observer.timings.turn.record(began.elapsed());
             if self.advance_shutdown()? {
-                if let Some(part) = &mut self.part {
-                    part.leave(&mut self.engine, self.clock).await;
+                if let Some(leader) = &mut self.leader {
+                    leader.leave(&mut self.engine, self.clock).await;
                     return Ok(self.writer.stop()?);
                 }
                 return self.stop();
             }
-            if let Some(part) = &mut self.part
-                && part.hand_over_if_asked(&mut self.engine, self.clock).await
+            if let Some(leader) = &mut self.leader
+                && leader.hand_over_if_asked(&mut self.engine, self.clock).await
             {
                 return Err(EngineLoopError::Deposed);
             }
@@ -256,7 +254,7 @@ impl EngineLoop {
 
     /// Waits until something happens.
     async fn wait(&mut self, inputs: &mut Vec<Input>) -> Result<(), EngineLoopError> {
-        let tick = self.part.as_ref().map(Part::deadline);
+        let tick = self.leader.as_ref().map(LeaderTasks::deadline);
         let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick];
         let deadline = deadlines.into_iter().flatten().min();
         let deadline = deadline.map(|mono| self.clock.instant(mono));
@@ -275,9 +273,9 @@ impl EngineLoop {
             }
             _ = self.inbox.recv_many(inputs, INBOX) => {}
             Some(call) = self.admin.recv() => self.admin_call(call),
-            message = Part::next(&mut self.part) => {
-                if let Some(part) = &mut self.part {
-                    part.take(&mut self.engine, self.clock, message)?;
+            message = LeaderTasks::next(&mut self.leader) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.take(&mut self.engine, self.clock, message)?;
                 }
             }
             () = timer => {}
@@ -297,8 +295,8 @@ impl EngineLoop {
         while let Ok(call) = self.admin.try_recv() {
             self.admin_call(call);
         }
-        if let Some(part) = &mut self.part {
-            part.take_all(&mut self.engine, self.clock)?;
+        if let Some(leader) = &mut self.leader {
+            leader.take_all(&mut self.engine, self.clock)?;
         }
         Ok(())
     }
@@ -343,8 +341,8 @@ impl EngineLoop {
         if !loads.is_empty() {
             self.helpers.loader.load(loads);
         }
-        if let Some(part) = &mut self.part {
-            part.turn(&mut self.engine, self.clock);
+        if let Some(leader) = &mut self.leader {
+            leader.turn(&mut self.engine, self.clock);
             if !self.engine.may_tell(self.clock.mono()) {
                 // Another member may lead by now, and hand out the same.
                 return Ok(());
@@ -359,8 +357,7 @@ impl EngineLoop {
         }
         self.engine.send_ready(|_, route, effects| {
             self.helpers.observer.effects(&effects);
-            // A connection that is just ending has dropped its receiver; its Unregister is on the way.
-            let _ = route.send(effects);
+            route.send(effects);
         });
         while let Some(reply) = self.engine.take_reply() {
             if let Some(call) = self.calls.remove(&reply.number) {

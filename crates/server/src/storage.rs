@@ -1,6 +1,6 @@
 //! The broker's start in its data folder: engine and journal in their engine, and the threads that write.
 
-use crate::engine_loop::EffectSender;
+use crate::mailbox::EffectSender;
 use postroad_durable::{DurableEngine, OpenError, Opened, Reading, Setup};
 use postroad_journal::{
     BatchWriter, Error, Event, FileDisk, FreeError, Keeper, Lsn, Reader, Recovered, Writer,
@@ -154,7 +154,9 @@ pub(crate) fn refused(folder: &Path, error: OpenError) -> StorageError {
     match error {
         OpenError::Free(source) => StorageError::Free { folder, source },
         OpenError::Journal(source) => StorageError::Journal { folder, source },
-        OpenError::Format { .. } => StorageError::Format { folder, reason: error.to_string() },
+        OpenError::Format { .. } | OpenError::Entry(_) => {
+            StorageError::Format { folder, reason: error.to_string() }
+        }
         OpenError::Frame { lsn, reason } => StorageError::Record { folder, lsn, reason },
         OpenError::Inconsistent(_) => StorageError::Inconsistent { folder, reason: error.to_string() },
         OpenError::Member | OpenError::NoMember => StorageError::Member { folder, reason: error.to_string() },

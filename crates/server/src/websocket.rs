@@ -3,13 +3,13 @@
 
 use crate::connection::{self, Shared};
 use crate::listener::Connections;
+use crate::pieces::{PIECE, Pieces};
 use crate::stream::Stream;
 use crate::wire::{Detached, Wire};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Sink, Stream as Messages};
 use postroad_config::Protocol;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
@@ -26,7 +26,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 const SUBPROTOCOL: &str = "amqp";
 /// Bytes that go out in one message.
 const MESSAGE: usize = 64 * 1024;
-/// Bytes that a message of the peer may have. It is in memory as a whole before AMQP sees it.
+/// Bytes that a message of a called broker may have. It is in memory as a whole before AMQP sees it.
 const MAX_MESSAGE: usize = 4 * 1024 * 1024;
 /// Bytes that are read at once.
 const READ: usize = 16 * 1024;
@@ -40,10 +40,10 @@ pub(crate) struct Upgraded {
     pub read: Bytes,
     /// What is spoken from now on.
     pub protocol: Protocol,
-    /// Another member of the cluster passes it on as it is, without WebSocket, for a client at this address.
-    pub relayed: Option<SocketAddr>,
-    /// The name in the client's certificate.
-    pub certified: Option<String>,
+    /// Another member of the cluster passes it on as it is, without WebSocket.
+    pub relayed: bool,
+    /// The client.
+    pub origin: crate::http::Origin,
 }
 
 /// Serves those who came by HTTP, until nobody can come any more. Runs within a `LocalSet`.
@@ -57,20 +57,19 @@ pub(crate) async fn accept(
             next = upgraded.recv() => next,
             _ = shared.stop.wait_for(|stop| *stop) => return,
         };
-        let Some(Upgraded { socket, read, protocol, relayed, certified }) = next else { return };
+        let Some(Upgraded { socket, read, protocol, relayed, origin }) = next else { return };
         let (connections, shared) = (Arc::clone(&connections), shared.clone());
         tokio::task::spawn_local(async move {
-            // A closed socket has no peer.
-            let Ok(peer) = socket.peer() else { return };
+            let peer = origin.peer;
             let stream = match socket.attach() {
                 Ok(stream) => stream,
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
-            let peer = relayed.unwrap_or(peer);
             let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-            arrival.certify(certified, &mut adapter, &shared.logins);
-            if relayed.is_some() {
+            arrival.certify(origin.certified, &mut adapter, &shared.logins);
+            if relayed {
+                shared.offer_members(&mut adapter, origin.tls);
                 match stream {
                     Wire::Plain(stream) => {
                         connection::serve(stream, adapter, conn, Some(arrival), shared).await
@@ -81,9 +80,8 @@ pub(crate) async fn accept(
                 };
                 return connections.leave(conn);
             }
-            let config = Some(config());
-            let socket =
-                WebSocketStream::from_partially_read(stream, read.into(), Role::Server, config).await;
+            let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
+            let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;
             connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
             connections.leave(conn);
         });
@@ -95,24 +93,26 @@ pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String
     let refused = |error: Error| format!("no WebSocket: {error}");
     let mut request = url.into_client_request().map_err(refused)?;
     request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(SUBPROTOCOL));
-    let (socket, _) = client_async_with_config(request, stream, Some(config())).await.map_err(refused)?;
+    let (socket, _) = client_async_with_config(request, Pieces::uncut(stream), Some(config(MAX_MESSAGE)))
+        .await
+        .map_err(refused)?;
     Ok(WebSocket::new(socket, Protocol::Amqp))
 }
 
-fn config() -> WebSocketConfig {
+fn config(largest: usize) -> WebSocketConfig {
     WebSocketConfig::default()
         .read_buffer_size(READ)
         // Everything that is ready comes at once, so there is nothing to wait for.
         .write_buffer_size(0)
         .max_write_buffer_size(4 * MESSAGE)
-        .max_message_size(Some(MAX_MESSAGE))
-        .max_frame_size(Some(MAX_MESSAGE))
+        .max_message_size(Some(largest))
+        .max_frame_size(Some(largest))
 }
 
 /// A WebSocket as a stream of bytes.
 #[derive(Debug)]
 pub(crate) struct WebSocket {
-    socket: WebSocketStream<Wire>,
+    socket: WebSocketStream<Pieces>,
     /// Bytes of the latest message that were not read yet.
     incoming: Bytes,
     /// The peer sends nothing any more.
@@ -127,7 +127,7 @@ pub(crate) struct WebSocket {
 }
 
 impl WebSocket {
-    fn new(socket: WebSocketStream<Wire>, protocol: Protocol) -> Self {
+    fn new(socket: WebSocketStream<Pieces>, protocol: Protocol) -> Self {
         let is_stomp = protocol == Protocol::Stomp;
         Self {
             socket,
@@ -182,7 +182,6 @@ impl Stream for WebSocket {
         while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.incoming = bytes,
-                Some(Ok(Message::Text(text))) if self.is_stomp => self.incoming = text.into(),
                 Some(Ok(Message::Pong(_))) => self.has_answered = self.is_stomp,
                 Some(Ok(Message::Text(_))) => {
                     let text = "AMQP and MQTT come in binary messages, not in text";

@@ -175,7 +175,8 @@ impl Engine {
                 .broker
                 .stop_flow(producer, Refusal::new(Code::BadValue, shorten(&inflow.name), text));
         }
-        let arriving = Arriving { message, carried, conn };
+        let report = self.state().reports_of_neighbour(conn, carried.report, &message.message);
+        let arriving = Arriving { message, carried: Carried { report, ..carried }, conn };
         let allowed = match target {
             Some(store) => self.state().check_publication(conn, store, &arriving.carried),
             None => Ok(()),
@@ -362,10 +363,7 @@ impl Storage {
     fn flow_target(&mut self, conn: ConnId, target: &str, on_demand: bool) -> Result<StoreKey, Refusal> {
         let address = Address::parse(target, None)?;
         if address.name == TOPICS {
-            if self.state.topics.log.is_none() {
-                self.state.check_disk(TOPICS)?;
-            }
-            return Ok(self.topic_log());
+            return self.topic_log_for(TOPICS);
         }
         if on_demand && self.state.is_name_free(&address.name) && !address.name.starts_with('$') {
             self.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;

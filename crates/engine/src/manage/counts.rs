@@ -50,7 +50,8 @@ impl Engine {
                 (StoreKind::Channel, readers.map(crate::channel::reader::Reader::delivered).sum())
             }
         };
-        let first = store.log.first().map(|entry| &entry.event);
+        // A look at an event thaws its page, and there may be thousands of subscriptions.
+        let first = store.backlog_of.is_none().then(|| store.log.first()).flatten().map(|entry| &entry.event);
         let is_dead = first.and_then(|event| event.extra.as_ref()).is_some_and(|extra| extra.dead.is_some());
         let is_brokers = *store.name == self.state().settings.dead_letter_queue;
         StoreCount {
@@ -60,7 +61,7 @@ impl Engine {
             dead_letters: store.is_queue() && !store.is_transmission() && (is_dead || is_brokers),
             depth: store.log.len(),
             bytes: store.bytes,
-            oldest: first.map_or(0, |event| event.arrived),
+            oldest: store.log.oldest().map_or(0, |(_, arrived)| arrived),
             consumers: self.broker.clients.consumer_count(store),
             in_delivery,
             scheduled: store.schedule.len(),
