@@ -349,6 +349,12 @@ impl Client {
         self.leaving.iter().any(|r| r.link == link)
     }
 
+    /// Whether it has a link to a place, also one that is leaving. Answers could not be told apart for two links of one name.
+    #[must_use]
+    pub fn has_link_to(&self, place: &Place) -> bool {
+        self.receivers.iter().chain(&self.leaving).any(|r| r.wanted.place == *place)
+    }
+
     /// Closes the connection in order.
     pub fn close(&mut self) {
         // Fails only when it is closed already.

@@ -7,7 +7,7 @@ use crate::broker::Input;
 use crate::check::listeners::Heard;
 use crate::check::rights::{self, Entries, Person};
 use crate::check::{Violation, recovery};
-use crate::client::{Client, Place, Saw};
+use crate::client::{Client, Held, Place, Saw};
 use crate::line::Line;
 use crate::messages::Messages;
 use crate::network::node::Node;
@@ -235,9 +235,12 @@ impl Hall {
             match saw {
                 Saw::Confirmed { number, .. } => self.sent(seat, number, true)?,
                 Saw::Refused { number } => self.sent(seat, number, false)?,
-                Saw::Delivered { link, payload, .. } => self.delivered(seat, link, &payload)?,
+                Saw::Delivered { link, delivery, payload, .. } => {
+                    self.delivered(seat, (link, delivery), &payload)?
+                }
                 Saw::Over => over = true,
-                Saw::AckConfirmed { .. } | Saw::LinkGone { .. } | Saw::Ended { .. } => {}
+                gone @ Saw::LinkGone { .. } => self.note(|| format!("{}: {gone:?}", USERS[seat].0)),
+                Saw::AckConfirmed { .. } | Saw::Ended { .. } => {}
             }
         }
         self.begin_listening(seat)?;
@@ -260,6 +263,7 @@ impl Hall {
             })
             .collect();
         for place in places {
+            self.note(|| format!("{} listens at {place:?}", USERS[seat].0));
             let (Place::Object(address, ..) | Place::Volatile(address)) = &place else { continue };
             let filter = address.strip_prefix("topic://").unwrap_or_default().to_owned();
             let (_, entries) = self.rights.last().cloned().unwrap_or_default();
@@ -289,13 +293,19 @@ impl Hall {
         Ok(())
     }
 
-    fn delivered(&mut self, seat: usize, link: LinkId, payload: &[u8]) -> Result<(), Violation> {
+    fn delivered(
+        &mut self,
+        seat: usize,
+        (link, delivery): (LinkId, u64),
+        payload: &[u8],
+    ) -> Result<(), Violation> {
         let received = self.messages.read(payload).map_err(|text| Violation::new("content", text))?;
         let number = received.number;
         self.tally.delivered += 1;
         let Some(Publication { by, topic, .. }) = self.publication(number) else { return Ok(()) };
         let receiver = self.seats[seat].as_mut().and_then(|(client, _)| client.receiver(link));
         let Some(receiver) = receiver else { return Ok(()) };
+        receiver.held.insert(delivery, Held { number, event: received.event });
         let place = receiver.wanted.place.clone();
         let (Place::Object(address, ..) | Place::Volatile(address)) = &place else { return Ok(()) };
         let filter = address.strip_prefix("topic://").unwrap_or_default().to_owned();

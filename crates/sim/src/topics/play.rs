@@ -106,7 +106,7 @@ fn listen(hall: &mut Hall, seat: usize, filter: usize, durable: bool) {
         false => Place::Volatile(address),
     };
     let Some((client, _)) = &mut hall.seats[seat] else { return };
-    if client.receivers.iter().any(|receiver| receiver.wanted.place == place) {
+    if client.has_link_to(&place) {
         return;
     }
     if durable {
