@@ -64,6 +64,8 @@ pub struct Adapter {
     /// The client id, once it has opened.
     pub(crate) client: String,
     sole: bool,
+    /// Host and port of the members of the cluster, until the client was told.
+    pub(crate) members: Box<[(String, u16)]>,
     request: Option<LoginRequest>,
     /// The user that the client's certificate names.
     certified: Option<Box<str>>,
@@ -106,6 +108,7 @@ impl Adapter {
             user: String::from(ANONYMOUS),
             client: String::new(),
             sole: false,
+            members: Box::default(),
             request: None,
             certified: None,
             outgoing: Outgoing::default(),
@@ -367,6 +370,7 @@ impl Adapter {
             self.report_refused("a connection", &refusal);
             return self.refuse_connection(amqp_error(&refusal));
         }
+        self.note_host(open.hostname.as_deref());
         self.sole = open.desired_capabilities.contains(&SOLE_CONNECTION);
         self.stage = Stage::Known;
         self.client.clone_from(&open.container_id);
@@ -381,7 +385,7 @@ impl Adapter {
 
     /// The engine takes the client (AM-1).
     fn connected(&mut self) {
-        let mut reply = OpenReply::default();
+        let mut reply = OpenReply { properties: self.take_members(), ..OpenReply::default() };
         if self.sole {
             reply.offered_capabilities.push(SOLE_CONNECTION);
             // "Weak": only a connection that asks to be the only one is compared with the others.

@@ -6,6 +6,7 @@
 use super::App;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
+use aws_lc_rs::digest::{Context, SHA256};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -47,7 +48,7 @@ struct Backup {
 }
 
 impl Backups {
-    /// Backups of this journal; a member of a cluster gives none.
+    /// Backups of this journal, if there is one.
     #[must_use]
     pub fn of(reader: Option<Reader>) -> Self {
         Self { reader, held: Arc::default() }
@@ -95,11 +96,15 @@ pub(super) async fn begin(
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     let backups = &app.info.backups;
-    let text = "a member of a cluster can't be backed up yet: the other members have what it has";
+    let text = "this broker has no journal";
     let reader = backups.reader.clone().ok_or_else(|| ApiError::unavailable(text))?;
     if backups.held().all.len() >= AT_ONCE {
         let text = format!("{AT_ONCE} backups are being made: wait for one to end");
         return Err(ApiError::coded(Code::LimitReached, "backups", text));
+    }
+    if let Some(gate) = &app.info.gate {
+        // Two followers may have confirmed what this disk lacks.
+        gate.ask(crate::cluster::FromMember::Written).await?;
     }
     let pinned = tokio::task::spawn_blocking(move || reader.pin()).await;
     let moment = Arc::new(pinned.map_err(|_| ApiError::odd_answer())?.map_err(|error| unreadable(&error))?);
@@ -108,6 +113,7 @@ pub(super) async fn begin(
         "broker": app.info.name,
         "version": app.info.version,
         "journal": STANDARD.encode(moment.journal().0),
+        "cluster": app.info.gate.is_some(),
         "last": moment.last().0,
         "control": STANDARD.encode(moment.control()),
         "segments": segments,
@@ -142,10 +148,33 @@ pub(super) async fn read(
     let moment = app.info.backups.moment(id)?;
     let read = move || moment.read(SegmentNumber(number), from, PIECE);
     let read = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
-    read.map_err(|error| match error {
-        postroad_journal::Error::NoSuchSegment(_) => over(id),
-        error => unreadable(&error),
-    })
+    read.map_err(|error| failed_read(id, &error))
+}
+
+fn failed_read(id: u64, error: &postroad_journal::Error) -> ApiError {
+    if matches!(error, postroad_journal::Error::NoSuchSegment(_)) { over(id) } else { unreadable(error) }
+}
+
+/// The digest of a segment. Its number does not identify its content: a restored broker gives the same numbers again.
+pub(super) async fn digest(
+    State(app): State<App>,
+    Names((id, number)): Names<(u64, u64)>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
+    let moment = app.info.backups.moment(id)?;
+    let read = move || {
+        let (mut digest, mut at) = (Context::new(&SHA256), 0);
+        loop {
+            let piece =
+                moment.read(SegmentNumber(number), at, PIECE).map_err(|error| failed_read(id, &error))?;
+            if piece.is_empty() {
+                return Ok(Json(json!({ "sha256": STANDARD.encode(digest.finish()) })));
+            }
+            digest.update(&piece);
+            at += piece.len() as u64;
+        }
+    };
+    tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?
 }
 
 pub(super) async fn end(

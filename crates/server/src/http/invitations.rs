@@ -7,8 +7,10 @@ use super::App;
 use super::body::{JsonBody, NoParams, Params};
 use super::definitions::{changed, shown};
 use super::errors::{ApiError, ApiResult};
-use super::handle::AdminError;
+use super::handle::{AdminError, Change};
 use super::users::{check_not_in_file, follow};
+use crate::cluster::Amendment;
+use crate::link_files::LinkFiles;
 use crate::login::since_1970;
 use crate::passwords::{keep, random};
 use axum::Json;
@@ -24,11 +26,9 @@ use postroad_model::refusal::Code;
 use postroad_tls::Vouching;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
 
 /// How long the other operator has to paste the line.
 const VALID_MS: u64 = 3_600_000;
@@ -44,7 +44,7 @@ pub(crate) struct Reach {
     pub(super) ports: Vec<(u16, bool)>,
     tls: TlsSettings,
     /// Where the passwords and authorities of accepted invitations are kept.
-    secrets: PathBuf,
+    secrets: LinkFiles,
 }
 
 impl Reach {
@@ -69,7 +69,6 @@ impl Reach {
             format!("{scheme}://{host}:{}", address.port())
         };
         let (near, far): (Vec<_>, Vec<_>) = amqp().partition(|(listener, _)| listener.is_loopback());
-        let secrets = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
         Self {
             addresses: wanted.map(address).collect(),
             ports: far
@@ -78,7 +77,7 @@ impl Reach {
                 .map(|(listener, (_, address))| (address.port(), listener.tls))
                 .collect(),
             tls: config.tls.clone(),
-            secrets: secrets.join("secrets"),
+            secrets: LinkFiles::of(config),
         }
     }
 }
@@ -139,22 +138,29 @@ pub(super) async fn invite(
         return Err(ApiError::bad_value(&to, "broker", "a broker can't be linked to itself"));
     }
     check_not_in_file(&app.info.logins, &to)?;
-    let address = addresses(&app.info.reach, body.remove("address"))?;
+    let (members, is_whole) = members(&app);
+    let known = if members.is_empty() { &app.info.reach.addresses } else { &members };
+    let address = addresses(known, body.remove("address"))?;
     if let Some((other, _)) = body.iter().next() {
         return Err(ApiError::bad_value("invitation", other, format!("an invitation has no '{other}'")));
     }
-    let (ca, mut warnings) = vouching(&app.info.reach.tls, &address).await?;
+    // The other members show certificates of their own, from the same authority.
+    let is_own = |address: &&String| !members.iter().skip(1).any(|other| other == *address);
+    let own: Vec<String> = address.iter().filter(is_own).cloned().collect();
+    let (ca, mut warnings) =
+        vouching(&app.info.reach.tls, if own.is_empty() { &known[..1] } else { &own }).await?;
+    if !is_whole && address == *known {
+        warnings.push(
+            "the AMQP address of a member is not known: name those of all members with --address".to_owned(),
+        );
+    }
     let (from, password, until) = (app.info.name.clone(), random(), since_1970() + VALID_MS);
     let clear = password.clone();
     let kept = tokio::task::spawn_blocking(move || keep(&clear)).await.map_err(|_| ApiError::odd_answer())?;
-    let user = UserSettings {
-        password: kept,
-        brokers: vec![to.clone()],
-        invited_until: until,
-        ..UserSettings::default()
-    };
+    let change = app.admin.change().await;
+    let user = UserSettings { password: kept, invited_until: until, ..user_of(&change, &to).await? };
     let request = Request::PutDefinition { name: to.clone(), definition: user.wrap() };
-    let view = shown(app.admin.change().await.request(request).await?)?;
+    let view = shown(change.request(request).await?)?;
     follow(&app.admin, &app.info.logins).await?;
     if !view.created {
         warnings.push(format!("user '{to}' has a new password: an earlier invitation of that broker ends"));
@@ -167,10 +173,37 @@ pub(super) async fn invite(
     })))
 }
 
+/// The user as whom a broker logs in: the one of an earlier invitation, or a new one.
+async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<UserSettings> {
+    let held = match change.read(Request::ShowDefinition { noun: Noun::User, name: broker.to_owned() }).await
+    {
+        Ok(response) => UserSettings::unwrap(&shown(response)?.definition).cloned(),
+        Err(AdminError::Refused(_)) => {
+            Some(UserSettings { brokers: vec![broker.to_owned()], ..UserSettings::default() })
+        }
+        Err(error) => return Err(error.into()),
+    };
+    held.filter(|user| user.brokers.iter().any(|name| name == broker)).ok_or_else(|| {
+        let text = format!(
+            "the user '{broker}' exists and is no broker's: an invitation would replace its password"
+        );
+        ApiError::coded(Code::NameTaken, broker, text)
+    })
+}
+
+/// The known AMQP addresses of a cluster's members, this one's first, and whether these are all.
+fn members(app: &App) -> (Vec<String>, bool) {
+    let tls = app.info.reach.ports.iter().any(|(_, tls)| *tls);
+    let listeners = app.info.gate.as_ref().map(|gate| gate.transport().listeners(tls)).unwrap_or_default();
+    let scheme = if tls { "amqps" } else { "amqp" };
+    let urls = listeners.iter().flatten().map(|(host, port)| format!("{scheme}://{host}:{port}"));
+    (urls.collect(), listeners.iter().all(Option::is_some))
+}
+
 /// The addresses that were written, else those that the broker knows itself.
-fn addresses(reach: &Reach, written: Option<Value>) -> ApiResult<Vec<String>> {
+fn addresses(known: &[String], written: Option<Value>) -> ApiResult<Vec<String>> {
     let address = match written {
-        None | Some(Value::Null) => reach.addresses.clone(),
+        None | Some(Value::Null) => known.to_vec(),
         Some(Value::String(address)) => vec![address],
         Some(value) => serde_json::from_value(value).map_err(|_| {
             ApiError::bad_value(
@@ -217,7 +250,7 @@ async fn vouching(tls: &TlsSettings, address: &[String]) -> ApiResult<(Vec<Strin
     checked.map(|ca| (ca, warnings)).map_err(|why| ApiError::coded(Code::LinkBadAddress, "invitation", why))
 }
 
-/// `{"invitation": LINE}`: makes the link.
+/// `{"invitation": LINE, "replace": false}`: makes the link.
 pub(super) async fn accept(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
@@ -241,54 +274,59 @@ pub(super) async fn accept(
     let name = invitation.from.clone();
     let change = app.admin.change().await;
     let held = match change.read(Request::ShowDefinition { noun: Noun::Link, name: name.clone() }).await {
-        Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned().unwrap_or_default(),
-        Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => LinkSettings::default(),
+        Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned(),
+        Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => None,
         Err(error) => return Err(error.into()),
     };
-    let settings = kept(&app.info.reach.secrets, held, invitation).await?;
+    if let Some(held) = held.as_ref().filter(|_| body.get("replace") != Some(&Value::Bool(true))) {
+        check_same_broker(held, &invitation).await?;
+    }
+    let settings = kept(&app, held.unwrap_or_default(), invitation).await?;
     changed(change, Request::PutDefinition { name, definition: settings.wrap() }).await
 }
 
-/// Keeps the secrets in files of their own, and names them in the settings of the link.
-async fn kept(folder: &Path, held: LinkSettings, invitation: Invitation) -> ApiResult<LinkSettings> {
-    let folder = folder.to_owned();
-    let written = tokio::task::spawn_blocking(move || {
-        let ca = folder.join(format!("link-{}.pem", invitation.from));
-        let password = folder.join(format!("link-{}.password", invitation.from));
-        std::fs::DirBuilder::new().mode(0o700).recursive(true).create(&folder)?;
-        write(&password, &invitation.password)?;
-        let has_authorities = !invitation.ca.is_empty();
-        if has_authorities {
-            write(&ca, &invitation.pem())?;
-        }
-        let auth = LinkAuth {
-            user: invitation.to,
-            password_file: Some(password.display().to_string()),
-            ..LinkAuth::default()
-        };
-        Ok::<_, io::Error>(LinkSettings {
-            to: invitation.from,
-            address: invitation.address,
-            auth: Some(auth),
-            ca: if has_authorities { ca.display().to_string() } else { String::new() },
-            initiate: Initiate::Always,
-            enabled: true,
-            ..held
-        })
-    });
-    let written = written.await.map_err(|_| ApiError::odd_answer())?;
-    written
-        .map_err(|error| ApiError::unavailable(format!("the secrets of the link can't be written: {error}")))
+/// The inviter chooses the name in the line, and must not get the rights of another broker's link by that (LNK-23).
+async fn check_same_broker(held: &LinkSettings, invitation: &Invitation) -> ApiResult<()> {
+    let file = held.ca.clone();
+    let read = move || if file.is_empty() { Ok(file) } else { std::fs::read_to_string(file) };
+    let authorities = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
+    if held.address == invitation.address && authorities.is_ok_and(|pem| pem == invitation.pem()) {
+        return Ok(());
+    }
+    let (name, address) = (&invitation.from, invitation.address.join(", "));
+    let text = format!(
+        "link '{name}' exists with another address or authority: this invitation would give its messages and rights to {address}"
+    );
+    Err(ApiError::coded(Code::NameTaken, name, text))
 }
 
-/// Replaces a file that only the broker's user may read: all of it, or nothing.
-fn write(path: &Path, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    let mut file =
-        std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(&beside, path)
+/// Keeps the secrets in files of their own, and names them in the settings of the link.
+async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResult<LinkSettings> {
+    let (folder, [password, ca]) = (app.info.reach.secrets.clone(), LinkFiles::names(&invitation.from));
+    let pem = (!invitation.ca.is_empty()).then(|| invitation.pem());
+    let auth =
+        LinkAuth { user: invitation.to, password_file: Some(folder.path(&password)), ..LinkAuth::default() };
+    let settings = LinkSettings {
+        to: invitation.from,
+        address: invitation.address,
+        auth: Some(auth),
+        ca: if pem.is_some() { folder.path(&ca) } else { String::new() },
+        initiate: Initiate::Always,
+        enabled: true,
+        ..held
+    };
+    let mut files = BTreeMap::from([(password, invitation.password)]);
+    files.extend(pem.map(|pem| (ca, pem)));
+    if let Some(gate) = &app.info.gate {
+        gate.amend(Amendment::LinkFiles(files.clone())).await.ok_or_else(super::members::busy)?;
+    }
+    let written = tokio::task::spawn_blocking(move || folder.write(&files))
+        .await
+        .map_err(|_| ApiError::odd_answer())?;
+    written.map_err(|error| {
+        ApiError::unavailable(format!("the secrets of the link can't be written: {error}"))
+    })?;
+    Ok(settings)
 }
 
 #[cfg(test)]
