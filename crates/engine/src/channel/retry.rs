@@ -6,6 +6,7 @@ use crate::channel::reader::{Pending, Position, ReaderKey};
 use crate::effect::Step;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::store::capacity::is_full;
 use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -133,6 +134,7 @@ impl<'a> Retry<'a> {
         let is_unneeded = |other: ReaderKey| other == reader || state.readers[other].done.contains(id);
         let on_disk = match store.log.get(id) {
             Some(entry) if entry.event.body == event.body && !state.is_expired(key, id) => entry.on_disk,
+            None if is_full(store) => return Err(self.refusal("its channel is full just now")),
             None if store.expect_channel().keeps_by_interest()
                 && state.readers_behind(key, id).all(is_unneeded) =>
             {

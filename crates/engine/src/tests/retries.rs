@@ -37,3 +37,21 @@ fn a_dead_letter_stays_if_its_event_was_purged_or_its_object_is_gone() {
         ));
     }
 }
+
+#[test]
+fn a_dead_letter_stays_while_its_channel_is_full() {
+    check(
+        "channel c retention=interest capacity=1
+         object c::a
+         consume A c::a credit=9
+         publish c 1
+         reject A 1
+         publish c 2
+         reject A 2
+         retry 1
+         stored DLQ = 2
+         ack A 1
+         retry
+         got A = 1 2 1 2",
+    );
+}
