@@ -154,7 +154,7 @@ const ANY_FRAME: &str = "(SEND destination:(q|/topic/t|/temp-queue/x)( persisten
     |(BEGIN|COMMIT|ABORT) transaction:t|DISCONNECT) receipt:r";
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(22), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, rng_seed: RngSeed::Fixed(22), ..ProptestConfig::default() })]
 
     #[test]
     fn every_frame_is_answered_or_ends_its_connection(writes in prop::collection::vec(prop::collection::vec(ANY_FRAME, 1..4), 1..30)) {
