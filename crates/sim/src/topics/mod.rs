@@ -314,8 +314,10 @@ impl Hall {
         let of_filter = FILTERS.iter().position(|known| *known == filter);
         match (place, of_filter) {
             (Place::Object(..), Some(of_filter)) => {
+                // Later messages of other senders may have reached the broker before the subscription began.
+                let next = self.messages.len();
                 let known =
-                    self.listeners.entry((seat, of_filter)).or_insert_with(|| (number, Heard::default()));
+                    self.listeners.entry((seat, of_filter)).or_insert_with(|| (next, Heard::default()));
                 known.1.hear(&filter, topic, number, by)
             }
             _ => Heard::default().hear(&filter, topic, number, by),
