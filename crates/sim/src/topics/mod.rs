@@ -236,7 +236,7 @@ impl Hall {
                 Saw::Confirmed { number, .. } => self.sent(seat, number, true)?,
                 Saw::Refused { number } => self.sent(seat, number, false)?,
                 Saw::Delivered { link, delivery, payload, .. } => {
-                    self.delivered(seat, (link, delivery), &payload)?
+                    self.delivered(seat, (link, delivery), &payload)?;
                 }
                 Saw::Over => over = true,
                 gone @ Saw::LinkGone { .. } => self.note(|| format!("{}: {gone:?}", USERS[seat].0)),
