@@ -235,11 +235,13 @@ impl<R> Outbox<R> {
 
     /// Hands out what is ready, a list for each connection.
     pub(crate) fn send_ready(&mut self, mut send: impl FnMut(ConnId, &R, Vec<Effect>)) {
-        // Each write takes its time: deliveries go before the confirms of their producers.
-        self.to_send.sort_by_key(|&place| {
-            let first = self.conns.get(place as usize).and_then(|conn| conn.as_ref()?.ready.first());
-            matches!(first, Some(Effect::Published { .. }))
-        });
+        // Each write takes its time: a single non-persistent message goes before the confirm of its producer.
+        if let [first, second] = &mut self.to_send[..]
+            && let Some(Some(conn)) = self.conns.get(*second as usize)
+            && matches!(&conn.ready[..], [Effect::Deliver(delivery)] if !delivery.durable)
+        {
+            std::mem::swap(first, second);
+        }
         for place in self.to_send.drain(..) {
             if let Some(conn) = self.conns.get_mut(place as usize).and_then(Option::as_mut)
                 && !conn.ready.is_empty()

@@ -384,8 +384,7 @@ fn spawn_threads(
             threads.push(spawn("reactor", move || reactor)?);
         }
         EngineThread::Reactor => threads.push(spawn("reactor", move || async move {
-            // A task of its own is woken without a system call. Its panic drops `report`, which ends the broker.
-            let _ = tokio::join!(tokio::task::spawn_local(engine_loop), reactor);
+            tokio::join!(engine_loop, reactor);
         })?),
     }
     let notices = Notices::load(config, operators.info.statistics.clone());

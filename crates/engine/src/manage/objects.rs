@@ -8,6 +8,7 @@ use crate::engine::Engine;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::topic::TOPICS;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::ObjectKey;
@@ -173,7 +174,8 @@ impl State {
         let found = self.find_object(store, &owner, name).or_else(|| self.find_volatile(&owner, name));
         let reads_it = |key: &ObjectKey| {
             let object = &self.objects[key];
-            object.store == store
+            // Rights were checked for that name.
+            (object.store == store && (self.topics.log != Some(store) || channel == TOPICS))
                 || object.settings.topics.as_ref().is_some_and(|topics| topics.filter == channel)
         };
         found.filter(reads_it).ok_or_else(|| {

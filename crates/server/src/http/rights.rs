@@ -59,6 +59,11 @@ pub(super) async fn check(
 ) -> ApiResult<()> {
     if subject == Subject::Subscription {
         require(app, caller, right, RightOn::Broker).await?;
+        // Filters and sessions may hold topics that are denied to the caller.
+        let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
+        if is_wide && right == Right::Browse {
+            require(app, caller, Right::Manage, RightOn::Broker).await?;
+        }
     }
     require(app, caller, right, subject.in_path(path)).await
 }
