@@ -429,3 +429,17 @@ def test_a_template_needs_a_right(site):
     site.api.must("PUT", "templates", "T", body={})
     with pytest.raises(Refused, match="lacks the right"):
         site.client("app").sender("T")
+
+
+def test_a_denied_topic_can_not_be_browsed_in_a_subscription(site):
+    site.let("all", who="user:ann", allow=["view", "browse"])
+    site.let("secret", topic="SECRET", who="user:ann", deny=["browse"])
+    site.connect("c", user="root", password="r").receiver("Sport/#", name="n", capability="topic", durable=True)
+
+    def answers():
+        channels = ("Sport/#", "$topics", "other")
+        return [site.api.call("GET", "subscriptions", channel, "client:c", "n", "events").status for channel in channels]
+
+    assert answers() == [200, 200, 404]
+    site.api.login = ("ann", "a")
+    assert answers() == [403, 403, 404]

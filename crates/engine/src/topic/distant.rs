@@ -221,10 +221,10 @@ impl Follower<'_> {
             _ if !links.may_lead_to(via) => Fate::Ends,
             Some(heard) if heard.durable != durable => Fate::Ends,
             Some(heard) if heard.via.as_ref() == Some(via) => Fate::Stays,
+            Some(heard) if heard.via.is_some() && links.is_connected(via) => self.fate_of_replaced(way),
             _ if !durable => Fate::Ends,
             // While its link is down, publications come that others have sent this way only.
-            Some(heard) if heard.via.is_none() || !links.is_connected(via) => Fate::Stays,
-            Some(_) => self.fate_of_replaced(way),
+            Some(_) => Fate::Stays,
             None => self.fate_of_unheard(way),
         }
     }
