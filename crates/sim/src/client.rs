@@ -494,19 +494,15 @@ impl Client {
             message_annotations: None,
         });
         source.filter = (wanted.colour.is_some() || wanted.no_local).then_some(filter);
+        let snd_settle_mode =
+            if wanted.presettled { SenderSettleMode::Settled } else { SenderSettleMode::Unsettled };
+        let rcv_settle_mode =
+            if wanted.second { ReceiverSettleMode::Second } else { ReceiverSettleMode::First };
         let attach = Attach {
             name,
             role: Role::Receiver,
-            snd_settle_mode: if wanted.presettled {
-                SenderSettleMode::Settled
-            } else {
-                SenderSettleMode::Unsettled
-            },
-            rcv_settle_mode: if wanted.second {
-                ReceiverSettleMode::Second
-            } else {
-                ReceiverSettleMode::First
-            },
+            snd_settle_mode,
+            rcv_settle_mode,
             source: Some(source),
             target: Some(TargetKind::Target(Target::default())),
             properties: Some(properties),

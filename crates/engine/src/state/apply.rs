@@ -103,9 +103,9 @@ impl Engine {
 
 impl Storage {
     /// Applies one record. `durable` says that it stands in the journal.
+    /// A body is no change of its own: it is written beside the event that holds it, and found in its place.
     pub(crate) fn apply(&mut self, record: Record, durable: bool) {
         match record {
-            // A body is no change of its own: it is written beside the event that holds it, and found in its place.
             Record::Body { .. } => {}
             Record::Stored { store, event } => self.apply_stored(store, event, durable),
             Record::Removed { store, ids, why, kept } => self.state.apply_removed(store, &ids, (why, kept)),
