@@ -4,7 +4,7 @@ use crate::{Filters, matches};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-/// So many filters are tried one by one.
+/// The largest number of filters that are tried one by one.
 const FEW: usize = 8;
 
 /// A map from filters to values, in which topics can be looked up.

@@ -186,7 +186,7 @@ impl ReceiverLink {
     }
 }
 
-/// What the user is told of a transfer that is not taken: its transaction must not be committed.
+/// The event for a transfer that is not taken: its transaction must not be committed.
 #[cold]
 fn dropped(transfer: &mut Transfer) -> Option<Event> {
     let state = transfer.state.take_if(|state| matches!(state, DeliveryState::Transactional { .. }))?;

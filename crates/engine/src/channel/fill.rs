@@ -102,7 +102,7 @@ impl Storage {
         let reader = &self.state.readers[key];
         // Invariant: only the reader of a named object has a queue.
         let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
-        // What an earlier reader did with the event may have evicted it.
+        // An earlier reader may have evicted the event.
         let Some(entry) = self.state.stores[reader.store].log.get(id) else { return };
         let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
         let (mut event, after) = (entry.event.clone(), entry.after);

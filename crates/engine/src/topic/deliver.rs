@@ -34,7 +34,7 @@ impl Broker {
     pub(crate) fn put_into(&mut self, key: ReaderKey, id: EventId) -> bool {
         let state = &self.storage.state;
         let (object, topics) = state.subscription_of(key);
-        // What an earlier reader did with the event may have removed it.
+        // An earlier reader may have removed the event.
         let Some(entry) = state.stores[object.store].log.get(id) else { return true };
         let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
         if !self.deliver_or_wait(key, object, &topics.clone(), &entry.event.clone()) {
