@@ -1,13 +1,13 @@
 //! The byte form of records: postcard, one record after the other, to the end of the frame.
 
-use crate::Record;
 use crate::columns::put_number;
+use crate::{Record, usual};
 use bytes::Bytes;
 use postroad_model::id::BodyId;
 use serde::Deserialize;
 
 /// Bytes that the records beside a body usually take.
-const ROOM_BESIDE_BODY: usize = 128;
+const ROOM_BESIDE_BODY: usize = 192;
 
 /// A journal frame whose payload is no list of records.
 #[derive(Debug, thiserror::Error)]
@@ -65,6 +65,11 @@ pub fn append(record: &Record, step: &mut Vec<u8>) {
         append_body(&BodyRef { id: *id, annotations: *annotations, bytes }, step);
         return;
     }
+    let start = step.len();
+    if usual::append(record, step) {
+        debug_assert_eq!(postcard::to_allocvec(record).ok().as_deref(), step.get(start..));
+        return;
+    }
     // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
     postcard::serialize_with_flavor(record, Behind(step)).expect("a record always has a byte form");
 }
@@ -77,11 +82,7 @@ impl postcard::ser_flavors::Flavor for Behind<'_> {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        match bytes {
-            // Most numbers are short, and a call to copy them costs more than they do.
-            [_] | [_, _] | [_, _, _] => bytes.iter().for_each(|byte| self.0.push(*byte)),
-            _ => self.0.extend_from_slice(bytes),
-        }
+        self.0.extend_from_slice(bytes);
         Ok(())
     }
 

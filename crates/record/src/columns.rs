@@ -9,6 +9,7 @@
 const SHORTEST_RUN: usize = 3;
 
 /// Appends a number in LEB128.
+#[inline]
 pub fn put_number(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number.to_le_bytes()[0] | 0x80);

@@ -20,6 +20,7 @@ mod pages;
 mod session;
 #[cfg(test)]
 mod tests;
+mod usual;
 
 pub use codec::{BodyRef, DecodeError, Item, append, append_body, decode_step, read_step};
 pub use columns::{put_column, put_number, take_column, take_number};

@@ -93,10 +93,9 @@ fn put_extras<'a>(extras: impl Iterator<Item = Option<&'a Extra>> + Clone, out: 
             numbers.push(0);
             continue;
         };
-        let kind = kind_of(extra);
         // Most often it is the kind of the event before.
-        let at = kinds.iter().rposition(|known| *known == kind).unwrap_or_else(|| {
-            kinds.push(kind);
+        let at = kinds.iter().rposition(|kind| is_of_kind(extra, kind)).unwrap_or_else(|| {
+            kinds.push(kind_of(extra));
             kinds.len() - 1
         });
         numbers.push(at as u64 + 1);
@@ -120,6 +119,34 @@ fn kind_of(extra: &Extra) -> Extra {
         message_id: extra.message_id.as_ref().map(|_| String::new()),
         ..extra.clone()
     }
+}
+
+/// Whether [`kind_of`] the facts is `kind`, without a copy of them.
+fn is_of_kind(extra: &Extra, kind: &Extra) -> bool {
+    let Extra {
+        origin,
+        origin_store,
+        hops_left,
+        path,
+        interest_hops,
+        publisher,
+        message_id,
+        dead,
+        archived,
+        archive_duplicate,
+        transit,
+        topic,
+        is_local,
+        report,
+        feedback,
+    } = extra;
+    origin.map(|origin| origin.store) == kind.origin.map(|origin| origin.store)
+        && message_id.is_some() == kind.message_id.is_some()
+        && (origin_store, hops_left, path) == (&kind.origin_store, &kind.hops_left, &kind.path)
+        && (interest_hops, publisher, dead) == (&kind.interest_hops, &kind.publisher, &kind.dead)
+        && (archived, archive_duplicate) == (&kind.archived, &kind.archive_duplicate)
+        && (transit, topic, is_local) == (&kind.transit, &kind.topic, &kind.is_local)
+        && (report, feedback) == (&kind.report, &kind.feedback)
 }
 
 fn put_postcard<T: Serialize>(value: &T, out: &mut Vec<u8>) {
