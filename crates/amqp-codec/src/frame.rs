@@ -196,6 +196,19 @@ pub fn split_frame(input: &mut BytesMut, max_frame_size: u32) -> Result<Option<B
     Ok(Some(input.split_to(len).freeze()))
 }
 
+/// Takes the next frame off the front of `input` if it is all there and is a usual transfer: its channel, the performative and
+/// the payload. This is [`split_frame`] and [`decode_frame`] in one; all other frames, and all errors, are left to these.
+#[inline]
+pub fn split_transfer(input: &mut BytesMut, max_frame_size: u32) -> Option<(u16, Transfer, Bytes)> {
+    let &[a, b, c, d, 2, 0, high, low] = input.first_chunk()? else { return None };
+    let size = Some(u32::from_be_bytes([a, b, c, d])).filter(|size| *size <= max_frame_size)?;
+    let body = input.get(FRAME_HEADER_LEN..usize::try_from(size).ok()?)?;
+    let (transfer, payload) = usual::transfer(body)?;
+    debug_assert_eq!(Transfer::decode(&mut Reader::new(body)).as_ref(), Ok(&transfer));
+    input.advance(FRAME_HEADER_LEN + body.len() - payload);
+    Some((u16::from_be_bytes([high, low]), transfer, input.split_to(payload).freeze()))
+}
+
 /// Decodes one whole frame, as [`split_frame`] returns it.
 ///
 /// # Errors
@@ -218,14 +231,8 @@ pub fn decode_frame(mut frame: Bytes) -> Result<Frame, DecodeError> {
         }
         FrameType::Amqp if body.is_empty() => Ok(Frame { channel: header.channel, body: FrameBody::Empty }),
         FrameType::Amqp => {
-            let (performative, payload_start) = match usual::transfer(body) {
-                Some((transfer, payload)) => {
-                    debug_assert_eq!(Transfer::decode(&mut reader).as_ref(), Ok(&transfer));
-                    (Performative::Transfer(transfer), frame.len() - payload)
-                }
-                None => (Performative::decode(&mut reader)?, reader.offset()),
-            };
-            frame.advance(payload_start);
+            let performative = Performative::decode(&mut reader)?;
+            frame.advance(reader.offset());
             Ok(Frame { channel: header.channel, body: FrameBody::Amqp { performative, payload: frame } })
         }
     }
@@ -266,6 +273,15 @@ pub fn write_transfer<B: Buffer>(
     max_frame_size: u32,
 ) -> usize {
     let limit = usize::try_from(max_frame_size).unwrap_or(usize::MAX);
+    if let Some(usual) = usual::TransferBytes::of(transfer) {
+        debug_assert_eq!(usual.as_bytes(), &transfer.to_bytes()[..]);
+        let size = (FRAME_HEADER_LEN + usual.as_bytes().len()).saturating_add(payload_left);
+        if size <= limit {
+            put_header(out, FrameType::Amqp, channel, saturate(size));
+            out.put(usual.as_bytes());
+            return payload_left;
+        }
+    }
     let start = out.len();
     let head = write_frame(out, channel, transfer, payload_left);
     if head.saturating_add(payload_left) <= limit || payload_left <= 1 {

@@ -1,4 +1,4 @@
-//! The usual encodings of what every message brings, read directly from their bytes.
+//! The usual encodings of what every message brings, read directly from their bytes, and written directly.
 //!
 //! A function here gives `None` for anything unusual or wrong. The general decoder then reads the same bytes, and it alone
 //! makes errors. Where both give a value they give the same one: debug builds and fuzz targets assert it for every input.
@@ -7,6 +7,7 @@ use crate::descriptor;
 use crate::format;
 use crate::message::Header;
 use crate::performative::{DeliveryTag, Transfer};
+use crate::writer::write_at;
 
 /// Parts the bytes behind the first value, which must not be a described one.
 #[inline]
@@ -147,6 +148,67 @@ pub(crate) fn transfer(bytes: &[u8]) -> Option<(Transfer, usize)> {
         batchable: fields.flag()?,
     };
     fields.is_done().then_some((transfer, described.behind.len()))
+}
+
+/// The bytes of a transfer that begins a delivery, has no state, and is its last one.
+pub(crate) struct TransferBytes {
+    bytes: [u8; Self::ROOM],
+    len: usize,
+}
+
+impl TransferBytes {
+    /// Descriptor and list head, three numbers, the longest tag and a flag.
+    const ROOM: usize = 6 + 3 * 5 + 2 + DeliveryTag::MAX_LEN + 1;
+    const DESCRIPTOR: u8 = descriptor::TRANSFER.to_le_bytes()[0];
+
+    #[inline]
+    pub(crate) fn of(transfer: &Transfer) -> Option<Self> {
+        let Transfer {
+            handle,
+            delivery_id: Some(id),
+            delivery_tag: Some(tag),
+            message_format: Some(message_format),
+            settled: Some(settled),
+            more: false,
+            rcv_settle_mode: None,
+            state: None,
+            resume: false,
+            aborted: false,
+            batchable: false,
+        } = transfer
+        else {
+            return None;
+        };
+        let mut out = Self { bytes: [0; Self::ROOM], len: 0 };
+        out.put(&[format::DESCRIBED, format::ULONG_SMALL, Self::DESCRIPTOR, format::LIST_8, 0, 5]);
+        out.put_uint(*handle);
+        out.put_uint(*id);
+        out.put(&[format::BINARY_8, u8::try_from(tag.as_bytes().len()).ok()?]);
+        out.put(tag.as_bytes());
+        out.put_uint(*message_format);
+        out.put(&[if *settled { format::TRUE } else { format::FALSE }]);
+        out.bytes[4] = u8::try_from(out.len - 5).ok()?;
+        Some(out)
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        self.bytes.get(..self.len).unwrap_or_default()
+    }
+
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        write_at(&mut self.bytes, self.len, bytes);
+        self.len += bytes.len();
+    }
+
+    #[inline]
+    fn put_uint(&mut self, number: u32) {
+        match number.to_be_bytes() {
+            [0, 0, 0, 0] => self.put(&[format::UINT_0]),
+            [0, 0, 0, small] => self.put(&[format::UINT_SMALL, small]),
+            [a, b, c, d] => self.put(&[format::UINT, a, b, c, d]),
+        }
+    }
 }
 
 /// A header section.

@@ -4,7 +4,9 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use postroad_amqp_codec::frame::{FrameBody, MIN_MAX_FRAME_SIZE, ProtocolHeader, decode_frame, split_frame};
+use postroad_amqp_codec::frame::{
+    FrameBody, MIN_MAX_FRAME_SIZE, ProtocolHeader, decode_frame, split_frame, split_transfer,
+};
 use postroad_amqp_codec::performative::{Close, Open, Performative};
 use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol};
 use postroad_wire::Output;
@@ -336,6 +338,18 @@ impl Connection {
 
     fn take_frame(&mut self, input: &mut BytesMut) -> Result<bool, Error> {
         let mut max = self.own_max_frame_size();
+        if self.stage == Stage::Amqp
+            && self.is_open()
+            && let Some((channel, mut transfer, payload)) = split_transfer(input, max)
+        {
+            let Some(session) = self.channels.get(channel.into()) else {
+                return self.on_frame(channel, Performative::Transfer(transfer), payload).map(|()| true);
+            };
+            if let Err(fault) = self.on_transfer(session, &mut transfer, payload) {
+                self.on_fault(fault, Some(session))?;
+            }
+            return Ok(true);
+        }
         if !self.remote_open {
             max = max.min(MAX_EARLY_FRAME);
         }
@@ -385,7 +399,7 @@ impl Connection {
         let session = self.channels.get(channel.into());
         let id = || session.ok_or(Error::from(PeerMisbehaved::ChannelNotBegun { channel }));
         let result = match performative {
-            Performative::Transfer(transfer) => self.on_transfer(id()?, transfer, payload),
+            Performative::Transfer(mut transfer) => self.on_transfer(id()?, &mut transfer, payload),
             Performative::Disposition(disposition) => self.on_disposition(id()?, disposition),
             Performative::Flow(flow) => self.on_flow(id()?, flow),
             Performative::Attach(attach) => self.on_attach(id()?, attach),
@@ -394,12 +408,17 @@ impl Connection {
             Performative::End(end) => self.on_end(channel, end.error),
             Performative::Open(_) | Performative::Close(_) => Ok(()),
         };
-        match (result, session) {
-            (Err(Fault::Link(link, error)), _) => self.fail_link(link, error),
-            (Err(Fault::Session(error)), Some(session)) => self.fail_session(session, error),
-            (Err(Fault::Session(error)), None) => return Err(error.into()),
-            (Err(Fault::Connection(error)), _) => return Err(error),
-            (Ok(()), _) => {}
+        result.or_else(|fault| self.on_fault(fault, session))
+    }
+
+    /// Ends what a fault in a frame of this session is about.
+    #[cold]
+    fn on_fault(&mut self, fault: Fault, session: Option<SessionId>) -> Result<(), Error> {
+        match (fault, session) {
+            (Fault::Link(link, error), _) => self.fail_link(link, error),
+            (Fault::Session(error), Some(session)) => self.fail_session(session, error),
+            (Fault::Session(error), None) => return Err(error.into()),
+            (Fault::Connection(error), _) => return Err(error),
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! The receiving end of a link: credit out, deliveries in (part 2, sections 2.6.7 and 2.6.12).
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, Flow, Transfer};
 use postroad_amqp_codec::state::DeliveryState;
@@ -154,14 +156,15 @@ impl ReceiverLink {
         Ok(Current { number, id, tag, format, settled, size: 0, ignored: transfer.resume })
     }
 
-    /// Takes one transfer frame; returns what the user is told.
+    /// Takes one transfer frame, and tells the user.
     fn take(
         &mut self,
         session: &mut Session,
         link: LinkId,
         transfer: &mut Transfer,
         mut payload: Bytes,
-    ) -> Result<Option<Event>, Fault> {
+        events: &mut VecDeque<Event>,
+    ) -> Result<(), Fault> {
         let tag = transfer.delivery_tag.filter(|_| self.current.is_none());
         let mut current = self.current_for(session, link, transfer)?;
         if current.ignored {
@@ -182,7 +185,10 @@ impl ReceiverLink {
         }
         let more = transfer.more && !transfer.aborted;
         self.current = more.then_some(current);
-        Ok((!current.ignored || transfer.aborted).then(|| current.event(link, tag, transfer, payload, more)))
+        if !current.ignored || transfer.aborted {
+            events.push_back(current.event(link, tag, transfer, payload, more));
+        }
+        Ok(())
     }
 }
 
@@ -283,7 +289,7 @@ impl Connection {
     pub(crate) fn on_transfer(
         &mut self,
         session_id: SessionId,
-        mut transfer: Transfer,
+        transfer: &mut Transfer,
         payload: Bytes,
     ) -> Result<(), Fault> {
         let Some(session) = self.session_mut(session_id) else { return Ok(()) };
@@ -295,17 +301,14 @@ impl Connection {
         let Self { sessions, links, events, .. } = self;
         let Some(session) = sessions.get_mut(session_id.0) else { return Ok(()) };
         let Some(link) = links.get_mut(id.0).filter(|link| link.local != Half::Detached) else {
-            events.extend(dropped(&mut transfer));
+            events.extend(dropped(transfer));
             return Ok(());
         };
         let LinkEnd::Receiver(receiver) = &mut link.end else {
             return Err(Fault::Link(id, PeerMisbehaved::TransferFromReceiver));
         };
-        let taken = receiver.take(session, id, &mut transfer, payload);
-        if let Some(event) = taken.inspect_err(|_| events.extend(dropped(&mut transfer)))? {
-            events.push_back(event);
-        }
-        Ok(())
+        let taken = receiver.take(session, id, transfer, payload, events);
+        taken.inspect_err(|_| events.extend(dropped(transfer)))
     }
 
     /// Notes that the peer has to be told the flow state of a link.

@@ -1,8 +1,8 @@
 //! Frames to bytes and back.
 
 use bytes::BytesMut;
-use postroad_amqp_codec::frame::{FrameBody, decode_frame, split_frame, write_transfer};
-use postroad_amqp_codec::performative::{DeliveryTag, Performative, Transfer};
+use postroad_amqp_codec::frame::{split_transfer, write_transfer};
+use postroad_amqp_codec::performative::{DeliveryTag, Transfer};
 use postroad_model::message::Incoming;
 
 use super::{BATCH, message};
@@ -15,6 +15,7 @@ fn write(out: &mut BytesMut, id: u32, payload: &[u8]) {
         delivery_id: Some(id),
         delivery_tag: Some(DeliveryTag::from_number(u64::from(id))),
         message_format: Some(0),
+        settled: Some(false),
         ..Transfer::default()
     };
     let length = write_transfer(out, 0, &mut transfer, payload.len(), MAX_FRAME);
@@ -42,12 +43,9 @@ pub(super) fn decode(count: u32) {
     let mut read = 0;
     for _ in (0..count).step_by(BATCH as usize) {
         let mut input = BytesMut::from(batch.as_ref());
-        while let Some(frame) = split_frame(&mut input, MAX_FRAME).expect("what was written is sound") {
-            let frame = decode_frame(frame).expect("what was written is sound");
-            if let FrameBody::Amqp { performative: Performative::Transfer(_), payload, .. } = frame.body {
-                let incoming = Incoming::parse(&payload).expect("what was written is a message");
-                read += u32::from(incoming.durable);
-            }
+        while let Some((_, _, payload)) = split_transfer(&mut input, MAX_FRAME) {
+            let incoming = Incoming::parse(&payload).expect("what was written is a message");
+            read += u32::from(incoming.durable);
         }
     }
     assert_eq!(read, count, "every transfer was read");
