@@ -6,13 +6,14 @@
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use postroad_bench::{LimitError, Relay, Storing, WriterOptions, WriterReport, write};
-use postroad_proxy::Proxy;
+use postroad_proxy::{Distance, Proxy};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -49,6 +50,9 @@ enum Command {
         /// Milliseconds that every byte takes in each direction.
         #[arg(long, default_value_t = 50)]
         delay_ms: u64,
+        /// Megabits a second in each direction; without it, as many as the machine can.
+        #[arg(long)]
+        megabits: Option<NonZeroU64>,
     },
     /// Append and sync, batch after batch.
     Writer {
@@ -84,8 +88,8 @@ fn run(command: Command) -> Result<(), LimitError> {
     match command {
         Command::Forwarder { listen } => relay(&listen, &Storing::No),
         Command::Joined { listen, data_dir } => relay(&listen, &Storing::In(data_dir)),
-        Command::Line { to, delay_ms } => {
-            let line = Proxy::start_delayed(to, Duration::from_millis(delay_ms));
+        Command::Line { to, delay_ms, megabits } => {
+            let line = Proxy::start_long(to, Distance { delay: Duration::from_millis(delay_ms), megabits });
             let line = line.map_err(|source| LimitError::Io { what: "starting", source })?;
             let _ = writeln!(io::stdout(), "listening on port {}", line.address().port());
             loop {

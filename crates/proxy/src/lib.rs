@@ -8,6 +8,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -34,6 +35,21 @@ pub enum Line {
     Cut,
 }
 
+/// The length and width of a line. The default takes no time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Distance {
+    /// The time that every byte takes. Bytes that are under way do not hold up those that follow.
+    pub delay: Duration,
+    /// Megabits a second that a connection carries; `None`: as many as the machine can.
+    pub megabits: Option<NonZeroU64>,
+}
+
+impl Distance {
+    fn time_to_send(self, bytes: usize) -> Duration {
+        Duration::from_nanos(self.megabits.map_or(0, |megabits| bytes as u64 * 8_000 / megabits))
+    }
+}
+
 /// A port that forwards to another one. Letting it go cuts the line for good.
 #[derive(Debug)]
 pub struct Proxy {
@@ -47,15 +63,14 @@ impl Proxy {
     /// # Errors
     /// If no port is free, or no thread can be started.
     pub fn start(target: SocketAddr) -> io::Result<Self> {
-        Self::start_delayed(target, Duration::ZERO)
+        Self::start_long(target, Distance::default())
     }
 
-    /// Starts to forward to `target`; every byte takes this time in each direction. What is under way does not hold up what
-    /// follows.
+    /// Starts to forward to `target`; the line has this length and width in each direction.
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub fn start_delayed(target: SocketAddr, delay: Duration) -> io::Result<Self> {
+    pub fn start_long(target: SocketAddr, distance: Distance) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
@@ -63,7 +78,7 @@ impl Proxy {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let serve = move || {
             // An error means that the port is gone, and callers notice that.
-            let _ = runtime.block_on(serve(listener, (target, delay), state));
+            let _ = runtime.block_on(serve(listener, (target, distance), state));
         };
         std::thread::Builder::new().name("proxy".to_owned()).spawn(serve)?;
         Ok(Self { address, line })
@@ -84,7 +99,7 @@ impl Proxy {
 /// Accepts connections until the proxy is gone.
 async fn serve(
     listener: TcpListener,
-    target: (SocketAddr, Duration),
+    target: (SocketAddr, Distance),
     mut line: watch::Receiver<Line>,
 ) -> io::Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
@@ -99,7 +114,7 @@ async fn serve(
 /// Forwards one connection both ways until either end closes it or the line is cut.
 async fn carry(
     caller: TcpStream,
-    (target, delay): (SocketAddr, Duration),
+    (target, distance): (SocketAddr, Distance),
     line: watch::Receiver<Line>,
 ) -> io::Result<()> {
     if *line.borrow() == Line::Cut {
@@ -110,8 +125,8 @@ async fn carry(
     callee.set_nodelay(true)?;
     let (from_caller, to_caller) = caller.into_split();
     let (from_callee, to_callee) = callee.into_split();
-    let there = forward(from_caller, to_callee, line.clone(), delay);
-    let back = forward(from_callee, to_caller, line.clone(), delay);
+    let there = forward(from_caller, to_callee, line.clone(), distance);
+    let back = forward(from_callee, to_caller, line.clone(), distance);
     let mut cut = line;
     tokio::select! {
         ended = async { tokio::try_join!(there, back) } => ended.map(drop),
@@ -124,21 +139,23 @@ async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     mut line: watch::Receiver<Line>,
-    delay: Duration,
+    distance: Distance,
 ) -> io::Result<()> {
     let (sender, mut under_way) = mpsc::channel(UNDER_WAY);
     let read = async {
+        let mut free = Instant::now();
         loop {
             let mut bytes = Vec::with_capacity(BUFFER);
             let count = from.read_buf(&mut bytes).await?;
-            if sender.send((Instant::now() + delay, bytes)).await.is_err() || count == 0 {
+            free = free.max(Instant::now()) + distance.time_to_send(count);
+            if sender.send((free + distance.delay, bytes)).await.is_err() || count == 0 {
                 return Ok(());
             }
         }
     };
     let write = async {
         while let Some((due, bytes)) = under_way.recv().await {
-            if !delay.is_zero() {
+            if distance != Distance::default() {
                 sleep_until(due).await;
             }
             if line.wait_for(|line| *line != Line::Silent).await.is_err() {
@@ -203,7 +220,8 @@ mod tests {
     fn a_long_line_delays_every_byte_and_holds_many() {
         let target = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let delay = Duration::from_millis(30);
-        let proxy = Proxy::start_delayed(target.local_addr().unwrap(), delay).unwrap();
+        let distance = Distance { delay, megabits: NonZeroU64::new(100) };
+        let proxy = Proxy::start_long(target.local_addr().unwrap(), distance).unwrap();
         let (mut caller, mut callee) = connect(&proxy, &target);
         let sent = Instant::now();
         caller.write_all(b"a").unwrap();
@@ -217,5 +235,6 @@ mod tests {
         let mut got = Vec::new();
         callee.read_to_end(&mut got).unwrap();
         assert_eq!(got.len(), much.len(), "what is under way arrives");
+        assert!(sent.elapsed() >= 3 * delay + Duration::from_millis(250), "25 megabits take their time");
     }
 }

@@ -17,6 +17,8 @@ use crate::run;
 const PATIENCE: Duration = Duration::from_secs(600);
 /// Milliseconds that a byte takes on the long line, in each direction.
 const DELAY_MS: u64 = 50;
+/// Megabits a second of the long lines: as many as the machine can, and a line between data centres.
+const WIDTHS: [Option<u32>; 2] = [None, Some(400)];
 /// Messages that a link has under way at most, and that the limit may have, too.
 const UNDER_WAY: &str = "16384";
 /// Credit of the forwarder's consumer. It reaches the producer over both lines, and must never be what limits that.
@@ -50,11 +52,8 @@ pub(crate) fn measure(bench: &Bench) -> Result<Vec<Row>, String> {
             bench.remove(&folder)?;
         }
     }
-    let ways = measured?;
-    let limit = long_limit(bench)?;
-    let [alone, linked, long] = ways;
-    let shown = |way: Way| format!("{}/s, {:.1} us", count(way.per_second), way.cpu_us);
-    println!("  alone      {}\n  linked     {}\n  long line  {}", shown(alone), shown(linked), shown(long));
+    let (alone, linked, long) = measured?;
+    println!("  alone      {}\n  linked     {}", shown(alone), shown(linked));
 
     let mut cost = Row::new("one link, persistent: CPU of both brokers");
     cost.limit = format!("one broker alone: {}", shown(alone));
@@ -70,15 +69,35 @@ pub(crate) fn measure(bench: &Bench) -> Result<Vec<Row>, String> {
         cost.goal(format!("{part:.2} of the bridge, at most {MOST_OF_BRIDGE}"), Some(part <= MOST_OF_BRIDGE));
     }
 
-    let mut line = Row::new(format!("the same over a line with a round trip of {} ms", 2 * DELAY_MS));
+    cost.reports.insert("Postroad", json!({ "alone": figures(alone), "linked": figures(linked) }));
+    let mut rows = vec![cost];
+    for (megabits, way) in WIDTHS.into_iter().zip(long) {
+        rows.push(long_row(bench, megabits, way)?);
+    }
+    rows.push(choice(bench)?);
+    Ok(rows)
+}
+
+fn shown(way: Way) -> String {
+    format!("{}/s, {:.1} us", count(way.per_second), way.cpu_us)
+}
+
+fn figures(way: Way) -> Value {
+    json!({ "per_second": way.per_second, "cpu_us": way.cpu_us })
+}
+
+/// A link over a long line, beside the forwarder over the same line.
+fn long_row(bench: &Bench, megabits: Option<u32>, way: Way) -> Result<Row, String> {
+    let limit = long_limit(bench, megabits)?;
+    println!("  long line  {}, forwarder {}/s", shown(way), count(limit));
+    let width = megabits.map(|megabits| format!(" and {megabits} Mbit/s")).unwrap_or_default();
+    let mut line = Row::new(format!("the same over a line with a round trip of {} ms{width}", 2 * DELAY_MS));
     line.limit = format!("forwarder: {}/s", count(limit));
-    line.cells.insert("Postroad", shown(long));
-    line.of_limit = Some(long.per_second / limit);
-    line.goal(format!("{LEAST_RATE} of the limit"), Some(long.per_second >= LEAST_RATE * limit));
-    let figures = |way: Way| json!({ "per_second": way.per_second, "cpu_us": way.cpu_us });
-    let all: Value = json!({ "alone": figures(alone), "linked": figures(linked), "long": figures(long) });
-    line.reports.insert("Postroad", all);
-    Ok(vec![cost, line, choice(bench)?])
+    line.cells.insert("Postroad", shown(way));
+    line.of_limit = Some(way.per_second / limit);
+    line.goal(format!("{LEAST_RATE} of the limit"), Some(way.per_second >= LEAST_RATE * limit));
+    line.reports.insert("Postroad", figures(way));
+    Ok(line)
 }
 
 /// How long it takes to choose the link for a message, in a large network.
@@ -134,8 +153,8 @@ fn forward(bench: &Bench, from: &Running, to: &Running, messages: u64) -> Result
     Ok(Way { per_second: messages / seconds, cpu_us: used * 1e6 / messages })
 }
 
-/// One broker alone, two with a link, and two with a long line between them.
-fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<[Way; 3], String> {
+/// One broker alone, two with a link, and two with each long line between them.
+fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<(Way, Way, Vec<Way>), String> {
     for folder in [near, far] {
         std::fs::create_dir_all(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     }
@@ -149,14 +168,18 @@ fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<[Way; 3], String
     warm_up(&a, "bench@b", &b)?;
     let linked = cross(bench, &a, "bench@b", &b, messages)?;
     operate(bench, &a, &["link", "delete", "near"])?;
-    let (line, port) = long_line(bench, far, b.port)?;
-    link(bench, &a, port, "far")?;
-    warm_up(&a, "bench@b", &b)?;
-    let long = cross(bench, &a, "bench@b", &b, messages)?;
-    drop(line);
+    let mut long = Vec::new();
+    for megabits in WIDTHS {
+        let (line, port) = long_line(bench, far, b.port, megabits)?;
+        link(bench, &a, port, "far")?;
+        warm_up(&a, "bench@b", &b)?;
+        long.push(cross(bench, &a, "bench@b", &b, messages)?);
+        operate(bench, &a, &["link", "delete", "far"])?;
+        drop(line);
+    }
     a.kill();
     b.kill();
-    Ok([alone, linked, long])
+    Ok((alone, linked, long))
 }
 
 /// Sends messages to an address of one broker, and waits until consumers have taken them from the queue at the other.
@@ -182,7 +205,8 @@ fn cross(bench: &Bench, from: &Running, address: &str, to: &Running, messages: u
         if began.elapsed() > PATIENCE {
             return Err(format!("messages for {address} do not arrive"));
         }
-        std::thread::sleep(Duration::from_millis(5));
+        // Each look starts a program, which takes processor time from the brokers.
+        std::thread::sleep(Duration::from_millis(25));
     }
     let (seconds, used) = (began.elapsed().as_secs_f64(), all_cpu() - cpu_before);
     drop(consumer);
@@ -192,13 +216,13 @@ fn cross(bench: &Bench, from: &Running, address: &str, to: &Running, messages: u
 }
 
 /// What the forwarder reaches, with a producer and a consumer behind the long line.
-fn long_limit(bench: &Bench) -> Result<f64, String> {
+fn long_limit(bench: &Bench, megabits: Option<u32>) -> Result<f64, String> {
     let (warmup, duration) = bench.times(Role::Forwarder);
     let options =
         ["--window", UNDER_WAY, "--credit", AMPLE_CREDIT, "--warmup", "2s", "--duration"].map(str::to_owned);
     let options: Vec<String> = options.into_iter().chain([format!("{}s", duration.as_secs())]).collect();
     bench.with(bench.server(Role::Forwarder), |running| {
-        let (line, port) = long_line(bench, &bench.data, running.port)?;
+        let (line, port) = long_line(bench, &bench.data, running.port, megabits)?;
         let load =
             load::run_over(&bench.programs, (running, port), &running.queue, &options, warmup + duration)?;
         drop(line);
@@ -210,10 +234,16 @@ fn long_limit(bench: &Bench) -> Result<f64, String> {
 }
 
 /// Puts a long line before a port: the program, and where it listens.
-fn long_line(bench: &Bench, folder: &Path, port: u16) -> Result<(Process, u16), String> {
+fn long_line(
+    bench: &Bench,
+    folder: &Path,
+    port: u16,
+    megabits: Option<u32>,
+) -> Result<(Process, u16), String> {
     let mut command = Command::new(&bench.programs.limits);
     let to = format!("127.0.0.1:{port}");
     command.args(["line", "--to", &to, "--delay-ms", &DELAY_MS.to_string()]);
+    command.args(megabits.map(|megabits| format!("--megabits={megabits}")));
     let line = Process::start("line", &mut command, folder)?;
     let deadline = Instant::now() + Duration::from_secs(30);
     while Instant::now() < deadline {
