@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::control::CONTROL;
-use crate::disk::Identity;
+use crate::disk::{BLOCK, Identity};
 use crate::error::{AppendError, FreeError};
 use crate::frame::{
     ALIGNMENT, FIRST_RESERVED_KIND, FRAME_HEADER, KIND_CLEAN_STOP, MARK_SIZE, frame_size, seal,
@@ -50,7 +50,16 @@ struct Current {
 impl Current {
     /// Goes on in a segment at `chunk_at`.
     fn at(segment: Arc<Segment>, chunk_at: u64, chunk_first: Lsn, buffer: usize) -> Self {
-        Self { segment, chunk_at, chunk_first, frames: BytesMut::with_capacity(buffer) }
+        Self { segment, chunk_at, chunk_first, frames: buffer_for(chunk_at, buffer) }
+    }
+
+    /// Makes room for so many further bytes, in a buffer that stays as [`buffer_for`] makes it.
+    fn reserve(&mut self, bytes: usize) {
+        if self.frames.capacity() - self.frames.len() < bytes {
+            let mut larger = buffer_for(self.chunk_at, self.frames.len() + bytes.max(self.frames.len()));
+            larger.extend_from_slice(&self.frames);
+            self.frames = larger;
+        }
     }
 
     /// Where the next frame would begin.
@@ -68,7 +77,7 @@ impl Current {
             return None;
         }
         let end = self.end();
-        let frames = std::mem::replace(&mut self.frames, BytesMut::with_capacity(buffer)).freeze();
+        let frames = std::mem::replace(&mut self.frames, buffer_for(end, buffer)).freeze();
         let chunk = Chunk {
             segment: Arc::clone(&self.segment),
             offset: self.chunk_at,
@@ -79,6 +88,17 @@ impl Current {
         self.chunk_first = next;
         Some(chunk)
     }
+}
+
+/// A buffer for the frames of a chunk that begins at this offset. Each byte has the same place in a block of memory as in its block
+/// of the file, so that the disk can take the blocks from where they are.
+fn buffer_for(chunk_at: u64, capacity: usize) -> BytesMut {
+    let mut buffer = BytesMut::with_capacity(capacity + BLOCK);
+    let in_block = usize::try_from((chunk_at + MARK_SIZE as u64) % BLOCK as u64).unwrap_or(0);
+    let skipped = (buffer.as_ptr().align_offset(BLOCK) + in_block) % BLOCK;
+    buffer.put_bytes(0, skipped);
+    buffer.advance(skipped);
+    buffer
 }
 
 /// Frames that lie one behind the other in one segment and are written together.
@@ -195,48 +215,8 @@ impl Journal {
     pub fn reserve(&mut self, lengths: impl Iterator<Item = usize>) {
         let bytes: usize = lengths.map(|length| FRAME_HEADER + length + ALIGNMENT).sum();
         if let Some(current) = &mut self.current {
-            let bytes = bytes.min(MAX_BUFFER);
-            if current.frames.is_empty() && current.frames.capacity() < bytes {
-                current.frames = BytesMut::with_capacity(bytes);
-            }
+            current.reserve(bytes.min(MAX_BUFFER));
         }
-    }
-
-    /// Appends one frame whose payload `encode` puts into the buffer, straight into the batch.
-    ///
-    /// # Errors
-    /// As [`AppendError`] says; then nothing was changed. `encode` has run then, or not.
-    pub fn append_with(
-        &mut self,
-        label: Label,
-        encode: impl FnOnce(&mut BytesMut),
-    ) -> Result<Appended, AppendError> {
-        self.check(label, 0)?;
-        let Some(current) = self.current.as_mut().filter(|current| current.fits(FRAME_HEADER as u64)) else {
-            let mut payload = BytesMut::new();
-            encode(&mut payload);
-            return self.append(label, &[&payload]);
-        };
-        // The closure gets the free end of the buffer, so it can't touch the frames before; joining the two again
-        // copies nothing, unless the payload outgrew the buffer.
-        let start = current.frames.len();
-        current.frames.reserve(MIN_BUFFER);
-        current.frames.put_bytes(0, FRAME_HEADER);
-        let mut payload = current.frames.split_off(start + FRAME_HEADER);
-        encode(&mut payload);
-        let length = payload.len();
-        if !current.fits(length.next_multiple_of(ALIGNMENT) as u64) {
-            current.frames.truncate(start);
-            return self.append(label, &[&payload]);
-        }
-        if let Err(error) = self.check(label, length) {
-            self.discard_from(start);
-            return Err(error);
-        }
-        if let Some(current) = self.current.as_mut() {
-            current.frames.unsplit(payload);
-        }
-        self.seal_from(start, label, length)
     }
 
     /// Appends the clean stop: the very last frame, which proves to the next start that nothing followed. It counts once it is
@@ -394,22 +374,11 @@ impl Journal {
         if !self.current.as_ref().is_some_and(|current| current.fits(size)) {
             self.next_segment(size)?;
         }
-        let mut start = 0;
-        if let Some(current) = self.current.as_mut() {
-            start = current.frames.len();
-            current.frames.put_bytes(0, FRAME_HEADER);
-            for part in parts {
-                current.frames.extend_from_slice(part);
-            }
-        }
-        self.seal_from(start, label, length)
-    }
-
-    /// Pads and seals the frame that begins at `start` in the buffer, and counts it.
-    fn seal_from(&mut self, start: usize, label: Label, length: usize) -> Result<Appended, AppendError> {
-        let current = self.current.as_mut().expect("a frame was just laid out in it");
-        let lsn = self.next;
-        let number = current.segment.number;
+        let current = self.current.as_mut().expect("a segment has room for the frame");
+        let (lsn, number, start) = (self.next, current.segment.number, current.frames.len());
+        current.reserve(FRAME_HEADER + length + ALIGNMENT);
+        current.frames.extend_from_slice(&[0; FRAME_HEADER]);
+        parts.iter().for_each(|part| current.frames.extend_from_slice(part));
         let offset = current.chunk_at + (MARK_SIZE + start) as u64;
         seal(&mut current.frames[start..], self.segments.mask, lsn, number, label);
         let padding = length.next_multiple_of(ALIGNMENT) - length;
@@ -421,12 +390,6 @@ impl Journal {
             length: u32::try_from(length).expect("payloads are below 4 GiB (Options::check)"),
         };
         Ok(Appended { lsn, location })
-    }
-
-    fn discard_from(&mut self, start: usize) {
-        if let Some(current) = self.current.as_mut() {
-            current.frames.truncate(start);
-        }
     }
 
     /// Goes on in a new segment that has room for a frame of `frame` bytes.

@@ -3,7 +3,7 @@
 //! Direct writes. Appended frames are synced at once and seldom read again, so the page cache costs copies and
 //! bookkeeping and gives nothing: measured on ext4, a batch of 1 KiB and its sync take half the system's time without
 //! it, and one of 1 MB a third. A direct write takes whole blocks of memory and of the file, both aligned; this file
-//! makes such blocks of the bytes that are written.
+//! makes such blocks of the bytes that are written. Blocks that are aligned already are written from where they are.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -14,9 +14,14 @@ use std::sync::{Mutex, PoisonError};
 use super::file::is_at;
 
 /// Where direct writes begin and end, in memory and in files: no file system and no disk in use wants more.
-pub(super) const BLOCK: usize = 4096;
+pub(crate) const BLOCK: usize = 4096;
 /// The most that one call writes. Memory is taken only as far as batches fill it.
 const PIECE: usize = 4 << 20;
+
+/// Aligned blocks of so many bytes together are not copied.
+const IN_PLACE_FROM: usize = 4 * BLOCK;
+/// The most parts of one call, far below the system's limit.
+const PARTS: usize = 256;
 
 /// A writer past the page cache for one folder: one file at a time, and one call at a time.
 #[derive(Debug)]
@@ -142,29 +147,16 @@ impl Open {
         buffers: &[IoSlice<'_>],
     ) -> io::Result<()> {
         let into_block = usize::try_from(offset % BLOCK as u64).unwrap_or(0);
-        let mut at = offset - into_block as u64;
+        let at = offset - into_block as u64;
         self.fill_head(memory, file, at, into_block)?;
-        let mut filled = into_block;
+        let mut call = Call { file: &self.file, memory, at, filled: into_block, in_place: Vec::new() };
         for buffer in buffers {
-            let mut rest: &[u8] = buffer;
-            while !rest.is_empty() {
-                let (now, later) = rest.split_at(rest.len().min(PIECE - filled));
-                memory.put(filled, now);
-                filled += now.len();
-                rest = later;
-                if filled == PIECE {
-                    write_blocks(&self.file, memory.get(PIECE), at)?;
-                    at += PIECE as u64;
-                    filled = 0;
-                }
-            }
+            call.add(buffer)?;
         }
-        let whole = filled.next_multiple_of(BLOCK);
-        memory.zero(filled, whole);
-        write_blocks(&self.file, memory.get(whole), at)?;
-        let last_block = filled - filled % BLOCK;
-        let tail = memory.get(filled).get(last_block..).filter(|tail| !tail.is_empty());
-        self.tail = tail.map(|tail| (at + last_block as u64, tail.to_vec()));
+        let last_block = call.filled - call.filled % BLOCK;
+        let tail = call.memory.get(call.filled).get(last_block..).unwrap_or_default().to_vec();
+        call.write()?;
+        self.tail = (!tail.is_empty()).then(|| (call.at - BLOCK as u64, tail));
         Ok(())
     }
 
@@ -187,6 +179,64 @@ impl Open {
     }
 }
 
+/// The blocks of one call to the system: copied ones, and between them others that stay where they are.
+struct Call<'a> {
+    file: &'a File,
+    memory: &'a mut AlignedMemory,
+    /// The offset of the first block.
+    at: u64,
+    /// Bytes that were copied into the memory.
+    filled: usize,
+    /// Blocks that are not copied, each behind so many copied bytes.
+    in_place: Vec<(usize, &'a [u8])>,
+}
+
+impl<'a> Call<'a> {
+    fn add(&mut self, bytes: &'a [u8]) -> io::Result<()> {
+        let to_block = self.filled.next_multiple_of(BLOCK) - self.filled;
+        let (head, rest) = bytes.split_at(to_block.min(bytes.len()));
+        let (blocks, tail) = rest.split_at(rest.len() - rest.len() % BLOCK);
+        if blocks.len() < IN_PLACE_FROM || blocks.as_ptr().align_offset(BLOCK) != 0 {
+            return self.copy(bytes);
+        }
+        self.copy(head)?;
+        self.in_place.push((self.filled, blocks));
+        if 2 * self.in_place.len() >= PARTS {
+            self.write()?;
+        }
+        self.copy(tail)
+    }
+
+    fn copy(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let (now, later) = bytes.split_at(bytes.len().min(PIECE - self.filled));
+            self.memory.put(self.filled, now);
+            self.filled += now.len();
+            bytes = later;
+            if self.filled == PIECE {
+                self.write()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes what there is, with zeros to the end of the last block. The next call goes on behind that.
+    fn write(&mut self) -> io::Result<()> {
+        let whole = self.filled.next_multiple_of(BLOCK);
+        self.memory.zero(self.filled, whole);
+        let (copied, mut from) = (self.memory.get(whole), 0);
+        let mut parts = Vec::with_capacity(2 * self.in_place.len() + 1);
+        for (behind, blocks) in self.in_place.drain(..) {
+            parts.extend([&copied[from..behind], blocks].map(IoSlice::new));
+            from = behind;
+        }
+        parts.push(IoSlice::new(&copied[from..]));
+        self.at = write_blocks(self.file, &mut parts, self.at)?;
+        self.filled = 0;
+        Ok(())
+    }
+}
+
 /// Opens a file for direct writes; `None` where the file system has none.
 pub(super) fn open_direct(path: &Path) -> io::Result<Option<File>> {
     let direct = i32::try_from(rustix::fs::OFlags::DIRECT.bits()).map_err(io::Error::other)?;
@@ -197,21 +247,22 @@ pub(super) fn open_direct(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
-/// Writes whole blocks. The system may take a part of them only; it goes on at the last block's beginning.
-pub(super) fn write_blocks(file: &File, mut blocks: &[u8], mut at: u64) -> io::Result<()> {
-    while !blocks.is_empty() {
-        let written = match file.write_at(blocks, at) {
+/// Writes whole blocks, and says where they end. The system may take a part of them only; it goes on at the last block's beginning.
+pub(super) fn write_blocks(file: &File, mut parts: &mut [IoSlice<'_>], mut at: u64) -> io::Result<u64> {
+    IoSlice::advance_slices(&mut parts, 0);
+    while !parts.is_empty() {
+        let written = match rustix::io::pwritev(file, parts, at) {
             Ok(written) => written - written % BLOCK,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error),
+            Err(rustix::io::Errno::INTR) => continue,
+            Err(error) => return Err(error.into()),
         };
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
         at += written as u64;
-        blocks = blocks.get(written..).unwrap_or_default();
+        IoSlice::advance_slices(&mut parts, written);
     }
-    Ok(())
+    Ok(at)
 }
 
 #[cfg(test)]
@@ -269,6 +320,26 @@ mod tests {
                 ends[which] = if again { at } else { end };
             }
         }
+    }
+
+    #[test]
+    fn aligned_blocks_are_written_between_copied_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, direct) = (folder.path().join("many"), DirectWriter::new());
+        let data: Vec<u8> = (0..2 * PIECE).map(|at| u8::try_from(at % 251).unwrap()).collect();
+        let mut aligned = AlignedMemory::new(data.len());
+        aligned.put(0, &data);
+        std::fs::write(&path, &data[..100]).unwrap();
+        let file = File::open(&path).unwrap();
+        // Pieces of every alignment, more than one call takes; the second write goes on in the last block of the first.
+        let (first, second) = aligned.get(data.len() - 7)[100..].split_at(6 * PIECE / 4 + 9);
+        for (at, bytes, piece) in [(100, first, 6 * BLOCK + 40), (100 + first.len(), second, 8 * BLOCK)] {
+            let buffers: Vec<IoSlice<'_>> = bytes.chunks(piece).map(IoSlice::new).collect();
+            if !direct.write_at(&path, &file, at as u64, &buffers).unwrap() {
+                return;
+            }
+        }
+        assert!(std::fs::read(&path).unwrap() == [&data[..data.len() - 7], &[0; 7]].concat());
     }
 
     #[test]

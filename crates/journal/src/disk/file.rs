@@ -161,7 +161,7 @@ fn fill(path: &Path, file: &File, size: u64) -> io::Result<()> {
     while at < size {
         let piece = zeros.get(usize::try_from(size - at).unwrap_or(FILL_WRITE));
         let written = match &direct {
-            Some(direct) => write_blocks(direct, piece, at),
+            Some(direct) => write_blocks(direct, &mut [IoSlice::new(piece)], at).map(drop),
             None => file.write_all_at(piece, at),
         };
         match written {

@@ -8,6 +8,7 @@ use std::fmt;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
+pub(crate) use direct::BLOCK;
 pub use file::FileDisk;
 pub use mem::{MemDisk, MemFault};
 

@@ -42,7 +42,7 @@ fn refusals_change_nothing() {
     assert_eq!(opened.journal.append(Label::kind(1), &[&[0; 50], &[0; 51]]), too_large);
     opened.journal.append(Label::kind(1), &[b"first"]).unwrap();
     let pending = opened.journal.pending_bytes();
-    assert_eq!(opened.journal.append_with(Label::kind(1), |buffer| buffer.resize(101, 0)), too_large);
+    assert_eq!(opened.journal.append(Label::kind(1), &[&[0; 101]]), too_large);
     assert_eq!((opened.journal.pending_bytes(), opened.journal.next_lsn()), (pending, Lsn(2)));
     commit(&mut opened, &[b"second"]);
     drop(opened);
@@ -174,31 +174,19 @@ fn batches_in_the_wrong_order_are_a_mistake_of_the_owner() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Both ways to append lay out the same bytes, however the frames are spread over batches.
+    /// However frames are spread over batches, the disk can take their blocks from where they are.
     #[test]
-    fn append_and_append_with_agree(payloads in prop::collection::vec((0_usize..9000, any::<u8>(), any::<bool>()), 1..40)) {
-        let (one, two) = (MemDisk::new(), MemDisk::new());
-        let mut parts = open(&one).unwrap().0;
-        let mut closure = open(&two).unwrap().0;
-        for (length, byte, ends_batch) in payloads {
-            let payload = vec![byte; length];
-            while matches!(parts.journal.append(Label::kind(1), &[&payload]), Err(AppendError::NotReady { .. })) {
-                parts.keeper.work().unwrap();
+    fn frames_lie_in_memory_as_in_their_blocks(payloads in prop::collection::vec((0_usize..9000, any::<bool>()), 1..40)) {
+        let mut opened = open(&MemDisk::new()).unwrap().0;
+        for (length, ends_batch) in payloads {
+            let payload = vec![7; length];
+            while matches!(opened.journal.append(Label::kind(1), &[&payload]), Err(AppendError::NotReady { .. })) {
+                opened.keeper.work().unwrap();
             }
-            while matches!(
-                closure.journal.append_with(Label::kind(1), |buffer| buffer.extend_from_slice(&payload)),
-                Err(AppendError::NotReady { .. })
-            ) {
-                closure.keeper.work().unwrap();
+            for chunk in ends_batch.then(|| opened.journal.take_batch()).flatten().into_iter().flat_map(|batch| batch.chunks) {
+                let in_file = chunk.offset + crate::frame::MARK_SIZE as u64;
+                prop_assert_eq!(chunk.frames.as_ptr().addr() as u64 % 4096, in_file % 4096);
             }
-            prop_assert_eq!(parts.journal.pending_bytes(), closure.journal.pending_bytes());
-            if ends_batch {
-                super::flush(&mut parts).unwrap();
-                super::flush(&mut closure).unwrap();
-            }
-        }
-        for name in crate::Disk::list(&one).unwrap() {
-            prop_assert_eq!(one.content(&name), two.content(&name));
         }
     }
 

@@ -123,10 +123,7 @@ impl<'a> Owner<'a> {
             let (a, b) = payload.split_at(payload.len() / 3);
             let appended = match random.below(2) {
                 0 => self.opened.journal.append(Label::kind(1), &[a, b]),
-                _ => self
-                    .opened
-                    .journal
-                    .append_with(Label::kind(1), |buffer| buffer.extend_from_slice(&payload)),
+                _ => self.opened.journal.append(Label::kind(1), &[&payload]),
             };
             match appended {
                 Ok(appended) => {
