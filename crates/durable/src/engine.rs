@@ -16,6 +16,9 @@ use postroad_model::refusal::Refusal;
 /// Pieces of waiting work done at once when the last connections are gone.
 const TASKS_AT_THE_END: usize = 64;
 
+/// Steps that are appended before their turn is over.
+const EARLY_STEPS: usize = 48;
+
 /// Why a broker must end.
 #[derive(Debug, thiserror::Error)]
 pub enum DurableError {
@@ -118,6 +121,19 @@ impl<R> DurableEngine<R> {
         self.next_reply += 1;
         self.engine.handle(now, Command::Admin { reply, request });
         reply
+    }
+
+    /// Appends the steps of this turn so far, if they are many: their bytes are still in the processor's cache, and their buffers
+    /// serve the next steps.
+    ///
+    /// # Errors
+    /// As [`Self::flush`].
+    pub fn append_early(&mut self) -> Result<(), DurableError> {
+        if self.replica.is_none() && self.engine.engine().steps_waiting() >= EARLY_STEPS {
+            self.flush()
+        } else {
+            Ok(())
+        }
     }
 
     /// Does up to `budget` pieces of waiting work; whether more is waiting.

@@ -521,20 +521,12 @@ pub enum Command {
         /// Its producer, from `FlowOpened`.
         producer: ProducerKey,
     },
-    /// A neighbour sent a message. Answer: `Published`, or `DetachLink` if it can't be taken now.
+    /// A neighbour sent messages. Answer: `Published`, and `DetachLink` at the first one that can't be taken now.
     Arrive {
         /// The flow's producer, from `FlowOpened`.
         producer: ProducerKey,
-        /// The delivery's dense number on its link.
-        tag: u64,
-        /// The number under which the neighbour gave it away.
-        number: u64,
-        /// The message was on disk there.
-        stored: bool,
-        /// The message; of its times only the time to live that is left counts.
-        message: Box<Incoming>,
-        /// Facts that came with the message.
-        carried: Box<Carried>,
+        /// The messages, in their order.
+        messages: Vec<Arriving>,
     },
     /// Something happened on a flow that this broker sends on.
     Flow {
@@ -578,4 +570,19 @@ pub enum Command {
         /// The request.
         request: Box<admin::Request>,
     },
+}
+
+/// A message from a neighbour.
+#[derive(Clone, Debug)]
+pub struct Arriving {
+    /// The delivery's dense number on its link.
+    pub tag: u64,
+    /// The number under which the neighbour gave it away.
+    pub number: u64,
+    /// The message was on disk there.
+    pub stored: bool,
+    /// The message; of its times only the time to live that is left counts.
+    pub message: Incoming,
+    /// Facts that came with the message.
+    pub carried: Carried,
 }

@@ -4,6 +4,7 @@ use crate::broker::Broker;
 use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Output, Step};
+use crate::link::intake;
 use crate::manage::rules::Rules;
 use crate::message::Reads;
 use crate::report::Reporter;
@@ -102,6 +103,12 @@ impl Engine {
     /// Moves what there is so far into `out`, behind what is in it, in the midst of a turn.
     pub fn take_so_far(&mut self, out: &mut Output) {
         out.append(&mut self.storage().work.out);
+    }
+
+    /// Steps that [`Self::take_output`] would give now.
+    #[must_use]
+    pub const fn steps_waiting(&self) -> usize {
+        self.broker.storage.work.out.steps.len()
     }
 
     /// Cools the events of a few stores, each in its turn.
@@ -206,9 +213,7 @@ impl Engine {
             Command::CallFailed { call, reason } => self.storage().call_failed(&call, &reason),
             Command::OpenFlow { conn, link, request } => self.open_flow(conn, link, &request),
             Command::ForgetFlow { producer } => self.forget_flow(producer),
-            Command::Arrive { producer, tag, number, stored, message, carried } => {
-                self.take_arriving(producer, (tag, number, stored), *message, *carried);
-            }
+            Command::Arrive { producer, messages } => intake::take(self, producer, messages),
             Command::Flow { conn, attach, event } => self.flow_event(conn, attach, event),
             Command::Hear { conn, words } => self.hear(conn, &words),
             Command::Loaded { loaded } => {

@@ -46,9 +46,9 @@ mod work;
 pub use postroad_api as admin;
 
 pub use command::{
-    Call, Caller, Client, CloseMode, Command, ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, Expiry,
-    FlowAttach, FlowEvent, IfOther, Leftover, Lifetime, LinkNo, Neighbour, ProducerKey, ProducerTarget,
-    Settlement, Sharing, TemporaryNode, TxnEnd, TxnNo,
+    Arriving, Call, Caller, Client, CloseMode, Command, ConnId, ConsumerKey, ConsumerSource, ConsumerSpec,
+    Expiry, FlowAttach, FlowEvent, IfOther, Leftover, Lifetime, LinkNo, Neighbour, ProducerKey,
+    ProducerTarget, Settlement, Sharing, TemporaryNode, TxnEnd, TxnNo,
 };
 pub use effect::{
     Annotations, Delivery, Effect, Output, Publication, RemoteRequest, Resolved, Step, StepBytes, Transfer,

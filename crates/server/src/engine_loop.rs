@@ -312,6 +312,7 @@ impl EngineLoop {
                     for command in commands {
                         self.engine.handle(now, command);
                     }
+                    self.engine.append_early()?;
                 }
                 Input::Loaded(loaded) => self.engine.loaded(now, loaded),
                 Input::Stop => self.shutdown = Shutdown::Closing { since: now.mono },

@@ -42,10 +42,70 @@ pub(crate) fn read_tag(tag: &DeliveryTag) -> Option<(u64, bool)> {
     }
 }
 
-/// Writes messages for a neighbour. One that comes behind another mostly has the same `Transit`: its bytes are kept.
+/// The section of the latest message, with its meaning. That of the next one mostly differs in the event id of its origin alone.
+#[derive(Debug)]
+struct Latest {
+    section: Vec<u8>,
+    /// Where that id stands.
+    event_at: usize,
+    carried: Carried,
+}
+
+impl Latest {
+    /// `None` unless the section begins with the annotation, and that with an origin.
+    fn new(section: &[u8], carried: &Carried) -> Option<Self> {
+        /// The bytes behind the descriptor and the head of a map or a list.
+        const fn elements(bytes: &[u8]) -> Option<&[u8]> {
+            match bytes {
+                [0x00, 0x53, _, 0xc0 | 0xc1, _, _, rest @ ..]
+                | [0x00, 0x53, _, 0xd0 | 0xd1, _, _, _, _, _, _, _, _, rest @ ..] => Some(rest),
+                _ => None,
+            }
+        }
+        let value = elements(section)?.strip_prefix(b"\xa3\x0e")?.strip_prefix(KEY.as_bytes())?;
+        let (_store, from_event) = elements(value)?.strip_prefix(b"\xa0\x18")?.split_first_chunk::<16>()?;
+        let event_at = section.len() - from_event.len();
+        (from_event.len() >= 8).then(|| Self {
+            section: section.to_vec(),
+            event_at,
+            carried: carried.clone(),
+        })
+    }
+
+    /// The bytes before the event id, and behind it.
+    fn around_event(&self) -> (&[u8], &[u8]) {
+        (&self.section[..self.event_at], &self.section[self.event_at + 8..])
+    }
+
+    /// The meaning of a section that differs in the event id alone.
+    fn read(&self, section: &[u8]) -> Option<Carried> {
+        let (before, behind) = self.around_event();
+        let event = section.strip_prefix(before)?.strip_suffix(behind)?.try_into().ok()?;
+        let origin = Origin { event: u64::from_be_bytes(event), ..self.carried.origin? };
+        Some(Carried { origin: Some(origin), ..self.carried.clone() })
+    }
+
+    /// Writes the section of facts that differ in the event id alone; whether they do.
+    fn write(&self, carried: &Carried, out: &mut Vec<u8>) -> bool {
+        let Carried { origin, hops_left, path, archived, transit, interest_hops, report, topic } = carried;
+        let known = &self.carried;
+        let is_same = origin.map(|origin| origin.store) == known.origin.map(|origin| origin.store)
+            && (hops_left, path, archived) == (&known.hops_left, &known.path, &known.archived)
+            && (transit, interest_hops) == (&known.transit, &known.interest_hops)
+            && (report, topic) == (&known.report, &known.topic);
+        let Some(origin) = origin.filter(|_| is_same) else { return false };
+        let (before, behind) = self.around_event();
+        out.extend_from_slice(before);
+        out.extend_from_slice(&origin.event.to_be_bytes());
+        out.extend_from_slice(behind);
+        true
+    }
+}
+
+/// Writes messages for a neighbour.
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
-    latest: Option<(Arc<Transit>, Vec<u8>)>,
+    latest: Option<Latest>,
 }
 
 impl Writer {
@@ -61,40 +121,29 @@ impl Writer {
             header.encode(out);
         }
         let carried = &transfer.carried;
-        let transit = carried.transit.as_ref().map(|transit| self.encoded(transit));
-        write_delivery_annotations(out, [(KEY, Form { carried, transit })]);
-    }
-
-    fn encoded(&mut self, transit: &Arc<Transit>) -> &[u8] {
-        let known = self.latest.take().filter(|(latest, _)| Arc::ptr_eq(latest, transit));
-        let latest = known.unwrap_or_else(|| {
-            let mut bytes = Vec::new();
-            encode_fields(code::TRANSIT, &mut bytes, |fields| put_transit(transit, fields));
-            (Arc::clone(transit), bytes)
-        });
-        &self.latest.insert(latest).1
+        if self.latest.as_ref().is_some_and(|latest| latest.write(carried, out)) {
+            return;
+        }
+        let start = out.len();
+        write_delivery_annotations(out, [(KEY, Form(carried))]);
+        self.latest = Latest::new(&out[start..], carried);
     }
 }
 
 /// The annotation's value.
 #[derive(Clone, Copy)]
-struct Form<'a> {
-    carried: &'a Carried,
-    /// As it is encoded.
-    transit: Option<&'a [u8]>,
-}
+struct Form<'a>(&'a Carried);
 
 impl Encode for Form<'_> {
     fn encode<B: Buffer>(&self, out: &mut B) {
-        let Carried { origin, hops_left, path, archived, transit: _, interest_hops, report, topic } =
-            self.carried;
+        let Carried { origin, hops_left, path, archived, transit, interest_hops, report, topic } = self.0;
         encode_fields(code::CARRIED, out, |fields| {
             let origin = origin.map(Origin::to_bytes);
             fields.put_optional(origin.as_ref().map(|bytes| ValueRef::Binary(bytes)).as_ref());
             fields.put_optional(hops_left.as_ref());
             put_ids(path.iter().map(|store| store.0), fields);
             fields.put_optional(archived.as_ref());
-            fields.put_optional(self.transit.map(ValueRef::Other).as_ref());
+            fields.put_optional(transit.as_deref().map(Way).as_ref());
             fields.put_unless(interest_hops, &0);
             fields.put_unless(&report.bits(), &0);
             fields.put_optional(topic.as_ref());
@@ -102,11 +151,19 @@ impl Encode for Form<'_> {
     }
 }
 
-fn put_transit<B: Buffer>(transit: &Transit, fields: &mut FieldWriter<'_, B>) {
-    put_ids(transit.path.iter().map(|broker| broker.0), fields);
-    fields.put_optional(transit.destination.as_ref().map(Place).as_ref());
-    fields.put_optional(transit.from.as_ref().map(Place).as_ref());
-    fields.put_optional(transit.user.as_ref());
+/// The facts that neighbouring messages share.
+struct Way<'a>(&'a Transit);
+
+impl Encode for Way<'_> {
+    fn encode<B: Buffer>(&self, out: &mut B) {
+        let Transit { path, destination, from, user } = self.0;
+        encode_fields(code::TRANSIT, out, |fields| {
+            put_ids(path.iter().map(|broker| broker.0), fields);
+            fields.put_optional(destination.as_ref().map(Place).as_ref());
+            fields.put_optional(from.as_ref().map(Place).as_ref());
+            fields.put_optional(user.as_ref());
+        });
+    }
 }
 
 /// Ids of 16 bytes each, in one `binary`.
@@ -131,7 +188,8 @@ impl Encode for Place<'_> {
 /// share it.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    latest: Option<(Vec<u8>, Arc<Transit>)>,
+    latest: Option<Latest>,
+    transit: Option<(Vec<u8>, Arc<Transit>)>,
 }
 
 impl Memory {
@@ -151,10 +209,15 @@ impl Memory {
         if section.is_empty() {
             return Ok(Carried::default());
         }
+        if let Some(carried) = self.latest.as_ref().and_then(|latest| latest.read(section)) {
+            return Ok(carried);
+        }
         for entry in map_entries(section)? {
             let entry = entry?;
             if entry.key.as_str() == Some(KEY) {
-                return self.carried(&mut Reader::new(entry.value));
+                let carried = self.carried(&mut Reader::new(entry.value))?;
+                self.latest = Latest::new(section, &carried);
+                return Ok(carried);
             }
         }
         Ok(Carried::default())
@@ -177,7 +240,7 @@ impl Memory {
     }
 
     fn transit(&mut self, bytes: &[u8]) -> Result<Arc<Transit>, DecodeError> {
-        if let Some((_, transit)) = self.latest.as_ref().filter(|(latest, _)| latest == bytes) {
+        if let Some((_, transit)) = self.transit.as_ref().filter(|(latest, _)| latest == bytes) {
             return Ok(Arc::clone(transit));
         }
         let (_, mut fields) = Reader::new(bytes).composite()?;
@@ -188,7 +251,7 @@ impl Memory {
             user: fields.optional()?,
         });
         fields.finish()?;
-        self.latest = Some((bytes.to_vec(), Arc::clone(&transit)));
+        self.transit = Some((bytes.to_vec(), Arc::clone(&transit)));
         Ok(transit)
     }
 }
@@ -244,5 +307,44 @@ impl Decode for Wire<Destination> {
         let broker = fields.mandatory("destination", "broker")?;
         fields.finish()?;
         Ok(Self(Destination { store, broker }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Facts of which each field changes now and then.
+    fn facts(number: u8) -> Carried {
+        let every = |period: u8| number / period % 2;
+        let to = Destination { store: "q".repeat(1 + 300 * usize::from(every(43))), broker: "b".into() };
+        let transit = Transit { path: vec![BrokerId([7; 16])], destination: Some(to), ..Transit::default() };
+        let origin = Origin { store: StoreUid([every(11); 16]), event: u64::from(number) << 20 };
+        Carried {
+            origin: (number % 50 != 0).then_some(origin),
+            hops_left: Some(every(13)),
+            path: vec![StoreUid([3; 16]); every(17).into()],
+            archived: Some(every(19) == 1),
+            transit: Some(Arc::new(transit)),
+            interest_hops: every(23).into(),
+            report: ReportOptions::from_bits(u32::from(every(29)) << 8),
+            topic: (every(31) == 1).then(|| "news".into()),
+        }
+    }
+
+    #[test]
+    fn a_kept_section_is_written_and_read_like_a_new_one() {
+        let (mut latest, mut memory, mut kept) = (None::<Latest>, Memory::default(), 0);
+        for carried in (0..=u8::MAX).map(facts) {
+            let (mut anew, mut again) = (Vec::new(), Vec::new());
+            write_delivery_annotations(&mut anew, [(KEY, Form(&carried))]);
+            if latest.is_some_and(|latest| latest.write(&carried, &mut again)) {
+                assert_eq!(again, anew);
+                kept += 1;
+            }
+            assert_eq!(memory.read(&anew).unwrap(), carried);
+            latest = Latest::new(&anew, &carried);
+        }
+        assert!(kept > 100, "{kept}");
     }
 }

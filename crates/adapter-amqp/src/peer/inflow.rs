@@ -10,10 +10,13 @@ use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::performative::{Attach, SenderSettleMode};
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_amqp_codec::{Fields, Value};
-use postroad_engine::{Command, LinkNo, ProducerKey};
+use postroad_engine::{Arriving, Command, LinkNo, ProducerKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::{Carried, FlowAnswer, FlowRequest};
+
+/// Messages that one command brings to the engine at most: about one read of usual ones.
+const RUN: usize = 64;
 
 /// A flow of the neighbour.
 #[derive(Debug)]
@@ -36,6 +39,20 @@ fn request(attach: &Attach) -> Option<FlowRequest> {
         attach: properties.get(ATTACH).and_then(Value::as_u64)?,
         anew: matches!(properties.get(ANEW), Some(Value::Bool(true))),
     })
+}
+
+/// Adds a message to the latest command, if that brings others of the same flow.
+fn add_to_run(producer: ProducerKey, arriving: Arriving, commands: &mut Vec<Command>) {
+    match commands.last_mut() {
+        Some(Command::Arrive { producer: latest, messages })
+            if *latest == producer && messages.len() < RUN =>
+        {
+            // A single message has a list of its own size: flows may take turns with each message.
+            messages.reserve_exact(if messages.len() < 4 { 4 } else { RUN } - messages.len());
+            messages.push(arriving);
+        }
+        _ => commands.push(Command::Arrive { producer, messages: vec![arriving] }),
+    }
 }
 
 impl Adapter {
@@ -123,8 +140,7 @@ impl Adapter {
                         self.large_message(no, piece.delivery, false);
                     }
                     let ((number, stored), tag) = (given, piece.delivery);
-                    let (message, carried) = (Box::new(message), Box::new(carried));
-                    commands.push(Command::Arrive { producer, tag, number, stored, message, carried });
+                    add_to_run(producer, Arriving { tag, number, stored, message, carried }, commands);
                 }
                 Err(refusal) => self.break_off(&refusal, commands),
             },

@@ -47,18 +47,9 @@ impl Storage {
                     self.state.links.attaches.remove(&line.attach);
                 }
             }
-            Record::Given { flow, number, event } => self.state.apply_given(flow, number, event, durable),
             Record::Answered { flow, stored } => self.apply_answered(flow, stored),
             Record::InflowMade { inflow, peer, name, stored } => {
                 self.state.links.insert_inflow(inflow, peer, name, stored);
-            }
-            Record::Taken { inflow, number } => {
-                if let Some(inflow) = self.state.links.inflows.get_mut(&inflow) {
-                    inflow.seen = inflow.seen.max(number);
-                    if durable {
-                        inflow.stored = inflow.stored.max(number);
-                    }
-                }
             }
             Record::InflowEnded { inflow } => {
                 if let Some(inflow) = self.state.links.inflows.remove(&inflow) {
@@ -122,7 +113,7 @@ impl Storage {
 
 impl State {
     /// A message is with a neighbour, perhaps.
-    fn apply_given(&mut self, key: FlowKey, number: u64, event: EventId, durable: bool) {
+    pub(crate) fn apply_given(&mut self, key: FlowKey, number: u64, event: EventId, durable: bool) {
         let Some(flow) = self.links.outflows.get_mut(&key) else { return };
         flow.note_given(number, event, durable);
         let queue = flow.queue;
@@ -156,6 +147,15 @@ impl State {
 }
 
 impl Links {
+    /// A message of a neighbour was taken.
+    pub(crate) fn apply_taken(&mut self, key: InflowKey, number: u64, durable: bool) {
+        let Some(inflow) = self.inflows.get_mut(&key) else { return };
+        inflow.seen = inflow.seen.max(number);
+        if durable {
+            inflow.stored = inflow.stored.max(number);
+        }
+    }
+
     fn define(&mut self, name: &str, settings: Arc<postroad_model::definition::LinkSettings>) -> LinkKey {
         if let Some(&key) = self.names.get(name) {
             if let Some(link) = self.table.get_mut(&key) {

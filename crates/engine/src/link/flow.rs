@@ -70,6 +70,13 @@ pub(crate) struct Outline {
     pub(crate) max_message_size: u64,
 }
 
+impl Outline {
+    /// Whether the neighbour takes a message of so many bytes.
+    pub(crate) const fn takes(&self, size: u64) -> bool {
+        self.max_message_size == 0 || size <= self.max_message_size
+    }
+}
+
 /// A refusal by the neighbour.
 #[derive(Clone, Debug)]
 pub(crate) struct Refused {

@@ -3,26 +3,22 @@
 use crate::broker::Broker;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, FlowAttach, FlowEvent, LinkNo};
-use crate::effect::{Effect, Step, Transfer};
+use crate::effect::{Effect, Step};
 use crate::engine::Engine;
+use crate::link::LinkKey;
 use crate::link::call::Concern;
 use crate::link::detour::{Detour, Detours};
 use crate::link::flow::{Given, Outflow, Outline, Refused};
-use crate::link::{LinkKey, Links, Onward};
-use crate::queue::dispatch::Choice;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
-use postroad_model::address::Address;
 use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
-use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
-use postroad_model::message::Message;
+use postroad_model::id::{EventId, FlowKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::QueueSettings;
-use postroad_model::transit::{Carried, Destination, FlowAnswer, FlowRequest, Transit};
-use postroad_record::{Extra, MadeBy, Record, Removal, StoreDefinition};
-use postroad_resolver::{Ask, Intent, Place, resolve};
+use postroad_model::transit::{FlowAnswer, FlowRequest};
+use postroad_record::{MadeBy, Record, Removal, StoreDefinition};
 use std::sync::Arc;
 
 /// Milliseconds before a flow that its neighbour refused is tried again: doubling from the first to the second.
@@ -181,75 +177,6 @@ impl Engine {
 }
 
 impl Broker {
-    /// Gives a message that was chosen for a flow to its neighbour.
-    pub(crate) fn give(&mut self, queue: StoreKey, choice: &Choice, flow: FlowKey) {
-        let id = choice.event;
-        let Some(outflow) = self.storage.state.links.outflows.get(&flow) else { return };
-        let Some(line) = outflow.line else { return };
-        let number = outflow.next;
-        let (limit, to) = (line.max_message_size, &outflow.to);
-        let entry = &self.storage.state.stores[queue].log[id];
-        let (durable, size) = (entry.on_disk, self.storage.state.bodies.size(entry.event.body));
-        if limit > 0 && size > limit {
-            // The neighbour never takes it: it is a dead letter here, and the flow goes on (LNK-19).
-            let text = format!("the message has {size} bytes, broker '{to}' takes at most {limit}");
-            tracing::warn!(%to, size, limit, "a message is too large for a neighbour, and is dead-lettered");
-            return self.dead_letter_from_queue(queue, id, Code::MsgTooBig, &text);
-        }
-        self.storage.record(Record::Given { flow, number, event: id }, durable);
-        if let Some(turn) = choice.turn {
-            self.storage.state.stores[queue].expect_queue_mut().rings.served(turn);
-        }
-        self.clients.consumers[choice.consumer].note_sent(id);
-        self.note_window(choice.consumer);
-        let under_way = self.storage.work.step_under_way();
-        let consumer = &self.clients.consumers[choice.consumer];
-        let store = &self.storage.state.stores[queue];
-        let entry = &store.log[id];
-        // Invariant: a message that is not in memory is read before it is chosen for a consumer.
-        let message = self.storage.state.bodies.get(entry.event.body).expect("the message is in memory");
-        let (message, added) = self.storage.state.with_added(message, store, id, Source::Queue);
-        let (leaves, now) = (store.leaves_at(&entry.event), self.storage.state.now.wall);
-        let none = Extra::default();
-        let extra = entry.event.extra.as_deref().unwrap_or(&none);
-        // Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
-        let is_dead = extra.dead.is_some() && !store.is_transmission();
-        let origin = if is_dead { store.own_origin(&entry.event) } else { store.origin_of(&entry.event) };
-        let after = entry.after.max(if durable { under_way } else { Step(0) }).max(consumer.after).max(added);
-        let (durable_event, priority) = (entry.event.durable, entry.event.priority);
-        let message = self.storage.state.answerable(message, extra);
-        let here = (BrokerId(self.storage.state.broker_id), self.storage.state.settings.name.as_str());
-        let transit = self.storage.state.links.onward(here, flow, extra);
-        let carried = Carried {
-            origin: Some(origin),
-            hops_left: extra.hops_left,
-            archived: extra.archived.then_some(extra.archive_duplicate),
-            path: extra.path.clone(),
-            transit: Some(transit),
-            interest_hops: extra.interest_hops,
-            topic: extra.topic.as_ref().map(ToString::to_string),
-            report: extra.report,
-        };
-        let bytes = message.len();
-        let transfer = Transfer {
-            conn: line.conn,
-            attach: line.attach,
-            number,
-            stored: durable,
-            message,
-            durable: durable_event,
-            priority,
-            ttl_ms: (leaves != 0).then(|| u32::try_from(leaves.saturating_sub(now)).unwrap_or(u32::MAX)),
-            carried,
-        };
-        if let Some(consumer) = self.clients.consumers.get_mut(choice.consumer) {
-            consumer.after = after;
-        }
-        self.storage.state.count(queue, |c| c.delivered_total += 1);
-        self.storage.work.emit(after, Effect::Transfer(Box::new(transfer)));
-        self.note_on_the_way(choice.consumer, bytes);
-    }
-
     /// Ends the flows of a queue that is deleted.
     pub(crate) fn end_flows(&mut self, queue: StoreKey) {
         let flows = self.storage.state.links.outflows.of_queue(queue);
@@ -494,64 +421,5 @@ impl State {
     fn attach_of(&self, flow: FlowKey) -> FlowAttach {
         let line = self.links.outflows.get(&flow).and_then(|flow| flow.line);
         line.map_or(FlowAttach(0), |line| line.attach)
-    }
-
-    /// A message that leaves the broker where it was published says where answers go, for brokers that don't know the names
-    /// here (RPL-1).
-    fn answerable(&self, message: Message, extra: &Extra) -> Message {
-        if extra.transit.as_ref().is_some_and(|transit| !transit.path.is_empty()) {
-            return message;
-        }
-        let address = message.reply_to().and_then(|written| self.reply_address(written));
-        // One whose properties don't decode goes as it is.
-        address.and_then(|address| message.with_reply_to(&address).ok()).unwrap_or(message)
-    }
-
-    /// The address of answers for other brokers; `None` if it holds everywhere as it is written.
-    fn reply_address(&self, written: &str) -> Option<String> {
-        let address = Address::parse(written, None).ok()?;
-        if address.broker.is_some() {
-            return None;
-        }
-        let (name, broker) = match resolve(self, &Ask::new(&address, Intent::Reply), &mut ()) {
-            Ok(Place::Away { queue, broker, .. }) => (queue, broker),
-            _ => (address.name.clone(), self.settings.name.clone()),
-        };
-        Some(Address { name, broker: Some(broker), ..address }.to_string())
-    }
-}
-
-impl Links {
-    /// Facts that a message takes along on a flow from this broker to the next.
-    fn onward(&mut self, (id, name): (BrokerId, &str), flow: FlowKey, extra: &Extra) -> Arc<Transit> {
-        let Self { onward, outflows, .. } = self;
-        let behind = outflows.get(&flow).and_then(|flow| flow.behind.as_ref());
-        let same = |known: &&Onward| {
-            let same_transit = match (&known.before, &extra.transit) {
-                (Some(known), Some(now)) => Arc::ptr_eq(known, now),
-                (None, None) => true,
-                _ => false,
-            };
-            same_transit && known.store == extra.origin_store && known.behind.as_ref() == behind
-        };
-        if let Some(known) = onward.as_ref().filter(same) {
-            return Arc::clone(&known.after);
-        }
-        let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
-        if behind.is_some() {
-            // A join begins a new way, which may pass brokers where the event has been. Joins find their own loops.
-            transit.path.clear();
-            transit.destination = behind.cloned();
-        }
-        transit.path.push(id);
-        if transit.from.is_none()
-            && let Some(store) = &extra.origin_store
-        {
-            transit.from = Some(Destination { store: store.clone(), broker: name.to_owned() });
-        }
-        let after = Arc::new(transit);
-        let (before, store) = (extra.transit.clone(), extra.origin_store.clone());
-        *onward = Some(Onward { before, store, behind: behind.cloned(), after: Arc::clone(&after) });
-        after
     }
 }

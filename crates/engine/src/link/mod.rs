@@ -7,7 +7,7 @@
 //!
 //! - `call`: who calls whom, when again, and which connection counts; `identity`: who is at the other end;
 //! - `flow`: the two ends of a flow and what they remember; `apply`: how records change them;
-//! - `give`: the sending end; `take`: the receiving end;
+//! - `give`: the sending end, and `transfer`: its messages; `take`: the receiving end, and `intake`: its messages;
 //! - `ask`: questions to neighbours about addresses; `remote`: operators' requests to other brokers;
 //! - `talk`: what brokers tell each other about the network; `demand`: queues that are forwarded to where consumers are;
 //!   `plan`: which routes a queue has; `interest`: channels that go to neighbours with subscribers, if
@@ -22,6 +22,7 @@ pub(crate) mod detour;
 pub(crate) mod flow;
 pub(crate) mod give;
 pub(crate) mod identity;
+pub(crate) mod intake;
 pub(crate) mod interest;
 pub(crate) mod joins;
 pub(crate) mod plan;
@@ -30,6 +31,7 @@ pub(crate) mod resting;
 pub(crate) mod switches;
 pub(crate) mod take;
 pub(crate) mod talk;
+pub(crate) mod transfer;
 
 use crate::command::{ConnId, FlowAttach};
 use crate::link::call::{Concern, Link};
@@ -37,8 +39,8 @@ use crate::link::demand::Demand;
 use crate::link::detour::Home;
 use crate::link::flow::{Inflow, Outflows};
 use crate::link::interest::Interest;
+use crate::link::transfer::Onward;
 use postroad_model::id::{BrokerId, FlowKey, InflowKey, StoreKey};
-use postroad_model::transit::{Destination, Transit};
 use postroad_network::Network;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,15 +101,6 @@ pub(crate) struct Links {
     pub(crate) interest: Interest,
     /// Facts that the latest message took along, and their source: the next messages mostly take the same.
     onward: Option<Onward>,
-}
-
-/// Facts that a message takes along, and their source.
-#[derive(Debug)]
-struct Onward {
-    before: Option<Arc<Transit>>,
-    store: Option<String>,
-    behind: Option<Destination>,
-    after: Arc<Transit>,
 }
 
 impl Links {

@@ -5,6 +5,7 @@ use crate::client::consumer::Consumer;
 use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
+use crate::link::transfer;
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
 use crate::queue::groups::{Groups, Turns};
@@ -80,6 +81,7 @@ impl Broker {
         let done = self.dispatch_some(key);
         let behind = matches!(done, Done::Part | Done::Reading);
         if let Some(store) = self.storage.state.store_mut(key) {
+            let is_transmission = store.is_transmission();
             let queue = store.expect_queue_mut();
             queue.keeps_up = match done {
                 Done::Syncing => true,
@@ -90,7 +92,9 @@ impl Broker {
             if std::mem::replace(&mut queue.behind, behind) && !behind {
                 self.storage.work.schedule(Task::Release(key));
             }
-            let leave_soon = matches!(done, Done::Part) && queue.ready.len() <= MUCH_WAITS;
+            // A neighbour that has messages under way takes the next ones when these are confirmed.
+            let is_flowing = is_transmission && queue.delivered > 0;
+            let leave_soon = (matches!(done, Done::Part) || is_flowing) && queue.ready.len() <= MUCH_WAITS;
             let stay = if queue.keeps_up || leave_soon { 0 } else { queue.ready.len() };
             store.log.keep_hot(store.log.len().saturating_sub(stay));
         }
@@ -128,7 +132,7 @@ impl Broker {
                         self.storage.work.wake_when_durable(Task::Dispatch(key));
                         return Done::Syncing;
                     }
-                    if !self.take_choice(key, &choice) {
+                    if !self.take_choice(key, &choice, &mut left) {
                         return Done::Reading;
                     }
                     if is_client {
@@ -151,7 +155,8 @@ impl Broker {
     }
 
     /// Delivers a message that was chosen, or does what is to be done with it instead; false if it must be read first.
-    fn take_choice(&mut self, key: StoreKey, choice: &Choice) -> bool {
+    /// A flow takes some of the deliveries that are `left` with it.
+    fn take_choice(&mut self, key: StoreKey, choice: &Choice, left: &mut usize) -> bool {
         let id = choice.event;
         let store = &self.storage.state.stores[key];
         let entry = &store.log[id];
@@ -171,7 +176,10 @@ impl Broker {
         match self.storage.state.bodies.sight(entry.event.body) {
             Sight::Here => {
                 self.read_on(key, id, EventId::MAX, Task::Dispatch(key));
-                self.deliver_from_queue(key, choice);
+                match self.clients.consumers[choice.consumer].flow {
+                    Some(flow) => *left -= transfer::give(self, key, choice, flow, *left),
+                    None => self.deliver_from_queue(key, choice),
+                }
             }
             Sight::Away => return self.load_or_wait(key, id, Task::Dispatch(key)),
             Sight::Lost => self.dead_letter_from_queue(key, id, Code::MessageDamaged, DAMAGED),
@@ -233,9 +241,6 @@ impl Broker {
     fn deliver_from_queue(&mut self, key: StoreKey, choice: &Choice) {
         let id = choice.event;
         let consumer = &mut self.clients.consumers[choice.consumer];
-        if let Some(flow) = consumer.flow {
-            return self.give(key, choice, flow);
-        }
         let (tag, presettled) = (consumer.note_sent(id), consumer.presettled);
         self.storage.hand_out(key, choice.level, std::iter::once(id), choice.turn);
         let store = &mut self.storage.state.stores[key];

@@ -109,6 +109,8 @@ impl Storage {
             Record::Body { .. } => {}
             Record::Stored { store, event } => self.apply_stored(store, event, durable),
             Record::Removed { store, ids, why, kept } => self.state.apply_removed(store, &ids, (why, kept)),
+            Record::Given { flow, number, event } => self.state.apply_given(flow, number, event, durable),
+            Record::Taken { inflow, number } => self.state.links.apply_taken(inflow, number, durable),
             Record::Attempted { place, event, failed, counted } => {
                 self.apply_attempted(place, event, failed, counted);
             }
@@ -167,10 +169,8 @@ impl Storage {
             | Record::TopicWanted { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }
-            | Record::Given { .. }
             | Record::Answered { .. }
             | Record::InflowMade { .. }
-            | Record::Taken { .. }
             | Record::InflowEnded { .. }) => self.apply_link(link, durable),
         }
     }

@@ -50,6 +50,27 @@ fn a_message_for_a_queue_of_a_neighbour_is_read_there() {
 }
 
 #[test]
+fn each_message_of_a_run_goes_its_own_way() {
+    let mut net = Network::new(&["a", "b"]);
+    continue_with(&mut net.brokers[1], "queue PAY\nqueue SHIP");
+    net.link(0, "b", 1, LinkSettings::default());
+    net.settle();
+    // The neighbour reads all of them at once.
+    sent(&mut net.brokers[0], "PAY@b", &["1", "2"]);
+    sent(&mut net.brokers[0], "SHIP@b", &["3", "4"]);
+    sent(&mut net.brokers[0], "NOWHERE@b", &["5", "6"]);
+    for (text, nondurable) in [("7", true), ("8", false)] {
+        assert_eq!(
+            send(&mut net.brokers[0], "PAY@b", &Draft { nondurable, ..Draft::new(text) }),
+            Fate::Accepted
+        );
+    }
+    net.settle();
+    continue_with(&mut net.brokers[1], "stored PAY = 1 2 7 8\nstored SHIP = 3 4\nstored DLQ = 5 6");
+    continue_with(&mut net.brokers[0], "view b depth=0");
+}
+
+#[test]
 fn a_link_without_a_neighbours_name_waits_for_whoever_calls_it() {
     let mut net = Network::new(&["a", "b", "c"]);
     let waits =

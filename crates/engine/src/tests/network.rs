@@ -1,7 +1,7 @@
 //! Several brokers without a world, and lines between them that drop, stall and bring old frames.
 
 use super::broker::{Broker, LINKS_FROM};
-use crate::command::{Call, ConnId, FlowAttach, FlowEvent, LinkNo, Neighbour, ProducerKey};
+use crate::command::{Arriving, Call, ConnId, FlowAttach, FlowEvent, LinkNo, Neighbour, ProducerKey};
 use crate::effect::{Effect, Publication, Transfer};
 use crate::{Command, Engine};
 use bytes::Bytes;
@@ -21,7 +21,7 @@ enum Frame {
     Attach(FlowAttach, Box<FlowRequest>),
     Opened(FlowAttach, FlowAnswer),
     Credit(FlowAttach, u64),
-    Transfer(Box<Transfer>),
+    Transfers(Vec<Transfer>),
     Accepted(FlowAttach, u64, u64),
     Ended(FlowAttach, String),
     Detached(FlowAttach, bool),
@@ -158,7 +158,7 @@ impl Network {
             Effect::DetachFlow { conn, attach, forget } => {
                 self.send(broker, conn, Frame::Detached(attach, forget));
             }
-            Effect::Transfer(transfer) => self.send(broker, transfer.conn, Frame::Transfer(transfer)),
+            Effect::Transfer(transfer) => self.send(broker, transfer.conn, Frame::Transfers(vec![*transfer])),
             Effect::Tell { conn, words } => self.send(broker, conn, Frame::Said(words)),
             Effect::FlowOpened { conn, link, producer, answer, credit, .. } => {
                 let Some((line, end)) = self.end_of(broker, conn) else { return };
@@ -272,13 +272,22 @@ impl Network {
 
     /// One end reads up to `frames` of what the other one has sent.
     pub(super) fn read(&mut self, line: usize, end: usize, frames: usize) -> bool {
-        for read in 0..frames {
-            let Some(frame) = self.lines[line].ends[1 - end].sent.pop_front() else { return read > 0 };
+        let sent = &mut self.lines[line].ends[1 - end].sent;
+        let mut frames: VecDeque<Frame> = sent.drain(..frames.min(sent.len())).collect();
+        let any = !frames.is_empty();
+        while let Some(mut frame) = frames.pop_front() {
+            // An adapter hands over the messages of one read together.
+            while let (Frame::Transfers(run), Some(Frame::Transfers(next))) = (&mut frame, frames.front_mut())
+                && run[0].attach == next[0].attach
+            {
+                run.append(next);
+                frames.pop_front();
+            }
             if !self.lines[line].ends[end].lost {
                 self.take(line, end, frame);
             }
         }
-        frames > 0
+        any
     }
 
     fn take(&mut self, line: usize, at: usize, frame: Frame) {
@@ -314,12 +323,11 @@ impl Network {
                 end.links.insert(end.next_link, attach);
                 Command::OpenFlow { conn, link: LinkNo(end.next_link), request }
             }
-            Frame::Transfer(transfer) => {
-                let Some(&producer) = end.producers.get(&transfer.attach) else { return };
-                let tag = end.received.entry(transfer.attach).or_default();
-                *tag += 1;
-                let tag = *tag - 1;
-                arriving(producer, tag, *transfer)
+            Frame::Transfers(run) => {
+                let Some(&producer) = end.producers.get(&run[0].attach) else { return };
+                let received = end.received.entry(run[0].attach).or_default();
+                let first = std::mem::replace(received, *received + run.len() as u64);
+                Command::Arrive { producer, messages: (first..).zip(run).map(arriving).collect() }
             }
             Frame::Detached(attach, forget) => {
                 let Some(producer) = end.producers.remove(&attach) else { return };
@@ -343,7 +351,7 @@ impl Network {
 }
 
 /// A transfer as the receiving adapter hands it over.
-fn arriving(producer: ProducerKey, tag: u64, transfer: Transfer) -> Command {
+fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
     let Transfer { number, stored, message, durable, priority, ttl_ms, carried, .. } = transfer;
     let message = Incoming {
         message,
@@ -358,8 +366,7 @@ fn arriving(producer: ProducerKey, tag: u64, transfer: Transfer) -> Command {
         retain: false,
         report: ReportOptions::default(),
     };
-    let (message, carried) = (Box::new(message), Box::new(carried));
-    Command::Arrive { producer, tag, number, stored, message, carried }
+    Arriving { tag, number, stored, message, carried }
 }
 
 /// How far a link has come, for people.

@@ -9,7 +9,7 @@ use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_engine::{
     Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, Publication, Settlement,
 };
-use postroad_model::message::Message;
+use postroad_model::message::{Incoming, Message};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -155,8 +155,6 @@ impl Tracer {
 
     pub(super) fn command(&mut self, command: &Command) {
         match command {
-            Command::Publish { message, .. } | Command::Arrive { message, .. }
-                if message.message_id.is_none() && self.exporter.is_none() => {}
             Command::Settle { .. } if self.is_idle() => {}
             Command::OpenConsumer { conn, link, spec } if spec.browse => {
                 self.browsers.insert((*conn, Lane::Link(*link)));
@@ -165,16 +163,11 @@ impl Tracer {
             Command::Link { conn, neighbour } => {
                 drop(self.peers.insert(*conn, neighbour.hello.name.as_str().into()));
             }
-            Command::Publish { producer, tag, message, .. }
-            | Command::Arrive { producer, tag, message, .. } => {
-                if let Some(&place) = self.handles.get(&Handle::Producer(*producer)) {
-                    self.begin(
-                        place,
-                        *tag,
-                        &message.message,
-                        matches!(command, Command::Publish { settled: true, .. }),
-                    );
-                }
+            Command::Publish { producer, tag, message, settled, .. } => {
+                self.came(*producer, *tag, message, *settled)
+            }
+            Command::Arrive { producer, messages } => {
+                messages.iter().for_each(|one| self.came(*producer, one.tag, &one.message, false));
             }
             Command::Settle { consumer, first, last, outcome, txn, .. } => {
                 let outcome = match outcome {
@@ -200,6 +193,14 @@ impl Tracer {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn came(&mut self, producer: ProducerKey, tag: u64, message: &Incoming, settled: bool) {
+        if (message.message_id.is_some() || self.exporter.is_some())
+            && let Some(&place) = self.handles.get(&Handle::Producer(producer))
+        {
+            self.begin(place, tag, &message.message, settled);
         }
     }
 
