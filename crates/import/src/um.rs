@@ -1,12 +1,12 @@
-//! The XML of an Universal Messaging realm, as `runUMTool ExportRealmXML` and the Enterprise Manager write it: its channels.
+//! The XML of a Universal Messaging realm, as `runUMTool ExportRealmXML` and the Enterprise Manager write it: its channels and queues.
 
 use crate::document::{Document, Head};
 use crate::xml::{self, Element, Reading, children, tag};
 use crate::{Fate, Fault, Imported, Options};
 use postroad_model::name::{check_broker_name, normalise_channel_name};
-use postroad_model::settings::{ChannelSettings, Retention, StoreType};
+use postroad_model::settings::{ChannelSettings, QueueSettings, Retention, StoreType};
 
-/// Attributes of a channel's store that say how UM works inside.
+/// Attributes of a store that say how UM works inside.
 const INNER: &[xml::Known] = &[(
     &[
         "SyncOnEachWrite",
@@ -67,64 +67,70 @@ impl Importer<'_> {
         for name in ["name", "exportDate", "comment", "version", "buildInfo"] {
             self.reading.attribute(realm, name, Fate::Needless, "");
         }
-        for set in children(realm).filter(|set| tag(*set) == "ChannelSet") {
+        for set in children(realm) {
+            let (is_queue, entry_tag) = match tag(set) {
+                "ChannelSet" => (false, "ChannelEntry"),
+                "QueueSet" => (true, "QueueEntry"),
+                _ => continue,
+            };
             self.reading.container(set);
-            children(set).filter(|entry| tag(*entry) == "ChannelEntry").for_each(|entry| self.channel(entry));
-        }
-        for set in children(realm).filter(|set| tag(*set) == "QueueSet") {
-            self.reading.container(set);
-            for entry in children(set) {
-                let name = entry.descendants().find_map(|part| part.attribute("name")).unwrap_or_default();
-                let note = format!(
-                    "queues are not imported: define a [[queue]] for '{}'",
-                    crate::account::shown(name)
-                );
-                self.reading.whole(entry, Fate::Missing, &note);
-            }
+            children(set)
+                .filter(|entry| tag(*entry) == entry_tag)
+                .for_each(|entry| self.store(entry, is_queue));
         }
     }
 
-    fn channel(&mut self, entry: Element<'_>) {
-        let mut settings = ChannelSettings::default();
-        let Some(attributes) = children(entry).find(|element| tag(*element) == "ChannelAttributesEntry")
+    /// A channel or a queue. UM describes both by the attributes of a channel.
+    fn store(&mut self, entry: Element<'_>, is_queue: bool) {
+        let Some(attributes) = children(entry).find(|element| tag(*element).ends_with("AttributesEntry"))
         else {
             return;
         };
         self.reading.container(entry);
+        let mut settings = ChannelSettings::default();
         self.attributes(attributes, &mut settings);
-        for element in children(entry) {
-            match tag(element) {
-                "StorePropertiesEntry" => {
-                    self.reading.container(element);
-                    self.reading.known(element, INNER);
-                    if let Some(honour) = self.reading.flag(element, "HonorCapacityWhenFull") {
-                        settings.honour_capacity = honour;
-                        self.reading.attribute(
-                            element,
-                            "HonorCapacityWhenFull",
-                            Fate::Taken,
-                            "honour_capacity",
-                        );
-                    }
-                }
-                "ChannelPermissionSet" => {
-                    self.reading.whole(
-                        element,
-                        Fate::Missing,
-                        "rights are not imported: give them with 'postroad authority create'",
-                    );
-                }
-                _ => {}
-            }
+        if !is_queue && self.reading.flag(attributes, "jmsEngine") == Some(true) {
+            settings.retention = Retention::Interest;
+            self.reading.attribute(attributes, "jmsEngine", Fate::Taken, "retention = \"interest\"");
         }
-        let written = self.reading.text(attributes, "name").unwrap_or_default();
-        let name = normalise_channel_name(&written);
-        let defined = self.out.define(Head::Channel, &name, &settings, &ChannelSettings::default());
-        match defined.map(drop) {
-            Ok(()) => self.reading.note(attributes, Fate::Taken, "[[channel]]"),
+        self.reading.attribute(attributes, "jmsEngine", Fate::Needless, "");
+        children(entry).for_each(|element| self.part(element, &mut settings));
+        let name = normalise_channel_name(&self.reading.text(attributes, "name").unwrap_or_default());
+        let defined = if is_queue {
+            let ChannelSettings { store_type, ttl, capacity, honour_capacity, .. } = settings;
+            let base = QueueSettings::default();
+            let settings = QueueSettings { store_type, ttl, capacity, honour_capacity, ..base.clone() };
+            self.out.define(Head::Queue, &name, &settings, &base).map(|_| "[[queue]]")
+        } else {
+            self.out
+                .define(Head::Channel, &name, &settings, &ChannelSettings::default())
+                .map(|_| "[[channel]]")
+        };
+        match defined {
+            Ok(head) => self.reading.note(attributes, Fate::Taken, head),
             Err(refusal) => self.reading.note(attributes, Fate::Missing, &refusal.message),
         }
         self.reading.attribute(attributes, "name", Fate::Taken, "name");
+    }
+
+    /// An element beside the attributes of a store.
+    fn part(&mut self, element: Element<'_>, settings: &mut ChannelSettings) {
+        let reading = &mut self.reading;
+        match tag(element) {
+            "StorePropertiesEntry" => {
+                reading.container(element);
+                reading.known(element, INNER);
+                if let Some(honour) = reading.flag(element, "HonorCapacityWhenFull") {
+                    settings.honour_capacity = honour;
+                    reading.attribute(element, "HonorCapacityWhenFull", Fate::Taken, "honour_capacity");
+                }
+            }
+            "ChannelPermissionSet" | "QueuePermissionSet" => {
+                let note = "rights are not imported: give them with 'postroad authority create'";
+                reading.whole(element, Fate::Missing, note);
+            }
+            _ => {}
+        }
     }
 
     fn attributes(&mut self, element: Element<'_>, settings: &mut ChannelSettings) {
@@ -142,13 +148,8 @@ impl Importer<'_> {
             element,
             "clusterWide",
             Fate::Changed,
-            "every channel of a cluster is at all its members: see 'postroad serve --join'",
+            "every channel and queue of a cluster is at all its members: see 'postroad serve --join'",
         );
-        if reading.flag(element, "jmsEngine") == Some(true) {
-            settings.retention = Retention::Interest;
-            reading.attribute(element, "jmsEngine", Fate::Taken, "retention = \"interest\"");
-        }
-        reading.attribute(element, "jmsEngine", Fate::Needless, "");
         let merge = reading.flag(element, "mergeEngine") == Some(true);
         let (fate, note) =
             if merge { (Fate::Missing, "events are not merged") } else { (Fate::Needless, "") };

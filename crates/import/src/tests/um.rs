@@ -36,3 +36,22 @@ fn channels_keep_their_settings_and_the_rest_is_named() {
     assert!(um("<beans/>", &Options::default()).unwrap_err().message.contains("ExportRealmXML"));
     proves("IMP-5");
 }
+
+#[test]
+fn queues_keep_their_settings() {
+    let realm = r#"<NirvanaRealm name="hamburg"><QueueSet>
+      <QueueEntry>
+        <ChannelAttributesEntry name="/shop/jobs" TTL="1000" capacity="9" jmsEngine="true" type="RELIABLE_TYPE"/>
+        <StorePropertiesEntry HonorCapacityWhenFull="false"/>
+        <QueuePermissionSet><QueueACLEntry name="jo" host="pc"/></QueuePermissionSet>
+      </QueueEntry>
+      <QueueEntry><ChannelAttributesEntry name="two words"/></QueueEntry>
+      <QueueEntry><OfAnotherVersion name="lost"/></QueueEntry>
+    </QueueSet></NirvanaRealm>"#;
+    let imported = um(realm, &Options::default()).unwrap();
+    let queue = "[[queue]]\nname = \"shop/jobs\"\ncapacity = 9\nhonour_capacity = false\nttl = \"1s\"\ntype = \"reliable\"\n";
+    assert!(imported.config.ends_with(queue), "{}", imported.config);
+    let lost: Vec<String> = imported.account.of(Fate::Missing).map(ToString::to_string).collect();
+    assert_eq!(lost.len(), 3, "{lost:#?}");
+    proves("IMP-5");
+}

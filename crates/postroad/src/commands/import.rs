@@ -36,7 +36,7 @@ enum Source {
         #[arg(long, value_name = "FILE")]
         properties: Option<PathBuf>,
     },
-    /// Read the exported XML of an Universal Messaging realm: its channels
+    /// Read the exported XML of a Universal Messaging realm: its channels and queues
     Um {
         #[command(flatten)]
         import: ImportArgs,
