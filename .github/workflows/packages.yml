@@ -18,6 +18,7 @@ jobs:
       - run: packaging/build-deb && sudo packaging/test-deb target/postroad_*.deb
       - run: packaging/check target/release/postroad && helm package packaging/helm/postroad --destination target
       - run: packaging/build-site
+      - run: sudo packaging/test-image target/release/postroad
       - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
       - uses: actions/upload-artifact@v4
         with:
