@@ -1,5 +1,6 @@
 """What the documentation shows works as it stands there."""
 
+import functools
 import re
 import shutil
 import subprocess
@@ -10,8 +11,9 @@ from harness.broker import BINARY, ROOT
 from harness.machine import page_as_script, run_alone
 
 DOCS = ROOT / "docs"
-PAGES = [*(DOCS / "tasks").glob("*.md"), DOCS / "clients" / "python.md"]
-TASKS = sorted(page for page in PAGES if "```sh" in page.read_text())
+PAGES = sorted(page for page in DOCS.rglob("*.md") if page.parent.name != "reference")
+# The commands of these two build the project, and run its tests and benchmarks.
+TASKS = [page for page in PAGES if "```sh" in page.read_text() and page.name not in ("benchmarks.md", "jms.md")]
 
 
 def test_the_order_flow_of_a_newcomer(tmp_path):
@@ -20,9 +22,45 @@ def test_the_order_flow_of_a_newcomer(tmp_path):
 
 
 @pytest.mark.parametrize("page", TASKS, ids=lambda page: page.stem)
-def test_every_command_of_a_task(page, tmp_path):
+def test_every_command_of_a_page(page, tmp_path):
     answer = run_alone(["bash", "-c", page_as_script(page.read_text())], tmp_path)
     assert answer.returncode == 0, answer.stdout
+
+
+def test_commands_that_need_other_machines_or_stand_in_a_sentence_exist():
+    """The program knows the words and options of each one."""
+    commands = set()
+    for page in [ROOT / "README.md", ROOT / "SECURITY.md", *PAGES]:
+        text = page.read_text()
+        found = re.findall(r"`postroad ([^`\n]+)`", text)
+        for block in re.findall(r"^```\w*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
+            found += re.findall(r"^(?:\$ |target/release/)?postroad (.+)", block, re.MULTILINE)
+        for command in found:
+            words = re.match(r"[a-z -]*", command + " ")[0].rpartition(" ")[0].split(" -")[0].split()
+            commands.add((page.name, tuple(words[:2]), tuple(re.findall(r"(?<= )--[a-z-]+", command.split("#")[0].split("|")[0]))))
+    assert len(commands) > 100
+    unknown = [(page, words, options) for page, words, options in sorted(commands) if not is_known(words, options)]
+    assert unknown == []
+
+
+@functools.cache
+def help_of(words):
+    answer = subprocess.run([BINARY, *words, "--help"], capture_output=True, text=True)
+    return answer.stdout if answer.returncode == 0 else None
+
+
+def is_known(words, options):
+    return help_of(words) is not None and set(options) <= set(re.findall(r"--[a-z-]+", help_of(words)))
+
+
+@pytest.mark.parametrize("page", ["jms.md", "spring-and-camel.md"])
+def test_the_java_of_a_guide_is_that_of_its_test(page):
+    def unindented(code):
+        return re.sub(r"^ +", "", code, flags=re.MULTILINE)
+
+    test = (ROOT / "interop/java/jakarta/src/test/java/postroad/interop/GuidesTest.java").read_text()
+    blocks = re.findall(r"^```java\n(.*?)^```", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
+    assert blocks and [block for block in blocks if unindented(block) not in unindented(test)] == []
 
 
 # The page, its program's file, the suite whose library it uses, and the commands that run it.

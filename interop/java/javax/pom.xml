@@ -37,7 +37,7 @@
               <target>
                 <delete dir="${sources}" />
                 <copy todir="${sources}" encoding="UTF-8">
-                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/FrameworksTest.java,**/DeviceTest.java" />
+                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/FrameworksTest.java,**/GuidesTest.java,**/DeviceTest.java" />
                   <filterchain>
                     <tokenfilter>
                       <replacestring from="jakarta.jms" to="javax.jms" />

@@ -12,7 +12,7 @@ from harness.broker import BINARY
 # `postroad serve … &` on a page is typed, and then its reader waits until the broker says that it serves.
 PRELUDE = """
 set -euo pipefail
-trap 'kill $(jobs -p) 2>/dev/null || true; cat broker-*.log' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true; cat broker-*.log 2>/dev/null || true' EXIT
 brokers=0
 serving() {
   for _ in {1..600}; do
@@ -36,10 +36,10 @@ def run_alone(command, folder, timeout=120):
 
 
 def page_as_script(text):
-    """All shell commands of a page, in order. Other code whose first line is `# FILE` becomes that file."""
+    """All shell commands of a page, in order. Other code whose first line is a comment `FILE` becomes that file."""
     script = [PRELUDE]
     for kind, code in re.findall(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
-        name = re.match(r"# ([\w.-]+)\n", code)
+        name = re.match(r"(?:#|\*|<!--) ([\w.-]+)(?: -->)?\n", code)
         if kind == "sh":
             script.append(re.sub(r"^(postroad serve [^>\n]*?) ?&$", _served, code, flags=re.MULTILINE))
         elif name:
