@@ -7,6 +7,26 @@ use crate::members::MemberId;
 #[error("another member leads the cluster now")]
 pub struct Deposed;
 
+/// A program reads fewer kinds of records than the data may hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the data has records of level {needed}, and this version of Postroad reads up to level {reads}: install a newer version"
+)]
+pub struct TooOld {
+    reads: u8,
+    needed: u8,
+}
+
+impl TooOld {
+    /// Checks that a program which `reads` records up to a level can read those of the `needed` one.
+    ///
+    /// # Errors
+    /// If it can't.
+    pub const fn check(reads: u8, needed: u8) -> Result<(), Self> {
+        if reads < needed { Err(Self { reads, needed }) } else { Ok(()) }
+    }
+}
+
 /// Why a packet can't be taken, or a member can't go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
@@ -58,4 +78,7 @@ pub enum Unchanged {
     /// The member can't be elected.
     #[error("only a voter that answers can lead: see 'postroad member list'")]
     NoCandidate,
+    /// The new member could not read the log.
+    #[error(transparent)]
+    TooOld(#[from] TooOld),
 }

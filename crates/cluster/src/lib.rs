@@ -20,7 +20,7 @@ mod tail;
 mod tests;
 
 pub use entry::{Entry, Kind, Position, Saved, Vote, Work};
-pub use fault::{Deposed, Fault, Unchanged};
+pub use fault::{Deposed, Fault, TooOld, Unchanged};
 pub use group::{Group, LEASE_MS, Progress, TICK_MS};
 pub use members::{MemberId, Members};
 pub use packet::{PROTOCOL, Packet};

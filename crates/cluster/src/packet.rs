@@ -9,14 +9,24 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the packets, and the first byte of each. Members of different versions don't work together.
 pub const PROTOCOL: u8 = 2;
+/// An entry of so many bytes is a piece of its own in a packet.
+const SHARED: usize = 256;
 
 /// Bytes for another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
     /// Whom it is for.
     pub to: MemberId,
-    /// For [`Group::receive`](crate::Group::receive) there.
-    pub bytes: Bytes,
+    /// Its bytes, in pieces: large entries are not copied.
+    pub parts: Vec<Bytes>,
+}
+
+impl Packet {
+    /// All of its bytes, as [`Group::receive`](crate::Group::receive) takes them.
+    #[must_use]
+    pub fn bytes(&self) -> Bytes {
+        self.parts.concat().into()
+    }
 }
 
 /// The content of a packet.
@@ -35,23 +45,70 @@ pub(crate) struct Content {
     /// The sender's priority; `None` while its disk is full.
     pub(crate) priority: Option<u8>,
     pub(crate) text: Text,
+    /// Stands behind the entries.
+    #[serde(skip)]
+    pub(crate) facts: Facts,
+}
+
+/// The end of a packet. Older versions pass over what they don't know there, and send less.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Facts {
+    /// The highest level of records that the sender reads.
+    pub(crate) level: u8,
+    /// The sender's state is not the leader's.
+    pub(crate) differs: bool,
+    /// The last entry that is on the disks of all members, as far as the sender knows.
+    pub(crate) everywhere: u64,
 }
 
 impl Content {
-    pub(crate) fn read(from: MemberId, bytes: &[u8]) -> Result<Self, Fault> {
-        match bytes {
-            [PROTOCOL, rest @ ..] => postcard::from_bytes(rest)
+    /// The entries share the memory of `bytes`.
+    pub(crate) fn read(from: MemberId, bytes: &Bytes) -> Result<Self, Fault> {
+        match &bytes[..] {
+            [PROTOCOL, rest @ ..] => Self::decode(bytes, rest)
                 .map_err(|error| Fault::Misbehaved(from, format!("a packet that can't be read: {error}"))),
             [version, ..] => Err(Fault::Version(from, *version)),
             [] => Err(Fault::Misbehaved(from, "an empty packet".to_owned())),
         }
     }
 
-    pub(crate) fn packet(&self) -> Packet {
-        // Invariant: only a writer that has no room fails, and a list has.
-        let bytes = postcard::to_allocvec(&(PROTOCOL, self)).expect("a list takes every packet");
-        Packet { to: self.to, bytes: bytes.into() }
+    fn decode(whole: &Bytes, rest: &[u8]) -> postcard::Result<Self> {
+        let (mut content, mut rest) = postcard::take_from_bytes::<Self>(rest)?;
+        if let Text::Message(sent) = &mut content.text {
+            let entries: Vec<(u8, u64, &[u8], Bytes)>;
+            (entries, rest) = postcard::take_from_bytes(rest)?;
+            let shared =
+                |(kind, term, data, context)| SentEntry { kind, term, data: whole.slice_ref(data), context };
+            sent.entries = entries.into_iter().map(shared).collect();
+        }
+        if !rest.is_empty() {
+            content.facts = postcard::from_bytes(rest)?;
+        }
+        Ok(content)
     }
+
+    pub(crate) fn packet(&self) -> Packet {
+        let (mut parts, mut part) = (Vec::new(), put(&(PROTOCOL, self), Vec::with_capacity(SHARED)));
+        if let Text::Message(sent) = &self.text {
+            part = put(&sent.entries.len(), part);
+            for SentEntry { kind, term, data, context } in &sent.entries {
+                part = put(&(kind, term, data.len()), part);
+                if data.len() < SHARED {
+                    part.extend_from_slice(data);
+                } else {
+                    parts.extend([std::mem::take(&mut part).into(), data.clone()]);
+                }
+                part = put(context, part);
+            }
+        }
+        parts.push(put(&self.facts, part).into());
+        Packet { to: self.to, parts }
+    }
+}
+
+fn put(value: &impl Serialize, part: Vec<u8>) -> Vec<u8> {
+    // Invariant: only a writer that has no room fails, and a list has.
+    postcard::to_extend(value, part).expect("a list takes every packet")
 }
 
 /// The subject of a packet.
@@ -68,6 +125,8 @@ pub(crate) enum Text {
     },
     /// The receiver is a member no more.
     Removed,
+    /// The sender follows the receiver in this term, and a large packet keeps it from answering.
+    Receiving(u64),
 }
 
 /// The kinds of messages that members send each other; the place in this list is the number in the packet.
@@ -96,10 +155,12 @@ pub(crate) struct Sent {
     reject: bool,
     reject_hint: u64,
     context: Bytes,
+    /// Stand behind the rest.
+    #[serde(skip)]
     entries: Vec<SentEntry>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 struct SentEntry {
     kind: u8,
     term: u64,
@@ -161,5 +222,25 @@ impl Sent {
         };
         message.set_msg_type(*kind);
         Ok(message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Members of two releases work together: these bytes stay, and only more facts may follow them.
+    #[test]
+    fn a_packet_without_facts_is_of_level_0() {
+        let head = [PROTOCOL, 2, 9, 0, 5, 1, 4, 1, 0, 0, 0, 1, 1, 1, 4, 4, 0, 0, 0, 0];
+        let old: Bytes = [&head[..], &[1, 0, 1, 0xac, 2], &[7; 300], &[1, 8]].concat().into();
+        let mut content = Content::read(1, &old).unwrap();
+        assert_eq!(content.facts.level, 0);
+        content.facts.level = 3;
+        let packet = content.packet();
+        assert_eq!(packet.bytes(), [&old[..], &[3, 0, 0]].concat());
+        assert_eq!(packet.parts[1].as_ptr(), old[25..].as_ptr(), "the entry is not copied");
+        let later = [&packet.bytes()[..], &[99]].concat().into();
+        assert_eq!(Content::read(1, &later).unwrap().facts.level, 3);
     }
 }

@@ -171,7 +171,7 @@ impl World {
         self.wires = later;
         for (_, from, packet) in due {
             let Some(Some(node)) = self.nodes.get_mut(&packet.to) else { continue };
-            match node.group.receive(now, from, &packet.bytes) {
+            match node.group.receive(now, from, &packet.bytes()) {
                 Ok(()) => {}
                 Err(Fault::Behind) => self.fetch_state(packet.to, from),
                 Err(fault) => assert!(self.sabotage != Sabotage::Nothing, "{fault}"),
@@ -422,7 +422,7 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
             }
             for (from, packet) in packets {
                 if let Some(group) = groups.get_mut(&packet.to) {
-                    group.receive(now, from, &packet.bytes).unwrap();
+                    group.receive(now, from, &packet.bytes()).unwrap();
                 }
             }
         }
@@ -466,9 +466,31 @@ fn packets_that_nobody_sent_are_refused() {
     let mut random = Random(7);
     for length in 0..300 {
         let bytes: Vec<u8> = (0..length).map(|_| random.below(256).to_le_bytes()[0]).collect();
-        let received = group.receive(0, 2, &[&[crate::PROTOCOL], &bytes[..]].concat());
+        let received = group.receive(0, 2, &[&[crate::PROTOCOL], &bytes[..]].concat().into());
         assert!(matches!(received, Ok(()) | Err(Fault::Misbehaved(2, _) | Fault::Behind)), "{received:?}");
     }
-    assert_eq!(group.receive(0, 2, &[9, 1]), Err(Fault::Version(2, 9)));
+    assert_eq!(group.receive(0, 2, &vec![9, 1].into()), Err(Fault::Version(2, 9)));
     assert_eq!(Kind::numbered(2), None);
+}
+
+#[test]
+fn a_packet_that_takes_seconds_deposes_no_leader() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    (0..100).for_each(|_| world.step(true).unwrap());
+    let leader = world.nodes[&1].as_ref().unwrap().group.leader().unwrap();
+    let mut waiting = Vec::new();
+    for tick in 0..300 {
+        // All packets of the leader wait behind the large one.
+        waiting.extend(world.wires.extract_if(.., |(_, from, _)| *from == leader));
+        for node in world.nodes.values_mut().flatten().filter(|_| tick % 6 == 0) {
+            node.group.receiving(world.now, leader);
+        }
+        world.step(true).unwrap();
+    }
+    let group = &world.nodes[&leader].as_ref().unwrap().group;
+    assert!(group.leading().is_some() && !group.has_lease(world.now));
+    world.wires.splice(..0, waiting);
+    (0..20).for_each(|_| world.step(true).unwrap());
+    assert!(world.nodes[&leader].as_ref().unwrap().group.has_lease(world.now));
+    assert_eq!(world.terms.len(), 1);
 }

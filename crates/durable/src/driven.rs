@@ -48,11 +48,11 @@ impl Driven {
     }
 
     /// The end of the replay: as [`Engine::recovered`], [`Engine::configure`] and [`Engine::bootstrap`].
-    pub(crate) fn bootstrap(&mut self, continues: bool, settings: &BrokerSettings, started: u64) {
+    pub(crate) fn bootstrap(&mut self, continues: bool, setup: &crate::Setup) {
         self.each(|engine| {
             engine.recovered(continues);
-            engine.configure(settings.clone());
-            engine.bootstrap(started);
+            engine.configure(setup.broker.clone());
+            engine.bootstrap_at(setup.started, setup.level);
         });
     }
 
@@ -61,7 +61,7 @@ impl Driven {
         self.each(|engine| {
             engine.took_over();
             engine.configure(settings.clone());
-            engine.bootstrap(started);
+            engine.bootstrap_at(started, engine.level());
         });
     }
 

@@ -5,7 +5,7 @@ use crate::driven::Driven;
 use crate::log::Log;
 use crate::member::replica::Replica;
 use crate::outbox::{Dial, Outbox, Reply};
-use postroad_cluster::Deposed;
+use postroad_cluster::{Deposed, TooOld};
 use postroad_engine::admin::{Request, Response};
 use postroad_engine::{
     Command, ConnId, Effect, Engine, Loaded, Now, Output, RemoteRequest, Step, StepBytes, Wanted,
@@ -32,6 +32,9 @@ pub enum DurableError {
     /// A leader wrote an entry that this version can't read.
     #[error("entry {0} of the cluster's log can't be read by this version")]
     Entry(u64),
+    /// The cluster writes records that this version can't read.
+    #[error(transparent)]
+    Level(#[from] TooOld),
 }
 
 impl From<Deposed> for DurableError {
@@ -145,6 +148,7 @@ impl<R> DurableEngine<R> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
         }
+        self.raise_level();
         self.engine.take_output(&mut self.out);
         self.out.steps.iter_mut().for_each(see);
         if let Some(last) = self.out.steps.last() {
@@ -188,6 +192,7 @@ impl<R> DurableEngine<R> {
             replica.checkpoint_waits(at);
             self.log.next_checkpoint_is_unsafe();
             self.engine.each(Engine::tell_swept);
+            self.engine.each(Engine::tell_counts);
         }
         let needed = self.engine.engine().live_segments().keys().copied().collect();
         self.log.append_checkpoint(pieces, behind, needed)

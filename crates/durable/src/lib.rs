@@ -30,4 +30,5 @@ pub use conn_ids::ConnIds;
 pub use engine::{DurableEngine, DurableError, StopMark};
 pub use open::{Frame, OpenError, Opened, OpenedFollower, Reading, Setup, Use, look, open, read};
 pub use outbox::{Dial, Reply};
+pub use postroad_record::LEVEL;
 pub use reading_back::read_messages;

@@ -9,7 +9,7 @@ use crate::member::frames::{MemberFrame, encoded};
 use crate::member::reading::{Found, Resumed};
 use crate::member::replica::Replica;
 use crate::member::{Follower, Identity, StateError, StateWriter};
-use postroad_cluster::{Group, Members, Position, Vote};
+use postroad_cluster::{Group, Members, Position, TooOld, Vote};
 use postroad_engine::{BrokenReference, Engine};
 use postroad_journal::{
     BatchWriter, Disk, Error, FreeError, JournalId, Keeper, Lsn, Options, Reader, Recovered, Recovery,
@@ -34,6 +34,8 @@ pub struct Setup {
     /// When that is, in milliseconds since 1970: of two starts the later one has the higher number, also after a restore from an
     /// old copy. 0 if nobody restores.
     pub started: u64,
+    /// The highest level of records that this program reads: [`LEVEL`](crate::LEVEL).
+    pub level: u8,
     /// For simulators: a second engine runs beside the first, with this for chance, and both are compared
     /// ([`DurableEngine::difference`]).
     pub twin: Option<u64>,
@@ -69,6 +71,9 @@ pub enum OpenError {
         /// The format found.
         found: u8,
     },
+    /// The records have a higher level than this program reads.
+    #[error(transparent)]
+    Level(#[from] TooOld),
     /// A frame is sound but is no list of records that this version knows.
     #[error("frame {lsn} can't be read by this version: {reason}")]
     Frame {
@@ -196,6 +201,7 @@ pub fn look(disk: Arc<dyn Disk>, setup: &Setup) -> Result<Engine, OpenError> {
     let Replayed { mut engine, found, .. } = replay(disk, setup, |_| ())?;
     for (step, place) in found.finish().map(|resumed| resumed.steps).unwrap_or_default() {
         engine.replay(&step.payload, place).map_err(|_| OpenError::Entry(step.index))?;
+        TooOld::check(setup.level, engine.engine().level())?;
     }
     Ok(engine.into_engine())
 }
@@ -228,7 +234,9 @@ fn replay(disk: Arc<dyn Disk>, setup: &Setup, mut see: impl FnMut(Frame<'_>)) ->
             .ok_or_else(|| unreadable(format!("its kind is {}", frame.label.kind)))?;
         if !read_member_frame(&mut found, frame.label.kind, used, frame.payload, place).map_err(unreadable)? {
             if used != Use::Passed {
-                engine.replay(frame.payload, place).map_err(|error| unreadable(error.to_string()))?;
+                let replayed = engine.replay(frame.payload, place);
+                TooOld::check(setup.level, engine.engine().level())?;
+                replayed.map_err(|error| unreadable(error.to_string()))?;
                 frames += 1;
             }
             see(Frame { lsn, used, payload: frame.payload });
@@ -293,11 +301,7 @@ impl Reading {
             return Err(OpenError::Member);
         }
         engine.engine().check_references()?;
-        engine.bootstrap(
-            matches!(opened.recovered.stop, Stop::Clean | Stop::New),
-            &setup.broker,
-            setup.started,
-        );
+        engine.bootstrap(matches!(opened.recovered.stop, Stop::Clean | Stop::New), &setup);
         let mut engine = DurableEngine::new(engine, opened.journal, read, setup.checkpoint_every);
         engine.free_unneeded()?;
         Ok(Opened {
@@ -319,7 +323,8 @@ impl Reading {
         let mut log = Log::new(opened.journal, read, setup.checkpoint_every);
         steps.into_iter().for_each(|(step, place)| log.group.came(step, place));
         log.free_unneeded(engine.engine().live_segments())?;
-        let group = Group::new(frame.identity.me, now, saved);
+        let mut group = Group::new(frame.identity.me, now, saved);
+        group.set_level(setup.level);
         Ok(OpenedFollower {
             follower: Follower::new(engine, log, Replica::new(group, frame.identity)),
             writer: opened.writer,

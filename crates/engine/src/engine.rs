@@ -373,6 +373,10 @@ impl Storage {
     /// Makes a change: it is applied now, and if `durable` it stands in the step under way.
     pub(crate) fn record(&mut self, record: Record, durable: bool) {
         if durable {
+            debug_assert!(
+                record.level() <= self.state.level || matches!(record, Record::Level { .. }),
+                "a member may not be able to read {record:?}"
+            );
             postroad_record::append(&record, &mut self.work.pending);
         }
         self.apply(record, durable);

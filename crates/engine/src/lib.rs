@@ -59,5 +59,6 @@ pub use message::bodies::SegmentUse;
 pub use message::loading::Loaded;
 pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
 pub use session::{Granted, OpenSession, SessionAsk, SessionEvent, Subscription};
+pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use work::Now;

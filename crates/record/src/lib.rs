@@ -43,8 +43,11 @@ use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSetting
 use serde::{Deserialize, Serialize};
 
 /// The format of all that is encoded here. Each frame of the journal carries it, and a broker refuses a folder of another one.
-/// Raise it with every change that an older or a newer program would misread.
+/// Raise it with every change that an older or a newer program would misread. A new record raises [`LEVEL`] instead.
 pub const FORMAT: u8 = 4;
+
+/// The highest level of records that this program reads and writes: see [`Record::level`].
+pub const LEVEL: u8 = 1;
 
 /// An inclusive range of event ids.
 pub type IdRange = (EventId, EventId);
@@ -699,4 +702,26 @@ pub enum Record {
         /// Which event.
         event: EventId,
     },
+    /// Records of this level may follow. Its own level is 1, whatever it says.
+    Level {
+        /// The level of the data from here on.
+        level: u8,
+    },
+    /// The leader of a cluster has so many events on disk at this place of the log. The other members compare.
+    Counted {
+        /// Each store that has any, ascending, with their number.
+        stores: Vec<(StoreKey, u64)>,
+    },
+}
+
+impl Record {
+    /// The lowest level of a program that reads this record. It may be written only behind a [`Record::Level`] of at least that, so
+    /// that the members of a cluster can be upgraded one by one. All records that a release adds get the next level.
+    #[must_use]
+    pub const fn level(&self) -> u8 {
+        match self {
+            Self::Level { .. } | Self::Counted { .. } => 1,
+            _ => 0,
+        }
+    }
 }

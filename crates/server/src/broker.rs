@@ -85,6 +85,7 @@ pub(crate) fn setup(config: &Config, clock: Clock) -> Setup {
         checkpoint_every: config.storage.checkpoint_every,
         seed: *uuid::Uuid::new_v4().as_bytes(),
         started: clock.now().wall,
+        level: postroad_durable::LEVEL,
         twin: None,
     }
 }

@@ -64,6 +64,9 @@ pub enum EngineLoopError {
     /// The words of the other members show that this one must not go on.
     #[error(transparent)]
     Member(postroad_cluster::Fault),
+    /// The cluster writes records that this version can't read.
+    #[error(transparent)]
+    Level(postroad_cluster::TooOld),
 }
 
 impl From<postroad_journal::Error> for EngineLoopError {
@@ -77,6 +80,7 @@ impl From<DurableError> for EngineLoopError {
         match error {
             DurableError::Journal(error) => error.into(),
             DurableError::Deposed => Self::Deposed,
+            DurableError::Level(error) => Self::Level(error),
             DurableError::Frame(_) | DurableError::Entry(_) => Self::Frame(error),
         }
     }

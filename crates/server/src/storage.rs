@@ -154,7 +154,7 @@ pub(crate) fn refused(folder: &Path, error: OpenError) -> StorageError {
     match error {
         OpenError::Free(source) => StorageError::Free { folder, source },
         OpenError::Journal(source) => StorageError::Journal { folder, source },
-        OpenError::Format { .. } | OpenError::Entry(_) => {
+        OpenError::Format { .. } | OpenError::Level(_) | OpenError::Entry(_) => {
             StorageError::Format { folder, reason: error.to_string() }
         }
         OpenError::Frame { lsn, reason } => StorageError::Record { folder, lsn, reason },

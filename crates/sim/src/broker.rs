@@ -69,6 +69,7 @@ impl Config {
             checkpoint_every: self.checkpoint_every,
             seed: entropy(seed),
             started: self.started,
+            level: postroad_durable::LEVEL,
             twin: Some(seed),
         }
     }

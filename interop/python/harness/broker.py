@@ -36,6 +36,7 @@ class Broker:
         self.process = None
         self.clients = []
         self.looks = 0
+        self.program = BINARY
         self.arguments = []
         self.configure(config, auto_create, broker)
 
@@ -59,7 +60,7 @@ class Broker:
 
     def launch(self):
         """Start it."""
-        serve = [*self.machine.prefix, BINARY, "serve", *(["--allow-open-remote"] if self.machine.prefix else [])]
+        serve = [*self.machine.prefix, self.program, "serve", *(["--allow-open-remote"] if self.machine.prefix else [])]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [*serve, "--config", str(self.config), "--data-dir", str(self.data), *self.arguments],

@@ -39,6 +39,11 @@ class Machine:
         for one, two in ((self, other), (other, self)):
             _ip(f"neigh replace {two.host} lladdr {NOWHERE} dev eth0", prefix=one.prefix)
 
+    def slow_down(self, rate):
+        """It sends no faster than this, in the words of tc."""
+        limit = ["tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "64kb", "latency", "50ms"]
+        subprocess.run([*self.prefix, *limit], check=True)
+
     def mend(self):
         """Its packets arrive again."""
         _ip("neigh flush dev eth0 nud all", prefix=self.prefix)

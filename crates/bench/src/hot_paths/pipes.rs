@@ -63,6 +63,7 @@ impl Pipes {
             checkpoint_every: u64::MAX,
             seed: [7; 16],
             started: 0,
+            level: postroad_durable::LEVEL,
             twin: None,
         };
         let opened = postroad_durable::open(Arc::new(MemDisk::new()), setup, |_| ());

@@ -23,6 +23,10 @@ pub struct Progress {
     pub votes: bool,
     /// Its priority; `None` while its disk is full, and before its first answer.
     pub priority: Option<u8>,
+    /// The highest level of records that it reads; `None` before its first answer.
+    pub level: Option<u8>,
+    /// Whether it has found that its state is not the leader's.
+    pub differs: bool,
 }
 
 impl Group {
@@ -115,7 +119,7 @@ impl Group {
         let voters =
             self.followers().into_iter().filter(|(id, at)| at.reached && self.members.voters.contains(id));
         let wanted = voters.filter(|(id, _)| to.is_none_or(|to| to == *id));
-        let best = wanted.max_by_key(|(id, at)| (self.is_up_to_date(*id), at.priority, at.has));
+        let best = wanted.max_by_key(|(id, at)| (!at.differs, self.is_up_to_date(*id), at.priority, at.has));
         let (to, _) = best.ok_or(Unchanged::NoCandidate)?;
         self.resigned = true;
         self.node.transfer_leader(to);
@@ -133,6 +137,7 @@ impl Group {
     pub fn successor(&self) -> Option<MemberId> {
         let better = self.answers.iter().filter(|(id, answer)| {
             answer.priority > self.priority()
+                && !answer.facts.differs
                 && self.now >= answer.since + STEADY_MS
                 && self.members.voters.contains(id)
                 && self.is_up_to_date(**id)
@@ -161,9 +166,26 @@ impl Group {
             let knows = !self.promoted.0.contains(&id)
                 || self.promoted.1.is_some_and(|entry| progress.matched >= entry);
             let votes = knows && self.members.voters.contains(&id);
-            (id, Progress { has: progress.matched, votes, silent_ms, reached: self.is_reached(id), priority })
+            let level = answer.map(|answer| answer.facts.level);
+            let differs = answer.is_some_and(|answer| answer.facts.differs);
+            let (has, reached) = (progress.matched, self.is_reached(id));
+            (id, Progress { has, silent_ms, reached, votes, priority, level, differs })
         });
         progress.collect()
+    }
+
+    /// The highest level of records that all members read, if this one leads. `None` while any of them is silent, because it may come
+    /// back with another program, and while the members change.
+    #[must_use]
+    pub fn common_level(&self) -> Option<u8> {
+        if !self.is_leader() || self.is_changing() {
+            return None;
+        }
+        let mut others = self.members.addresses.keys().filter(|member| **member != self.me);
+        others.try_fold(self.level(), |level, member| {
+            let answer = self.answers.get(member).filter(|_| self.is_reached(*member))?;
+            Some(level.min(answer.facts.level))
+        })
     }
 
     /// Whether a change of the members or of the settings is under way.

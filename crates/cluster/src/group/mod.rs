@@ -7,7 +7,7 @@ pub use changes::Progress;
 use crate::entry::{Entry, Kind, Position, Saved, Vote, Work};
 use crate::fault::{Deposed, Fault};
 use crate::members::{Change, MemberId, Members};
-use crate::packet::{Content, Packet, Sent, Text};
+use crate::packet::{Content, Facts, Packet, Sent, Text};
 use crate::tail::Tail;
 use bytes::Bytes;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
@@ -55,6 +55,7 @@ struct Answer {
     /// Since when its answers come without a gap.
     since: u64,
     priority: Option<u8>,
+    facts: Facts,
 }
 
 /// A piece of [`Work`] that is not on disk yet, and the messages that wait for it.
@@ -79,6 +80,7 @@ pub struct Group {
     elected: u64,
     priority: u8,
     is_full: bool,
+    facts: Facts,
     /// The latest packets of leaders: when each was sent, and in which term.
     leaders: BTreeMap<MemberId, (u64, u64)>,
     /// Answers in the term in which this member leads.
@@ -130,6 +132,8 @@ impl Group {
             pre_vote: true,
             max_size_per_msg: MESSAGE,
             max_inflight_msgs: IN_FLIGHT,
+            // Followers learn what is safe with the next entry or sign of life. That halves the packets.
+            skip_bcast_commit: true,
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
@@ -143,6 +147,7 @@ impl Group {
             elected: now,
             priority: 0,
             is_full: false,
+            facts: Facts::default(),
             resigned: false,
             amended: 0,
             promoted: (Vec::new(), None),
@@ -181,18 +186,29 @@ impl Group {
         self.node.tick();
         self.note_role();
         self.promote();
+        self.trim();
+    }
+
+    /// Forgets the entries that nobody will ask for, and those beyond the limit. While all members keep up, the same few
+    /// megabytes are used again and again.
+    fn trim(&mut self) {
         let applied = self.node.raft.raft_log.applied;
-        let most = if now < self.serving_until { KEPT_FOR_STATE } else { KEPT };
+        if self.is_leader() {
+            let matched = self.node.raft.prs().iter().map(|(_, progress)| progress.matched);
+            self.facts.everywhere = matched.fold(applied, u64::min);
+        }
+        let most = if self.now < self.serving_until { KEPT_FOR_STATE } else { KEPT };
         self.node.mut_store().trim(applied, most);
+        self.node.mut_store().trim(applied.min(self.facts.everywhere), KEPT_BEHIND_STATE);
     }
 
     /// A packet came.
     ///
     /// # Errors
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
-    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &[u8]) -> Result<(), Fault> {
+    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.now = now;
-        let Content { to, sent, heard, end, safe, priority, text } = Content::read(from, bytes)?;
+        let Content { to, sent, heard, end, safe, priority, text, facts } = Content::read(from, bytes)?;
         let message = match text {
             _ if self.members.has_left(self.me) => return Err(Fault::Removed),
             _ if to != self.me => return Ok(()),
@@ -206,6 +222,12 @@ impl Group {
             }
             // The state of an earlier leader may lack entries that this member has confirmed since.
             Text::Behind { .. } => return Ok(()),
+            Text::Receiving(term) => {
+                if self.leading() == Some(term) {
+                    self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
+                }
+                return Ok(());
+            }
             Text::Message(message) => message.message(from, self.me)?,
         };
         let (kind, term, last) = (message.get_msg_type(), message.term, self.last());
@@ -221,9 +243,7 @@ impl Group {
         }
         let answers = matches!(kind, MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse);
         if answers && self.leading() == Some(term) {
-            let before = self.answers.get(&from).filter(|answer| now < answer.came + PROMISE_MS);
-            let (since, known) = before.map_or((now, None), |answer| (answer.since, answer.heard));
-            self.answers.insert(from, Answer { heard: heard.max(known), came: now, since, priority });
+            self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
             self.find_place(from, end, safe);
         }
         // `raft` refuses messages that are out of date.
@@ -231,10 +251,31 @@ impl Group {
         self.note_role();
         if matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend) && term == self.term() {
             self.promised_until = now + PROMISE_MS;
+            self.facts.everywhere = facts.everywhere;
             let latest = self.leaders.entry(from).or_default();
             *latest = (if latest.1 == term { sent.max(latest.0) } else { sent }, term);
         }
         Ok(())
+    }
+
+    /// A member has answered this leader, so it counts for the majority without which a leader resigns.
+    fn note_answer(&mut self, from: MemberId, answer: Answer) {
+        let before = self.answers.get(&from).filter(|before| self.now < before.came + PROMISE_MS);
+        let (since, known) = before.map_or((answer.since, None), |before| (before.since, before.heard));
+        self.answers.insert(from, Answer { heard: answer.heard.max(known), since, ..answer });
+        if let Some(progress) = self.node.raft.mut_prs().get_mut(from) {
+            progress.recent_active = true;
+        }
+    }
+
+    /// Bytes of a packet come in, and it is not whole yet. The leader's signs of life wait behind it, so these bytes stand for them:
+    /// this member begins no election, and tells the leader that it still follows. The lease is not renewed by that.
+    pub fn receiving(&mut self, now: u64, from: MemberId) {
+        self.now = now;
+        if self.leader() == Some(from) && !self.is_leader() {
+            self.node.raft.election_elapsed = 0;
+            self.write(from, Text::Receiving(self.term()));
+        }
     }
 
     /// Answers count for one term.
@@ -271,6 +312,22 @@ impl Group {
     /// Sets this member's priority: see [`Self::successor`].
     pub const fn set_priority(&mut self, priority: u8) {
         self.priority = priority;
+    }
+
+    /// Sets the highest level of records that this member reads: see [`Self::common_level`].
+    pub const fn set_level(&mut self, level: u8) {
+        self.facts.level = level;
+    }
+
+    /// The highest level of records that this member reads.
+    #[must_use]
+    pub const fn level(&self) -> u8 {
+        self.facts.level
+    }
+
+    /// This member's state is not the leader's. It is handed the lead only if an operator names it, or nobody else answers.
+    pub const fn set_differs(&mut self) {
+        self.facts.differs = true;
     }
 
     /// Says whether this member's disk is full.
@@ -341,6 +398,7 @@ impl Group {
             self.change_members(entry);
         }
         self.node.advance_apply();
+        self.trim();
         Some(Work { number, vote, entries, safe: safe.iter().map(Entry::from).collect() })
     }
 
@@ -371,7 +429,8 @@ impl Group {
     fn write(&mut self, to: MemberId, text: Text) {
         let heard = self.leaders.get(&to).filter(|(_, term)| *term == self.term()).map(|(sent, _)| *sent);
         let (end, safe, priority) = (self.end(), self.safe(), self.priority());
-        self.packets.push(Content { to, sent: self.now, heard, end, safe, priority, text }.packet());
+        let (sent, facts) = (self.now, self.facts);
+        self.packets.push(Content { to, sent, heard, end, safe, priority, text, facts }.packet());
     }
 
     /// The packets for others. They may be lost, or come late, but not twice in another order.

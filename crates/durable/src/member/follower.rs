@@ -5,7 +5,8 @@ use crate::engine::{DurableEngine, DurableError};
 use crate::log::Log;
 use crate::member::frames::Identity;
 use crate::member::replica::Replica;
-use postroad_cluster::{Entry, Fault, Group, MemberId, Packet};
+use bytes::Bytes;
+use postroad_cluster::{Entry, Fault, Group, MemberId, Packet, TooOld};
 use postroad_journal::{Batch, Checkpoint, FreeError, Lsn};
 use postroad_model::settings::BrokerSettings;
 
@@ -36,8 +37,13 @@ impl Follower {
     ///
     /// # Errors
     /// [`Fault`], of the other member or of this one.
-    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &[u8]) -> Result<(), Fault> {
+    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.replica.group.receive(now, from, bytes)
+    }
+
+    /// Bytes of a packet of this member come in, and the packet is not whole yet.
+    pub fn receiving(&mut self, now: u64, from: MemberId) {
+        self.replica.group.receiving(now, from);
     }
 
     /// Ends a turn: what came is appended as far as there is room, what is safe is applied, a checkpoint is begun if one is due.
@@ -61,6 +67,10 @@ impl Follower {
         let index = entry.at.index;
         while let Some((step, place)) = self.log.group.next_of(index) {
             self.engine.replay(&step, place).map_err(|_| DurableError::Entry(index))?;
+            TooOld::check(self.replica.group.level(), self.engine.engine().level())?;
+        }
+        if self.engine.engine().miscount().is_some() {
+            self.replica.group.set_differs();
         }
         Ok(())
     }

@@ -2,7 +2,8 @@
 
 use crate::engine::{DurableEngine, DurableError};
 use crate::member::StateCopy;
-use postroad_cluster::{Fault, Group, MemberId, Packet, Unchanged};
+use bytes::Bytes;
+use postroad_cluster::{Fault, Group, MemberId, Packet, TooOld, Unchanged};
 
 impl<R> DurableEngine<R> {
     /// Does what the group wants, and hears from it what is safe. Does nothing for a broker of its own.
@@ -26,6 +27,14 @@ impl<R> DurableEngine<R> {
         Ok(())
     }
 
+    /// Records a higher level as soon as all members read it.
+    pub(crate) fn raise_level(&mut self) {
+        let group = self.group().filter(|group| group.level() > self.engine().level());
+        if let Some(level) = group.and_then(Group::common_level) {
+            self.engine.each(|engine| engine.raise_level(level));
+        }
+    }
+
     /// For a member of a cluster: to be called every [`TICK_MS`](postroad_cluster::TICK_MS).
     pub fn tick(&mut self, now: u64) {
         if let Some(replica) = &mut self.replica {
@@ -40,7 +49,7 @@ impl<R> DurableEngine<R> {
     ///
     /// # Errors
     /// [`Fault`], of the other member or of this one.
-    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &[u8]) -> Result<(), Fault> {
+    pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.replica.as_mut().map_or(Ok(()), |replica| replica.group.receive(now, from, bytes))
     }
 
@@ -68,11 +77,12 @@ impl<R> DurableEngine<R> {
         self.replica.as_ref().map(|replica| &replica.group)
     }
 
-    /// Lets somebody join the cluster who is reached at this URL; gives the number that it gets.
+    /// Lets somebody join the cluster who is reached at this URL and reads records up to this level; gives the number that it gets.
     ///
     /// # Errors
-    /// [`Unchanged`] if another change is under way, or this is no member that leads.
-    pub fn admit(&mut self, address: &str) -> Result<MemberId, Unchanged> {
+    /// [`Unchanged`] if it is too old, another change is under way, or this is no member that leads.
+    pub fn admit(&mut self, address: &str, level: u8) -> Result<MemberId, Unchanged> {
+        TooOld::check(level, self.engine().level())?;
         let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
         replica.group.admit(address)
     }

@@ -2,8 +2,8 @@
 //! and all members have the same.
 
 use crate::member::{Follower, StateWriter};
-use crate::{ConnIds, DurableEngine, DurableError, Setup, read, read_messages};
-use postroad_cluster::{Fault, MemberId, Packet, TICK_MS, Vote};
+use crate::{ConnIds, DurableEngine, DurableError, LEVEL, OpenError, Setup, read, read_messages};
+use postroad_cluster::{Fault, MemberId, Packet, TICK_MS, Unchanged, Vote};
 use postroad_engine::{
     Client, Command, ConnId, ConsumerSource, ConsumerSpec, Effect, Engine, LinkNo, Now, ProducerTarget,
     Publication, Settlement, Wanted,
@@ -56,7 +56,7 @@ struct Session {
     taken: u64,
 }
 
-fn setup(seed: u64) -> Setup {
+fn setup(seed: u64, level: u8) -> Setup {
     let mut bytes = [7; 16];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let settings = BrokerSettings {
@@ -66,7 +66,7 @@ fn setup(seed: u64) -> Setup {
         ..BrokerSettings::default()
     };
     let journal = Options { max_payload: 2 << 20, ..Options::small() };
-    Setup { broker: settings, journal, checkpoint_every: 20_000, seed: bytes, started: 0, twin: None }
+    Setup { broker: settings, journal, checkpoint_every: 20_000, seed: bytes, started: 0, level, twin: None }
 }
 
 fn numbered(number: u64, size: usize) -> Incoming {
@@ -78,8 +78,8 @@ fn numbered(number: u64, size: usize) -> Incoming {
 }
 
 impl Member {
-    fn start(disk: MemDisk, seed: u64, now: u64) -> Self {
-        let reading = read(Arc::new(disk.clone()), setup(seed), |_| ()).unwrap();
+    fn start(disk: MemDisk, seed: u64, now: u64, level: u8) -> Self {
+        let reading = read(Arc::new(disk.clone()), setup(seed, level), |_| ()).unwrap();
         let opened = reading.follow(now).unwrap();
         Self {
             role: Some(Role::Follows(Box::new(opened.follower))),
@@ -131,8 +131,8 @@ impl Member {
 
     fn receive(&mut self, now: u64, from: MemberId, packet: &Packet) -> Result<(), Fault> {
         match self.role.as_mut().unwrap() {
-            Role::Follows(follower) => follower.receive(now, from, &packet.bytes),
-            Role::Leads(engine) => engine.receive(now, from, &packet.bytes),
+            Role::Follows(follower) => follower.receive(now, from, &packet.bytes()),
+            Role::Leads(engine) => engine.receive(now, from, &packet.bytes()),
         }
     }
 
@@ -158,7 +158,7 @@ impl Member {
             }
         }
         let Some(Role::Follows(follower)) = self.role.take() else { return Ok(()) };
-        let mut engine = follower.lead(&setup(0).broker, now.wall);
+        let mut engine = follower.lead(&setup(0, LEVEL).broker, now.wall);
         let conn = ConnIds::default().take();
         engine.register(conn, ());
         let client = Client { id: "c".into(), user: "u".into(), address: "pipe".into(), sole: false };
@@ -203,6 +203,8 @@ struct World {
     random: Random,
     now: u64,
     members: BTreeMap<MemberId, Member>,
+    /// The level of the program with which each member starts.
+    levels: BTreeMap<MemberId, u8>,
     wires: Vec<(u64, MemberId, Packet)>,
     cut: BTreeSet<(MemberId, MemberId)>,
     next: u64,
@@ -219,15 +221,16 @@ struct World {
 
 impl World {
     /// A broker of its own that two others join.
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, level: u8) -> Self {
         let disk = MemDisk::new();
-        let reading = read(Arc::new(disk.clone()), setup(seed), |_| ()).unwrap();
+        let reading = read(Arc::new(disk.clone()), setup(seed, level), |_| ()).unwrap();
         assert!(reading.is_empty() && !reading.is_member());
         reading.found_cluster("1".into(), [3; 16], "{}".into()).unwrap();
         let mut world = Self {
             random: Random(seed),
             now: 0,
-            members: [(1, Member::start(disk.kill(), seed + 1, 0))].into(),
+            members: [(1, Member::start(disk.kill(), seed + 1, 0, level))].into(),
+            levels: (1..=3).map(|me| (me, level)).collect(),
             wires: Vec::new(),
             cut: BTreeSet::new(),
             next: 1,
@@ -242,7 +245,7 @@ impl World {
         for member in [2, 3] {
             (0..40).for_each(|_| world.step(true));
             let Some(Role::Leads(leader)) = &mut world.members.get_mut(&1).unwrap().role else { panic!() };
-            assert_eq!(leader.admit(&member.to_string()).unwrap(), member);
+            assert_eq!(leader.admit(&member.to_string(), level).unwrap(), member);
             // Until there is a moment at which everything is safe.
             while !world.members.contains_key(&member) {
                 world.step(true);
@@ -269,7 +272,7 @@ impl World {
                 _ => panic!("a leader is never behind"),
             },
         );
-        let options = setup(0).journal;
+        let options = setup(0, LEVEL).journal;
         let mut writer = StateWriter::open(Arc::new(disk.clone()), options, [9; 16], vote).unwrap();
         let read = |wanted: &[_]| Some(crate::read_messages(&self.members[&from].reader, wanted));
         while let Some(piece) = copy.next(read).unwrap() {
@@ -277,14 +280,14 @@ impl World {
         }
         assert_eq!(writer.finish(&copy.end(to)).unwrap().me, to);
         self.copies += 1;
-        self.members.insert(to, Member::start(disk.kill(), self.now, self.now));
+        self.members.insert(to, Member::start(disk.kill(), self.now, self.now, self.levels[&to]));
     }
 
     fn restart(&mut self, me: MemberId, power: bool) {
         let member = self.members.remove(&me).unwrap();
         let disk = if power { member.disk.crash(self.random.below(1 << 30)) } else { member.disk.kill() };
         drop(member);
-        self.members.insert(me, Member::start(disk, self.random.below(1 << 30), self.now));
+        self.members.insert(me, Member::start(disk, self.random.below(1 << 30), self.now, self.levels[&me]));
     }
 
     fn deliver(&mut self, calm: bool) {
@@ -433,33 +436,41 @@ impl World {
     fn leader(&self) -> Option<&Member> {
         self.members.values().find(|member| matches!(member.role, Some(Role::Leads(_))))
     }
-}
 
-#[test]
-fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
-    let (mut leaders, mut confirmed, mut copies) = (0, 0, 0);
-    for seed in 0..6 {
-        let mut world = World::new(seed);
-        for _ in 0..1_200 {
-            world.step(false);
-            world.fail();
+    fn leading(&mut self) -> &mut DurableEngine<()> {
+        let leads = self.members.values_mut().find_map(|member| match &mut member.role {
+            Some(Role::Leads(engine)) => Some(engine),
+            _ => None,
+        });
+        leads.unwrap()
+    }
+
+    fn suffer(&mut self, steps: usize) {
+        for _ in 0..steps {
+            self.step(false);
+            self.fail();
         }
-        world.cut.clear();
+    }
+
+    /// The faults end: all members come to the same state, and nothing is lost.
+    fn check_end(&mut self, seed: u64) {
+        self.cut.clear();
         for _ in 0..150 {
-            world.step(true);
+            self.step(true);
         }
         // What is left reaches everybody, and nothing new comes.
-        world.quiet = true;
+        self.quiet = true;
         let (mut settled, mut steps) = (0, 0);
         while settled < 10 {
             steps += 1;
             assert!(steps < 20_000, "seed {seed}: it never comes to rest");
-            world.step(true);
-            settled = if world.is_settled() { settled + 1 } else { 0 };
+            self.step(true);
+            settled = if self.is_settled() { settled + 1 } else { 0 };
         }
-        let leader = world.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads"));
+        let leader = self.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads"));
         let digest = leader.digest();
-        for (me, member) in &world.members {
+        for (me, member) in &self.members {
+            assert_eq!(member.engine().miscount(), None, "seed {seed}");
             if member.digest() != digest {
                 let (here, there) = (member.records(), leader.records());
                 let (more, less): (Vec<_>, Vec<_>) =
@@ -467,8 +478,18 @@ fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
                 panic!("seed {seed}: member {me} has something else: {more:#?} and lacks {less:#?}");
             }
         }
-        let lost = world.confirmed.iter().find(|number| !world.seen.contains_key(number));
+        let lost = self.confirmed.iter().find(|number| !self.seen.contains_key(number));
         assert_eq!(lost, None, "seed {seed}: it was confirmed, and never came");
+    }
+}
+
+#[test]
+fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
+    let (mut leaders, mut confirmed, mut copies) = (0, 0, 0);
+    for seed in 0..6 {
+        let mut world = World::new(seed, LEVEL);
+        world.suffer(1_200);
+        world.check_end(seed);
         leaders += world.leaders;
         confirmed += world.confirmed.len();
         copies += world.copies;
@@ -476,4 +497,86 @@ fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
     }
     assert!(leaders > 20 && confirmed > 2_500, "{leaders} leaders, {confirmed} confirmed is no trial");
     assert!(copies >= 12);
+}
+
+#[test]
+fn members_are_upgraded_one_by_one_whatever_fails() {
+    for seed in 0..2 {
+        let mut world = World::new(seed, 0);
+        let levels = |world: &World| world.members.values().map(|at| at.engine().level()).collect::<Vec<_>>();
+        for upgraded in [1, 2] {
+            world.levels.insert(upgraded, LEVEL);
+            world.restart(upgraded, false);
+            world.suffer(400);
+        }
+        // The old member is silent, and a new one leads.
+        world.cut = (1..=2).flat_map(|other| [(3, other), (other, 3)]).collect();
+        (0..300).for_each(|_| world.step(false));
+        assert_eq!(world.leading().group().unwrap().level(), LEVEL);
+        assert_eq!(levels(&world), [0; 3]);
+        world.levels.insert(3, LEVEL);
+        world.restart(3, false);
+        world.suffer(400);
+        world.check_end(seed);
+        assert_eq!(levels(&world), [LEVEL; 3]);
+
+        assert!(matches!(world.leading().admit("4", 0), Err(Unchanged::TooOld(_))));
+        let old = read(Arc::new(world.members[&3].disk.kill()), setup(seed, 0), |_| ());
+        assert!(matches!(old, Err(OpenError::Level(_))));
+    }
+}
+
+#[test]
+fn a_member_that_is_put_back_to_an_older_program_stops_at_the_higher_level() {
+    let mut world = World::new(0, 0);
+    for upgraded in 1..=3 {
+        world.levels.insert(upgraded, LEVEL);
+        world.restart(upgraded, false);
+    }
+    while world.leader().is_none_or(|leader| leader.engine().level() == 0) {
+        world.step(true);
+    }
+    let leader = world.leading().group().unwrap().me();
+    let me = leader % 3 + 1;
+    let mut old = Member::start(world.members.remove(&me).unwrap().disk.kill(), 0, world.now, 0);
+    let ended = (0..200).find_map(|_| {
+        world.step(true);
+        for (_, from, packet) in world.wires.extract_if(.., |(.., packet)| packet.to == me) {
+            old.receive(world.now, from, &packet).unwrap();
+        }
+        let ended = old.turn(Now::default()).and_then(|()| old.sync()).err();
+        world.wires.extend(old.packets().into_iter().map(|packet| (world.now, me, packet)));
+        ended
+    });
+    assert!(matches!(ended, Some(DurableError::Level(_))), "{ended:?}");
+}
+
+#[test]
+fn members_that_count_otherwise_than_the_leader_say_so_at_its_next_checkpoint() {
+    let mut world = World::new(0, LEVEL);
+    let differ = |world: &mut World| {
+        world.leading().group().unwrap().followers().values().filter(|follower| follower.differs).count()
+    };
+    (0..200).for_each(|_| world.step(true));
+    assert_eq!(differ(&mut world), 0);
+    // As a fault in `apply` would: a message leaves the leader's queue, and stays at the others.
+    let mut left_out = 0;
+    while left_out == 0 {
+        world.step(true);
+        let leave_out = |step: &mut postroad_engine::StepBytes| {
+            if let [Record::Removed { store, ids, .. }] =
+                &postroad_record::decode_step(&step.payload).unwrap()[..]
+            {
+                left_out += ids.len();
+                step.payload.clear();
+                postroad_record::append(&Record::IdsReserved { store: *store, below: 0 }, &mut step.payload);
+            }
+        };
+        world.leading().flush_seen(leave_out).unwrap();
+    }
+    (0..200).for_each(|_| world.step(true));
+    assert_eq!(differ(&mut world), 2);
+    let miscount = world.members[&2].engine().miscount().unwrap();
+    assert_eq!((miscount.store.as_str(), miscount.here - miscount.leader), ("q", left_out as u64));
+    postroad_testkit::proves("MEM-13");
 }

@@ -1,5 +1,6 @@
 //! Tests of the engine over a disk in memory, with the real engine and journal.
 
+mod backups;
 mod cluster;
 mod effects;
 mod logs;
@@ -33,6 +34,19 @@ struct Broker {
     now: Now,
 }
 
+fn setup(checkpoint_every: u64, segment_size: u64) -> Setup {
+    Setup {
+        broker: BrokerSettings { name: "b".into(), ..BrokerSettings::default() },
+        // A piece of a checkpoint may be larger than a megabyte by one message.
+        journal: Options { max_payload: 2 << 20, segment_size, ..Options::small() },
+        checkpoint_every,
+        seed: [3; 16],
+        started: 0,
+        level: crate::LEVEL,
+        twin: Some(checkpoint_every),
+    }
+}
+
 impl Broker {
     fn start(disk: &MemDisk, checkpoint_every: u64) -> Self {
         Self::start_with(disk, checkpoint_every, Options::small().segment_size)
@@ -47,15 +61,7 @@ impl Broker {
     }
 
     fn open(disk: &MemDisk, checkpoint_every: u64, segment_size: u64) -> Result<Self, OpenError> {
-        let setup = Setup {
-            broker: BrokerSettings { name: "b".into(), ..BrokerSettings::default() },
-            // A piece of a checkpoint may be larger than a megabyte by one message.
-            journal: Options { max_payload: 2 << 20, segment_size, ..Options::small() },
-            checkpoint_every,
-            seed: [3; 16],
-            started: 0,
-            twin: Some(checkpoint_every),
-        };
+        let setup = setup(checkpoint_every, segment_size);
         let mut frames = Vec::new();
         let opened = open(Arc::new(disk.clone()), setup, |frame| frames.push(frame.used))?;
         let Opened { engine, writer, keeper, reader, recovered } = opened;

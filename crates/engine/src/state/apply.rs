@@ -125,7 +125,9 @@ impl Storage {
             Record::EventPage { store, page } => self.state.apply_event_page(store, &page),
             Record::BrokerCreated { id } => self.state.broker_id = id,
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
-            Record::Swept { below, but } => self.apply_swept(below, &but),
+            member @ (Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. }) => {
+                self.apply_member(member);
+            }
             Record::Session { session, change } => self.apply_session(session, change, durable),
             schedule @ (Record::Scheduled { .. }
             | Record::Unscheduled { .. }
@@ -175,10 +177,13 @@ impl Storage {
         }
     }
 
-    /// Only a member of a cluster that follows needs to be told: a start forgets such messages at its end.
-    fn apply_swept(&mut self, below: BodyId, but: &[BodyId]) {
-        if self.work.replaying {
-            self.state.bodies.sweep_below(below, but);
+    /// Applies a record for the members of a cluster. The leader needs only the level: the others say what it knows.
+    fn apply_member(&mut self, record: Record) {
+        match record {
+            Record::Level { level } => self.state.level = self.state.level.max(level),
+            Record::Swept { below, but } if self.work.replaying => self.state.bodies.sweep_below(below, &but),
+            Record::Counted { stores } if self.work.replaying => self.state.apply_counted(&stores),
+            _ => {}
         }
     }
 

@@ -26,8 +26,17 @@ impl Engine {
     }
 
     /// Makes what every broker has: its id and its dead-letter queue (DLQ-1). Call it once, after
-    /// [`Engine::recovered`], with the time of this start; its records are a step.
+    /// [`Engine::recovered`], with the time of this start; its records are a step. No other program reads the journal of a broker
+    /// of its own, so that has the highest level.
     pub fn bootstrap(&mut self, started: WallMs) {
+        self.bootstrap_at(started, postroad_record::LEVEL);
+    }
+
+    /// The same for data that is to have at least this level.
+    pub fn bootstrap_at(&mut self, started: WallMs, level: u8) {
+        if level > self.level() {
+            self.storage().record(Record::Level { level }, true);
+        }
         if self.state().broker_id == [0; 16] {
             let id = self.storage().work.new_uid().0;
             self.storage().record(Record::BrokerCreated { id }, true);

@@ -4,6 +4,7 @@
 pub(crate) mod apply;
 pub(crate) mod apply_events;
 pub(crate) mod lifecycle;
+pub(crate) mod members;
 pub(crate) mod references;
 pub(crate) mod snapshot;
 
@@ -88,6 +89,10 @@ pub(crate) struct State {
     pub(crate) disk_full: bool,
     /// This start continues no clean stop.
     pub(crate) crashed: bool,
+    /// Records up to this level may be written.
+    pub(crate) level: u8,
+    /// The first difference from the counts of a cluster's leader.
+    pub(crate) miscount: Option<members::Miscount>,
 }
 
 impl State {
@@ -130,6 +135,8 @@ impl State {
             now: Now::default(),
             disk_full: false,
             crashed: false,
+            level: 0,
+            miscount: None,
         }
     }
 

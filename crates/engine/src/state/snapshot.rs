@@ -75,6 +75,9 @@ impl Engine {
 
 impl State {
     fn durable_records(&self, form: Form, read: Read<'_>, visit: &mut dyn FnMut(Record)) {
+        if self.level > 0 {
+            visit(Record::Level { level: self.level });
+        }
         if self.broker_id != [0; 16] {
             visit(Record::BrokerCreated { id: self.broker_id });
         }

@@ -7,7 +7,9 @@ use crate::store::event_page::{EventPage, append};
 use crate::table::missing;
 use postroad_model::id::{EventId, FlowKey, WallMs};
 use postroad_model::refusal::Code;
-use postroad_record::{PAGE as SLOTS, PageError, PagedEvent, StoredEvent, first_event, take_events};
+use postroad_record::{
+    PAGE as SLOTS, PageError, PagedEvent, StoredEvent, first_event, take_events, take_number,
+};
 use std::ops::{Index, IndexMut};
 
 const PAGE: u64 = SLOTS as u64;
@@ -75,6 +77,18 @@ impl EventLog {
     #[must_use]
     pub(crate) const fn len(&self) -> u64 {
         self.len
+    }
+
+    /// How many of them are on disk. Cold pages stay cold.
+    pub(crate) fn len_on_disk(&self) -> u64 {
+        let of_leaf = |leaf: &Leaf<EventPage>| {
+            let whole = leaf.if_cold().filter(|page| page.all_on_disk && page.appended == 0);
+            // A page begins with the number of its events.
+            whole.and_then(|page| take_number(&mut &*page.bytes)).unwrap_or_else(|| {
+                leaf.peek(|page| page.from(0).filter(|entry| entry.on_disk).count() as u64)
+            })
+        };
+        self.leaves().map(of_leaf).sum()
     }
 
     /// Adds an event.

@@ -47,6 +47,7 @@ pub(super) const MEMBER: &[Column] = &[
     ("BEHIND", |m| member(m, "behind")),
     ("PRIORITY", |m| member(m, "priority")),
     ("VERSION", |m| member(m, "version")),
+    ("LEVEL", |m| member(m, "level")),
     ("ADDRESS", |m| member(m, "address")),
 ];
 

@@ -55,6 +55,17 @@ fn what_was_ever_written_reads_alike() {
     assert_eq!(golden.next(), None, "golden.txt has a line that no record belongs to");
 }
 
+/// A record without its level would reach members of a cluster that can't read it.
+#[test]
+fn each_record_has_the_level_of_the_release_that_brought_it() {
+    // The number of the first record of each level from 1 on.
+    const FIRST: [u8; crate::LEVEL as usize] = [60];
+    for record in samples() {
+        let level = FIRST.partition_point(|first| *first <= encoded(&record)[0]);
+        assert_eq!(usize::from(record.level()), level, "{}", samples::name(&record));
+    }
+}
+
 #[test]
 fn there_is_a_sample_of_every_record() {
     let mut numbers: Vec<u8> = samples().iter().map(|record| encoded(record)[0]).collect();

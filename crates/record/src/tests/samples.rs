@@ -95,6 +95,8 @@ names! {
     StoreUndeleted,
     TopicWanted,
     ObjectOwes,
+    Level,
+    Counted,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -190,6 +192,8 @@ pub(super) fn samples() -> Vec<Record> {
         wanted: true,
     });
     records.push(Record::ObjectOwes { object, event: 5 });
+    records.push(Record::Level { level: 1 });
+    records.push(Record::Counted { stores: vec![(STORE, 5)] });
     records
 }
 

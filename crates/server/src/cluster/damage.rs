@@ -62,7 +62,8 @@ pub(crate) fn repair(
     let gate = gate.clone();
     gate.transport().clone().spawn(async move {
         for (wanted, loaded) in wanted.chunks(AT_ONCE).zip(loaded.chunks_mut(AT_ONCE)) {
-            while !ask_all(&gate, wanted, loaded).await {
+            let mut entry = None;
+            while !ask_all(&gate, wanted, loaded, &mut entry).await {
                 if gate.is_closed() {
                     return;
                 }
@@ -73,14 +74,21 @@ pub(crate) fn repair(
     });
 }
 
-/// Asks one member after the other; whether the result is final.
-async fn ask_all(gate: &MemberGate, wanted: &[Wanted], loaded: &mut [Loaded]) -> bool {
+/// Asks one member after the other; whether the result is final. All attempts name the `entry` of the first: under load no
+/// member has applied the very latest one.
+async fn ask_all(
+    gate: &MemberGate,
+    wanted: &[Wanted],
+    loaded: &mut [Loaded],
+    entry: &mut Option<Position>,
+) -> bool {
     let damaged =
         wanted.iter().zip(&*loaded).find_map(|(wanted, read)| Some((*wanted, read.bytes.clone().err()?)));
     let Some((first, reason)) = damaged else { return true };
     let Some((at, members)) = gate.answer(|answer| FromMember::Damaged(first, reason, answer)).await else {
         return false;
     };
+    let at = *entry.get_or_insert(at);
     let mut have_all_answered = true;
     for member in members {
         let bodies: Vec<_> = loaded.iter().filter(|read| read.bytes.is_err()).map(|read| read.body).collect();

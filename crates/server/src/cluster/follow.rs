@@ -107,6 +107,7 @@ impl FollowerLoop<'_> {
                 }
                 Err(fault) => return Err(MemberError::from(fault).into()),
             },
+            FromMember::Receiving(from) => follower.receiving(self.clock.mono(), from),
             FromMember::List(answer) => drop(answer.send(views(follower.group(), self.transport))),
             FromMember::Messages(Lacking { at, bodies }, answer) => {
                 let applied = follower.group().applied();

@@ -14,6 +14,9 @@ pub(crate) struct MemberInfo {
     pub(crate) version: String,
     /// The versions of its packets and its records.
     formats: (u8, u8),
+    /// The highest level of records that it reads.
+    #[serde(default)]
+    pub(crate) level: u8,
     /// Whether it asks clients for a login.
     pub(super) secure: bool,
     /// The port of each AMQP listener at the host of `address`, and whether it has TLS.
@@ -45,6 +48,7 @@ impl MemberInfo {
             address,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             formats: (PROTOCOL, FORMAT),
+            level: postroad_durable::LEVEL,
             secure,
             amqp: Vec::new(),
         }

@@ -29,8 +29,10 @@ pub(crate) enum FromMember {
         /// The packet.
         bytes: Bytes,
     },
-    /// Somebody wants to join who is reached at this URL.
-    Admit(String, Changed),
+    /// A large packet of this member is coming in.
+    Receiving(MemberId),
+    /// Somebody wants to join who is reached at this URL, and reads records up to this level.
+    Admit(String, u8, Changed),
     /// Another member is to lead. The answer comes when it was told.
     Lead(MemberId, Changed),
     /// A member is to be one no more. The answer comes when a majority knows that.
@@ -74,6 +76,10 @@ pub(crate) struct MemberView {
     disk_full: bool,
     priority: Option<u8>,
     version: Option<String>,
+    /// The highest level of records that it reads.
+    level: Option<u8>,
+    /// Whether it counts other events than the leader.
+    pub(crate) differs: bool,
     /// Known of the leader only.
     #[serde(flatten)]
     pub(crate) concerns: Concerns,
@@ -94,9 +100,9 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
     let view = |(&member, address): (&MemberId, &String)| {
         let is_own = member == group.me();
         let votes = members.voters.contains(&member);
-        let own =
-            Progress { has: group.last(), votes, silent_ms: 0, reached: is_own, priority: group.priority() };
-        let Progress { has, votes, silent_ms, reached, priority } =
+        let (has, priority, level) = (group.last(), group.priority(), is_own.then(|| group.level()));
+        let own = Progress { has, votes, silent_ms: 0, reached: is_own, priority, level, differs: false };
+        let Progress { has, votes, silent_ms, reached, priority, level, differs } =
             followers.get(&member).copied().unwrap_or(own);
         let role = match member {
             member if group.leader() == Some(member) => "leader",
@@ -116,6 +122,8 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             disk_full,
             priority,
             version,
+            level,
+            differs,
             concerns: Concerns::default(),
         }
     };
@@ -131,6 +139,8 @@ pub(crate) struct LeaderTasks {
     /// Copies of the state that wait until all that they hold is safe.
     copies: Vec<(StateCopy, oneshot::Sender<StateCopy>)>,
     known: BTreeMap<MemberId, String>,
+    /// The level of the records, as of the last turn.
+    level: Option<u8>,
     /// The member that is to lead, and the channel that waits for the answer.
     successor: Option<(MemberId, Changed)>,
     /// The same for a member that joins or leaves.
@@ -153,6 +163,7 @@ impl LeaderTasks {
             next_tick: 0,
             copies: Vec::new(),
             known: BTreeMap::new(),
+            level: None,
             successor: None,
             changing: None,
             amendments: VecDeque::new(),
@@ -206,7 +217,7 @@ impl LeaderTasks {
                 }
                 Err(fault) => return Err(EngineLoopError::Member(fault)),
             },
-            FromMember::Admit(address, answer) => self.begun(engine.admit(&address), answer),
+            FromMember::Admit(address, level, answer) => self.begun(engine.admit(&address, level), answer),
             FromMember::Lead(member, answer) if engine.group().is_some_and(|group| group.me() == member) => {
                 let _ = answer.send(Ok(member));
             }
@@ -254,7 +265,7 @@ impl LeaderTasks {
                     drop(answer.send((group.end(), others.map(|view| view.address).collect())));
                 }
             }
-            FromMember::Messages(..) => {}
+            FromMember::Messages(..) | FromMember::Receiving(_) => {}
         }
         Ok(())
     }
@@ -358,6 +369,10 @@ impl LeaderTasks {
         if now >= self.next_tick {
             engine.tick(now);
             self.next_tick = now + TICK_MS;
+        }
+        let level = engine.engine().level();
+        if self.level.replace(level).is_some_and(|before| before < level) {
+            tracing::info!(level, "all members are upgraded: the cluster writes records of a higher level");
         }
         self.amend(engine);
         let packets = engine.take_packets();

@@ -9,10 +9,11 @@ use crate::cluster::lead::FromMember;
 use crate::link_files::LinkFiles;
 use crate::tls::Certificates;
 use crate::websocket::Upgraded;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use postroad_cluster::{MemberId, Packet};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::IoSlice;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -25,6 +26,8 @@ use tokio::time::Instant;
 pub(crate) const PACKETS: &str = "/cluster/packets";
 /// Packets that wait for a connection at most; others are dropped.
 const WAITING: usize = 1_024;
+/// Packets in one write at most.
+const TOGETHER: usize = 64;
 /// Bytes of a packet at most.
 const LONGEST: u32 = 1 << 30;
 /// How long a member that can't be reached is left alone.
@@ -218,7 +221,7 @@ struct Switch {
 /// The way to one member.
 struct Line {
     address: String,
-    packets: mpsc::Sender<Bytes>,
+    packets: mpsc::Sender<Vec<Bytes>>,
     task: JoinHandle<()>,
 }
 
@@ -236,10 +239,10 @@ impl Switch {
             match order {
                 Order::Members(addresses) => self.members = addresses,
                 Order::Packets(packets) => {
-                    for Packet { to, bytes } in packets {
+                    for Packet { to, parts } in packets {
                         if let Some(line) = self.lines.get(&to) {
                             // One that is lost is written again.
-                            let _ = line.packets.try_send(bytes);
+                            let _ = line.packets.try_send(parts);
                         }
                     }
                 }
@@ -282,7 +285,7 @@ impl Switch {
 }
 
 /// Brings packets to a member, over one connection after the other.
-async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<Bytes>, own: Arc<Own>) {
+async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<Vec<Bytes>>, own: Arc<Own>) {
     let mut told = Vec::new();
     loop {
         let headers = [
@@ -317,7 +320,7 @@ async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<By
 
 async fn carry_over(
     stream: impl AsyncRead + AsyncWrite,
-    packets: &mut mpsc::Receiver<Bytes>,
+    packets: &mut mpsc::Receiver<Vec<Bytes>>,
 ) -> std::io::Result<()> {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let listen = async {
@@ -327,20 +330,47 @@ async fn carry_over(
         }
     };
     let send = async {
-        while let Some(packet) =
-            tokio::time::timeout(IDLE, packets.recv()).await.unwrap_or(Some(Bytes::new()))
-        {
-            let length = u32::try_from(packet.len()).ok().filter(|length| *length <= LONGEST);
-            let head = length.ok_or_else(|| std::io::Error::other("a packet is too long"))?.to_le_bytes();
-            writer.write_all_buf(&mut Buf::chain(&head[..], packet)).await?;
-            writer.flush().await?;
+        let mut due = Vec::new();
+        loop {
+            match tokio::time::timeout(IDLE, packets.recv_many(&mut due, TOGETHER)).await {
+                Ok(0) => return Ok(()),
+                Ok(_) => {}
+                Err(_) => due.push(Vec::new()),
+            }
+            write_packets(&mut writer, &due).await?;
+            due.clear();
         }
-        Ok(())
     };
     tokio::select! {
         ended = listen => ended,
         ended = send => ended,
     }
+}
+
+/// Writes packets, each behind its length, without copying them.
+async fn write_packets(
+    writer: &mut (impl AsyncWrite + Unpin),
+    packets: &[Vec<Bytes>],
+) -> std::io::Result<()> {
+    let head = |parts: &Vec<Bytes>| {
+        let length = u32::try_from(parts.iter().map(Bytes::len).sum::<usize>()).ok();
+        length.filter(|length| *length <= LONGEST).map(u32::to_le_bytes)
+    };
+    let heads: Option<Vec<_>> = packets.iter().map(head).collect();
+    let heads = heads.ok_or_else(|| std::io::Error::other("a packet is too long"))?;
+    let mut slices = Vec::new();
+    for (head, parts) in heads.iter().zip(packets) {
+        slices.push(IoSlice::new(head));
+        slices.extend(parts.iter().map(|part| IoSlice::new(part)));
+    }
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        match writer.write_vectored(rest).await? {
+            0 => return Err(std::io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut rest, written),
+        }
+    }
+    writer.flush().await
 }
 
 /// Waits for a read that must bring something within a time.
@@ -357,17 +387,22 @@ async fn receive(from: MemberId, connection: Upgraded, owner: &Owner) -> std::io
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = BufReader::new(AsyncReadExt::chain(std::io::Cursor::new(connection.read), reader));
     let mut told = Instant::now();
+    // Between two roles nobody takes a packet, and it is sent again.
+    let pass_on = |message| drop(owner.borrow().as_ref().map(|owner| owner.send(message)));
     loop {
         let length = tokio::time::timeout(GONE, reader.read_u32_le()).await??;
         if length > LONGEST {
             return Err(std::io::Error::other("a packet is too long"));
         }
         let mut packet = BytesMut::with_capacity(length.min(2 << 20) as usize);
-        let mut rest = (&mut reader).take(length.into());
+        let (mut rest, began) = ((&mut reader).take(length.into()), Instant::now());
         loop {
             // A large packet may take long, as long as it moves.
             if told.elapsed() >= WORD {
                 told = Instant::now();
+                if began.elapsed() >= WORD {
+                    pass_on(FromMember::Receiving(from));
+                }
                 writer.write_all(&[0]).await?;
                 writer.flush().await?;
             }
@@ -376,9 +411,8 @@ async fn receive(from: MemberId, connection: Upgraded, owner: &Owner) -> std::io
             }
             moves(GONE, rest.read_buf(&mut packet)).await?;
         }
-        if let Some(owner) = owner.borrow().as_ref().filter(|_| length > 0) {
-            // Between two roles nobody takes it, and it is sent again.
-            let _ = owner.send(FromMember::Packet { from, bytes: packet.freeze() });
+        if length > 0 {
+            pass_on(FromMember::Packet { from, bytes: packet.freeze() });
         }
     }
 }

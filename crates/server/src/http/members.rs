@@ -14,7 +14,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use postroad_cluster::Unchanged;
+use postroad_cluster::{TooOld, Unchanged};
 use postroad_config::{Protocol, member_url};
 use postroad_journal::Reader;
 use postroad_model::refusal::Code;
@@ -157,14 +157,18 @@ pub(super) async fn join(
             own.address = found_at;
         }
         own.check(&info).map_err(|mismatch| conflict(&mismatch))?;
+        TooOld::check(info.level, own.level).map_err(|old| conflict(&old))?;
         // A broker that stops founds nothing.
         let _ = found.send(own.address);
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
     gate.transport.info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
-    let member = gate.ask(|answer| FromMember::Admit(info.address, answer)).await?;
-    // Each of these reasons may pass.
-    let member = member.map_err(|refusal| ApiError::unavailable(refusal.to_string()))?;
+    let member = gate.ask(|answer| FromMember::Admit(info.address, info.level, answer)).await?;
+    let member = member.map_err(|refusal| match refusal {
+        Unchanged::TooOld(old) => conflict(&old),
+        // Each of the other reasons may pass.
+        _ => ApiError::unavailable(refusal.to_string()),
+    })?;
     Ok(Json(Joined { member, secret: gate.transport.common().secrets.shown() }))
 }
 

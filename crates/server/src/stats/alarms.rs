@@ -7,12 +7,13 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 15] = [
+pub(crate) const CODES: [&str; 16] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
     "MEMBER_SILENT",
     "MEMBER_DAMAGED",
+    "MEMBER_DIFFERS",
     "MEMBER_EXPECTED",
     "MEMBER_FILE_DIFFERS",
     "BROKER_SILENT",
@@ -50,7 +51,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     let now = table.at();
     alarms.extend(of_certificates(&table.certificates, now));
     alarms.extend(table.members.iter().filter_map(|member| silent(member, now)));
-    alarms.extend(table.members.iter().flat_map(|member| of_leader(member, now)));
+    alarms.extend(table.members.iter().flat_map(|member| of_member(member, now)));
     alarms.extend(table.called_as_member.and_then(|call| expected(call, now)));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(warned));
@@ -123,7 +124,7 @@ fn silent(view: &crate::cluster::MemberView, now: WallMs) -> Option<Alarm> {
     })
 }
 
-fn of_leader(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<Item = Alarm> {
+fn of_member(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<Item = Alarm> {
     let member = view.member;
     let alarm = Alarm { noun: "member".into(), object: member.to_string(), since: now, ..Alarm::default() };
     let damaged = view.concerns.damage.as_ref().map(|damage| Alarm {
@@ -133,6 +134,13 @@ fn of_leader(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         why: format!("Messages are read at other members. Let it join with an empty folder. {damage}."),
         ..alarm.clone()
     });
+    let miscounts = view.differs.then(|| Alarm {
+        code: "MEMBER_DIFFERS".into(),
+        severity: Severity::Bad,
+        what: format!("Member {member} counts other messages than the leader"),
+        why: "Its log names the store. Back up, report this fault, and let the member join with an empty folder.".to_owned(),
+        ..alarm.clone()
+    });
     let differs = view.concerns.file_differs.as_ref().filter(|all| !all.is_empty()).map(|all| Alarm {
         code: "MEMBER_FILE_DIFFERS".into(),
         severity: Severity::Warn,
@@ -140,7 +148,7 @@ fn of_leader(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         why: "The cluster's settings count. 'postroad config reload' replaces them by the file's.".to_owned(),
         ..alarm
     });
-    damaged.into_iter().chain(differs)
+    damaged.into_iter().chain(miscounts).chain(differs)
 }
 
 fn expected((peer, at): (std::net::IpAddr, WallMs), now: WallMs) -> Option<Alarm> {

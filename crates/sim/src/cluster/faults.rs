@@ -175,7 +175,7 @@ pub(super) fn phantom(leader: &Broker, sabotage: Sabotage) -> Option<Group> {
 }
 
 pub(super) fn answer_without_disk(phantom: &mut Group, from: MemberId, packet: &Packet) -> Vec<Packet> {
-    if phantom.receive(0, from, &packet.bytes).is_ok() {
+    if phantom.receive(0, from, &packet.bytes()).is_ok() {
         while let Some(work) = phantom.work() {
             phantom.written(work.number);
         }

@@ -96,7 +96,7 @@ impl Machine {
         self.disk = if random.one_in(4) { self.disk.kill() } else { self.disk.crash(random.bits()) };
     }
 
-    pub(super) fn receive(&mut self, now: u64, from: MemberId, bytes: &[u8]) -> Result<(), Fault> {
+    pub(super) fn receive(&mut self, now: u64, from: MemberId, bytes: &bytes::Bytes) -> Result<(), Fault> {
         let now = self.clock(now);
         match &mut self.role {
             Role::Follows(opened) => opened.follower.receive(now, from, bytes),

@@ -99,7 +99,7 @@ impl Cluster {
             let Some((end, vote)) = machine.group().map(|group| (group.end(), group.vote())) else {
                 continue;
             };
-            match machine.receive(now, from, &bytes) {
+            match machine.receive(now, from, &bytes.clone().into()) {
                 Ok(()) => {}
                 Err(Fault::Version(..)) if bytes.first() != Some(&postroad_cluster::PROTOCOL) => {}
                 Err(Fault::Behind) => {
@@ -129,6 +129,11 @@ impl Cluster {
             }
             Err(error) => return Err(Violation::new("records", error.to_string())),
         }
+        if let Role::Follows(opened) = &self.machines[at].role
+            && let Some(miscount) = opened.follower.engine().miscount()
+        {
+            return Err(Violation::new("same", format!("machine {at} counts otherwise: {miscount:?}")));
+        }
         Ok(())
     }
 
@@ -139,7 +144,7 @@ impl Cluster {
         {
             let answers = faults::answer_without_disk(phantom, from, packet).into_iter();
             let sent =
-                |answer: Packet| Sent { due: now, from: packet.to, to: at, bytes: answer.bytes.to_vec() };
+                |answer: Packet| Sent { due: now, from: packet.to, to: at, bytes: answer.parts.concat() };
             let is_cut = self.machines[at].until.cut.iter().all(|until| now < *until);
             self.packets.extend(answers.filter(|_| is_cut).map(sent));
         }
@@ -147,7 +152,7 @@ impl Cluster {
         if now < self.machines[at].until.cut[to] || (!self.calm && self.random.one_in(40)) {
             return;
         }
-        let mut bytes = packet.bytes.to_vec();
+        let mut bytes = packet.parts.concat();
         bytes[0] +=
             u8::from((now < self.machines[at].until.foreign) != (now < self.machines[to].until.foreign));
         let most = if !self.calm && self.random.one_in(50) { 3_000 } else { 10 };
@@ -179,7 +184,7 @@ impl Cluster {
             Role::Fetches(vote, _) if is_known => {
                 Role::Fetches(vote, engine.copy_state().map(|copy| (term, Box::new(copy))))
             }
-            waits => engine.admit(&address).map_or(waits, |member| {
+            waits => engine.admit(&address, postroad_durable::LEVEL).map_or(waits, |member| {
                 machine.member = member;
                 Role::Fetches(Vote::default(), None)
             }),

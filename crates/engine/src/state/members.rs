@@ -1,0 +1,79 @@
+//! Records for the other members of a cluster: which records may be written, and what each store holds.
+
+use crate::engine::Engine;
+use crate::state::State;
+use postroad_model::id::StoreKey;
+use postroad_record::Record;
+
+/// A store in which this member has another number of events than the leader had at the same place of the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Miscount {
+    /// The name of the store, or its number if this member does not have it.
+    pub store: String,
+    /// Events on this member's disk.
+    pub here: u64,
+    /// Events on the leader's disk.
+    pub leader: u64,
+}
+
+impl Engine {
+    /// The level of the data: see [`Record::level`].
+    #[must_use]
+    pub const fn level(&self) -> u8 {
+        self.state().level
+    }
+
+    /// Every program that reads this journal knows the records of this level, so they are written from now on. A level never falls.
+    pub fn raise_level(&mut self, level: u8) {
+        if level > self.level() {
+            self.storage().record(Record::Level { level }, true);
+            self.storage().work.end_step();
+        }
+    }
+
+    /// Tells members that follow how many events each store has, if they can read that. A step of its own.
+    pub fn tell_counts(&mut self) {
+        let counts = Record::Counted { stores: self.state().counts() };
+        if counts.level() <= self.level() {
+            self.storage().record(counts, true);
+            self.storage().work.end_step();
+        }
+    }
+
+    /// The first difference from a leader's counts. Only a fault of the program can cause one.
+    #[must_use]
+    pub const fn miscount(&self) -> Option<&Miscount> {
+        self.state().miscount.as_ref()
+    }
+}
+
+impl State {
+    /// The stores that have events on disk, ascending, and how many.
+    fn counts(&self) -> Vec<(StoreKey, u64)> {
+        let durable = self.all_stores().filter(|store| !store.in_memory);
+        let mut counts: Vec<_> = durable.map(|store| (store.key, store.log.len_on_disk())).collect();
+        counts.retain(|(_, count)| *count > 0);
+        counts.sort_unstable();
+        counts
+    }
+
+    /// Compares the counts that were read back with the own ones.
+    pub(crate) fn apply_counted(&mut self, leaders: &[(StoreKey, u64)]) {
+        let own = self.counts();
+        let count = |counts: &[(StoreKey, u64)], key| {
+            counts.binary_search_by_key(&key, |(key, _)| *key).map_or(0, |at| counts[at].1)
+        };
+        let differs = |key: &StoreKey| count(&own, *key) != count(leaders, *key);
+        let first = own.iter().chain(leaders).map(|(key, _)| *key).find(differs);
+        let Some(key) = first.filter(|_| self.miscount.is_none()) else { return };
+        let store = self.store(key).map_or_else(|| key.0.to_string(), |store| store.name.to_string());
+        let (here, leader) = (count(&own, key), count(leaders, key));
+        tracing::error!(
+            store,
+            here,
+            leader,
+            "this member counts other events than the leader. This is a fault of Postroad: please report it, and keep a copy of the folder"
+        );
+        self.miscount = Some(Miscount { store, here, leader });
+    }
+}
