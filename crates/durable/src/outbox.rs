@@ -229,6 +229,10 @@ impl<R> Outbox<R> {
                         conn.ready.append(&mut held.effects);
                     }
                 }
+                if conn.held.is_empty() {
+                    // The connection may be silent from now on.
+                    conn.held = VecDeque::new();
+                }
             }
         }
     }

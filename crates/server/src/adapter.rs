@@ -45,18 +45,20 @@ impl Adapters {
             Protocol::Stomp => {
                 Adapter::Stomp(Box::new(stomp::Adapter::new(conn, Arc::clone(&self.stomp), peer, now_ms)))
             }
-            Protocol::Amqp | Protocol::Http => {
-                Adapter::Amqp(postroad_adapter_amqp::Adapter::new(conn, Arc::clone(&self.amqp), peer, now_ms))
-            }
+            Protocol::Amqp | Protocol::Http => Adapter::Amqp(Box::new(postroad_adapter_amqp::Adapter::new(
+                conn,
+                Arc::clone(&self.amqp),
+                peer,
+                now_ms,
+            ))),
         }
     }
 }
 
 /// The adapter of one connection, whatever it speaks.
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant)] // most connections speak AMQP, and need no further step to their adapter
 pub(crate) enum Adapter {
-    Amqp(postroad_adapter_amqp::Adapter),
+    Amqp(Box<postroad_adapter_amqp::Adapter>),
     Mqtt(Box<mqtt::Adapter>),
     Stomp(Box<stomp::Adapter>),
 }

@@ -17,9 +17,9 @@ use postroad_wire::Output;
 use std::future::{pending, poll_fn};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Sleep;
 
@@ -118,44 +118,17 @@ pub(crate) async fn serve(
     arrival: Option<Arrival>,
     shared: Shared,
 ) -> Option<String> {
-    let (effects, inbox) = mailbox();
-    if shared.engine.send(Input::Register { conn, effects }).is_err() {
-        return adapter.unanswered();
-    }
-    let engine = shared.engine.clone();
-    let mut connection = Connection {
-        stream,
-        adapter,
-        shared,
-        inbox,
-        timer: None,
-        input: BytesMut::new(),
-        output: Output::new(),
-        blocked: None,
-        commands: Vec::new(),
-        arrival,
-        login: None,
-        user: None,
-    };
-    match connection.run().await {
-        Ok(()) => connection.adapter.note_end("the neighbour closed the connection"),
-        Err(error) => {
-            tracing::debug!(conn = conn.0, %error, "connection lost");
-            connection.adapter.note_end(&format!("the connection was lost: {error}"));
-        }
-    }
-    connection.stream.say_goodbye();
-    connection.adapter.lost(&mut connection.commands);
-    connection.send_commands();
-    // The engine loop forgets the connection and returns what it held; should it be gone, there is nothing to return to.
-    let _ = engine.send(Input::Unregister { conn });
+    let mut connection = Connection::new(stream, adapter, conn, arrival, Arc::new(shared));
+    connection.serve().await;
     connection.adapter.unanswered()
 }
 
-struct Connection<S> {
+/// A connection. Each sleeping device has one, so parts that are large or rare lie in boxes.
+pub(crate) struct Connection<S> {
     stream: S,
     adapter: Adapter,
-    shared: Shared,
+    conn: ConnId,
+    shared: Arc<Shared>,
     inbox: Inbox,
     /// The timer and its time. Each read moves the deadline away, so the timer follows only when it has fired.
     timer: Option<(u64, Pin<Box<Sleep>>)>,
@@ -165,11 +138,11 @@ struct Connection<S> {
     blocked: Option<u64>,
     commands: Vec<Command>,
     /// Until the client has logged in and opened.
-    arrival: Option<Arrival>,
+    arrival: Option<Box<Arrival>>,
     /// The login that is being looked at. Nothing is read meanwhile.
     login: Option<PendingLogin>,
-    /// The user who has logged in, and the list of users, because he may be removed from it.
-    user: Option<(Caller, watch::Receiver<Users>)>,
+    /// Ends when the user who has logged in is removed.
+    removal: Option<Pin<Box<dyn Future<Output = Caller>>>>,
 }
 
 type PendingLogin = Pin<Box<dyn Future<Output = Result<Caller, LoginError>>>>;
@@ -181,8 +154,8 @@ enum Woken {
     Effects(Option<Vec<Effect>>),
     Deadline,
     Impatience,
-    Login(Result<Caller, LoginError>),
-    Users,
+    Login(Box<Result<Caller, LoginError>>),
+    Removed(Box<Caller>),
     GiveWay,
     Stop,
 }
@@ -203,38 +176,15 @@ fn poll_stream(
     Poll::Pending
 }
 
-/// Waits for what concerns the client as such: its login is over, there are other users, its place is needed.
-async fn news_of_client(
-    login: &mut Option<PendingLogin>,
-    user: &mut Option<(Caller, watch::Receiver<Users>)>,
-    arrival: &mut Option<Arrival>,
-) -> Woken {
-    let login = async {
-        match login {
-            Some(login) => Woken::Login(login.await),
-            None => pending().await,
+/// Ends when a user is removed, or may not link any more.
+async fn removal(caller: Caller, mut users: watch::Receiver<Users>) -> Caller {
+    // Its other end is among what every connection has, so this never fails.
+    while users.changed().await.is_ok() {
+        if !users.borrow_and_update().has(&caller) {
+            return caller;
         }
-    };
-    let user = async {
-        match user {
-            // Its other end is among what every connection has, so this never fails.
-            Some((_, users)) => users.changed().await.map_or(Woken::Users, |()| Woken::Users),
-            None => pending().await,
-        }
-    };
-    let place = async {
-        match arrival {
-            Some(arrival) => arrival.give_way.told().await,
-            None => pending().await,
-        }
-        Woken::GiveWay
-    };
-    tokio::select! {
-        biased;
-        woken = login => woken,
-        woken = user => woken,
-        woken = place => woken,
     }
+    pending().await
 }
 
 /// Result of one read.
@@ -248,7 +198,53 @@ enum Read {
 }
 
 impl<S: Stream> Connection<S> {
+    /// A connection that the engine loop knows from now on. It must be served.
+    pub(crate) fn new(
+        stream: S,
+        adapter: Adapter,
+        conn: ConnId,
+        arrival: Option<Arrival>,
+        shared: Arc<Shared>,
+    ) -> Self {
+        let (effects, inbox) = mailbox();
+        // An engine loop that is gone ends the connection by dropping its effects' sender.
+        let _ = shared.engine.send(Input::Register { conn, effects });
+        Self {
+            stream,
+            adapter,
+            conn,
+            shared,
+            inbox,
+            timer: None,
+            input: BytesMut::new(),
+            output: Output::new(),
+            blocked: None,
+            commands: Vec::new(),
+            arrival: arrival.map(Box::new),
+            login: None,
+            removal: None,
+        }
+    }
+
+    /// Serves it until it ends.
+    pub(crate) async fn serve(&mut self) {
+        match self.run().await {
+            Ok(()) => self.adapter.note_end("the neighbour closed the connection"),
+            Err(error) => {
+                tracing::debug!(conn = self.conn.0, %error, "connection lost");
+                self.adapter.note_end(&format!("the connection was lost: {error}"));
+            }
+        }
+        self.stream.say_goodbye();
+        self.adapter.lost(&mut self.commands);
+        self.send_commands();
+        // The engine loop forgets the connection and returns what it held; should it be gone, there is nothing to return to.
+        let _ = self.shared.engine.send(Input::Unregister { conn: self.conn });
+    }
+
     async fn run(&mut self) -> io::Result<()> {
+        let mut stop = self.shared.stop.clone();
+        let mut stop = pin!(stop.wait_for(|stop| *stop));
         let mut stopping = false;
         let mut is_busy = false;
         loop {
@@ -261,11 +257,15 @@ impl<S: Stream> Connection<S> {
             if self.output.is_empty() && !self.stream.has_unsent() && self.adapter.is_closed() {
                 return Ok(());
             }
-            match self.wait(stopping).await {
+            let woken = poll_fn(|context| match stopping || stop.as_mut().poll(context).is_pending() {
+                true => self.poll_woken(context),
+                false => Poll::Ready(Woken::Stop),
+            });
+            match woken.await {
                 Woken::Readable(ready) => {
                     ready?;
                     if is_busy {
-                        turn = self.shared.turns.take().await;
+                        turn = Box::pin(self.shared.turns.take()).await;
                     }
                     match self.read()? {
                         Read::End => return Ok(()),
@@ -293,8 +293,8 @@ impl<S: Stream> Connection<S> {
                     self.adapter.report_unread(self.output.len());
                     return Ok(());
                 }
-                Woken::Login(result) => self.logged_in(result),
-                Woken::Users => self.leave_if_removed(),
+                Woken::Login(result) => self.logged_in(*result),
+                Woken::Removed(caller) => self.leave_as_removed(&caller),
                 Woken::GiveWay => return Ok(()),
                 Woken::Stop => {
                     stopping = true;
@@ -312,33 +312,39 @@ impl<S: Stream> Connection<S> {
         }
     }
 
-    async fn wait(&mut self, stopping: bool) -> Woken {
+    /// The next event. The stream comes last, because only it can be ready again and again without a turn of the engine.
+    fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<Woken> {
+        if let Some(Poll::Ready(result)) = self.login.as_mut().map(|login| login.as_mut().poll(context)) {
+            return Poll::Ready(Woken::Login(Box::new(result)));
+        }
+        if let Some(Poll::Ready(caller)) = self.removal.as_mut().map(|user| user.as_mut().poll(context)) {
+            return Poll::Ready(Woken::Removed(Box::new(caller)));
+        }
+        if self.arrival.as_mut().is_some_and(|arrival| arrival.give_way.poll_told(context).is_ready()) {
+            return Poll::Ready(Woken::GiveWay);
+        }
+        if let Poll::Ready(effects) = self.inbox.poll_recv(context) {
+            return Poll::Ready(Woken::Effects(effects));
+        }
+        if let Poll::Ready(woken) = self.poll_timer(context) {
+            return Poll::Ready(woken);
+        }
+        let (reads, writes) = (self.reads(), !self.output.is_empty() || self.stream.has_unsent());
+        poll_stream(&mut self.stream, reads, writes, context)
+    }
+
+    fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Woken> {
         let impatient = self.blocked.map(|since| since.saturating_add(self.patience()));
         let deadline = [self.adapter.next_deadline(), impatient].into_iter().flatten().min();
-        let (clock, reads) = (self.shared.clock, self.reads());
-        let writes = !self.output.is_empty() || self.stream.has_unsent();
-        let (stream, timer) = (&mut self.stream, &mut self.timer);
-        let timer = async {
-            let Some(deadline) = deadline else { return pending().await };
-            timer.take_if(|(at, _)| *at > deadline);
-            loop {
-                let set = || (deadline, Box::pin(tokio::time::sleep_until(clock.instant(deadline))));
-                timer.get_or_insert_with(set).1.as_mut().await;
-                if timer.take().is_some_and(|(at, _)| at == deadline) {
-                    return;
-                }
+        let (Some(deadline), clock) = (deadline, self.shared.clock) else { return Poll::Pending };
+        self.timer.take_if(|(at, _)| *at > deadline);
+        loop {
+            let set = || (deadline, Box::pin(tokio::time::sleep_until(clock.instant(deadline))));
+            ready!(self.timer.get_or_insert_with(set).1.as_mut().poll(context));
+            if self.timer.take().is_some_and(|(at, _)| at == deadline) {
+                let is_impatient = impatient.is_some_and(|at| at <= clock.mono());
+                return Poll::Ready(if is_impatient { Woken::Impatience } else { Woken::Deadline });
             }
-        };
-        let client = news_of_client(&mut self.login, &mut self.user, &mut self.arrival);
-        tokio::select! {
-            effects = self.inbox.recv() => Woken::Effects(effects),
-            woken = poll_fn(|context| poll_stream(stream, reads, writes, context)) => woken,
-            () = timer => match impatient {
-                Some(at) if at <= clock.mono() => Woken::Impatience,
-                _ => Woken::Deadline,
-            },
-            woken = client => woken,
-            _ = self.shared.stop.wait_for(|stop| *stop), if !stopping => Woken::Stop,
         }
     }
 
@@ -404,6 +410,7 @@ impl<S: Stream> Connection<S> {
         } else {
             self.blocked = None;
         }
+        self.output.shrink();
         Ok(())
     }
 
@@ -432,7 +439,9 @@ impl<S: Stream> Connection<S> {
         let login = match result {
             Ok(caller) => {
                 let login = Login::Accepted { brokers: Arc::clone(&caller.brokers) };
-                self.user = self.shared.logins.watch().map(|users| (caller, users));
+                if let Some(users) = self.shared.logins.watch() {
+                    self.removal = Some(Box::pin(removal(caller, users)));
+                }
                 login
             }
             Err(LoginError::Refused) => Login::Refused,
@@ -444,16 +453,12 @@ impl<S: Stream> Connection<S> {
     }
 
     /// Closes the connection of a user who was removed, or may not link any more.
-    fn leave_if_removed(&mut self) {
-        let Some((caller, users)) = &mut self.user else { return };
-        if users.borrow_and_update().has(caller) {
-            return;
-        }
+    fn leave_as_removed(&mut self, caller: &Caller) {
         let Caller { user, via, .. } = caller;
         tracing::info!(%user, peer = %via.peer, "a user who was removed, or may no longer connect as a broker, is disconnected");
         let text = format!("the user '{user}' was removed, or may no longer connect as a broker");
         self.adapter.shut_down(Farewell::Removed(&text), &mut self.commands);
-        self.user = None;
+        self.removal = None;
     }
 
     fn send_commands(&mut self) {

@@ -93,7 +93,7 @@ async fn serve(
     let Dial { call, settings, hello } = dial.clone();
     let outgoing = Outgoing { call, hello, settings, host, login };
     let config = Arc::clone(&shared.adapters.amqp);
-    let adapter = Adapter::Amqp(Caller::call(conn, config, outgoing, address, shared.clock.mono()));
+    let adapter = Adapter::Amqp(Box::new(Caller::call(conn, config, outgoing, address, shared.clock.mono())));
     let unanswered = connection::serve(stream, adapter, conn, None, shared.clone()).await;
     connections.leave(conn);
     unanswered

@@ -1,9 +1,9 @@
 //! Listeners: sockets that are bound before anything else is promised, and the loops that accept from them.
 
 use crate::adapter::Adapter;
-use crate::connection::{self, Arrival, Shared};
+use crate::connection::{Arrival, Connection, Shared};
 use crate::newcomers::Newcomers;
-use crate::tls;
+use crate::tls::{self, Tls};
 use postroad_config::Protocol;
 use postroad_durable::ConnIds;
 use postroad_engine::ConnId;
@@ -106,13 +106,14 @@ pub(crate) async fn accept(
     listener: TcpListener,
     (protocol, tls): (Protocol, bool),
     connections: Arc<Connections>,
-    mut shared: Shared,
+    shared: Shared,
 ) {
+    let (mut stop, shared) = (shared.stop.clone(), Arc::new(shared));
     let mut failing = false;
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            _ = shared.stop.wait_for(|stop| *stop) => return,
+            _ = stop.wait_for(|stop| *stop) => return,
         };
         let (stream, peer) = match accepted {
             Ok(accepted) => {
@@ -132,40 +133,45 @@ pub(crate) async fn accept(
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%peer, %error, "TCP_NODELAY can't be set");
         }
-        let (shared, connections) = (shared.clone(), Arc::clone(&connections));
-        tokio::task::spawn_local(async move {
-            // The time for the login runs from here, and a handshake takes part of it.
-            let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-            shared.offer_members(&mut adapter, tls);
-            if tls {
-                // In a box of its own: connections without TLS take no memory for it.
-                Box::pin(serve_encrypted(stream, adapter, conn, arrival, shared)).await;
-            } else {
-                connection::serve(stream, adapter, conn, Some(arrival), shared).await;
-            }
-            connections.leave(conn);
-        });
+        // The time for the login runs from here, and a handshake takes part of it.
+        let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
+        shared.offer_members(&mut adapter, tls);
+        let (shared, connections) = (Arc::clone(&shared), Arc::clone(&connections));
+        // Two kinds of task: connections without TLS take no memory for it.
+        if tls {
+            tokio::task::spawn_local(async move {
+                if let Some(mut connection) =
+                    Box::pin(shake_hands(stream, adapter, conn, arrival, shared)).await
+                {
+                    connection.serve().await;
+                }
+                connections.leave(conn);
+            });
+        } else {
+            let mut connection = Connection::new(stream, adapter, conn, Some(arrival), shared);
+            tokio::task::spawn_local(async move {
+                connection.serve().await;
+                connections.leave(conn);
+            });
+        }
     }
 }
 
-/// Serves a connection after its handshake, if there is one. Until then it is a newcomer as all others.
-async fn serve_encrypted(
+/// The connection of a client whose handshake succeeds. Until then it is a newcomer as all others.
+async fn shake_hands(
     stream: TcpStream,
     mut adapter: Adapter,
     conn: ConnId,
     mut arrival: Arrival,
-    mut shared: Shared,
-) {
+    shared: Arc<Shared>,
+) -> Option<Box<Connection<Tls>>> {
+    let mut stop = shared.stop.clone();
     let accepted = tokio::select! {
         accepted = shared.certificates.accept(stream) => accepted,
-        () = arrival.give_way.told() => return,
-        _ = shared.stop.wait_for(|stop| *stop) => return,
+        () = arrival.give_way.told() => return None,
+        _ = stop.wait_for(|stop| *stop) => return None,
     };
-    match accepted {
-        Ok(stream) => {
-            arrival.certify(tls::certified(&stream), &mut adapter, &shared.logins);
-            connection::serve(*stream, adapter, conn, Some(arrival), shared).await;
-        }
-        Err(error) => tls::report(arrival.peer, &error),
-    }
+    let stream = accepted.inspect_err(|error| tls::report(arrival.peer, error)).ok()?;
+    arrival.certify(tls::certified(&stream), &mut adapter, &shared.logins);
+    Some(Box::new(Connection::new(*stream, adapter, conn, Some(arrival), shared)))
 }

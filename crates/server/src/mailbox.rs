@@ -1,9 +1,8 @@
 //! The way of effects from the engine loop to one connection. A channel of the runtime takes 1.4 KiB, also for a device that sleeps.
 
 use postroad_engine::Effect;
-use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
 #[derive(Debug, Default)]
 struct Mailbox {
@@ -62,17 +61,15 @@ impl Drop for EffectSender {
 
 impl Inbox {
     /// All effects that wait, as soon as there are some; `None` when no more can come.
-    pub(crate) fn recv(&self) -> impl Future<Output = Option<Vec<Effect>>> {
-        poll_fn(|context| {
-            let mut mailbox = lock(&self.0);
-            if !mailbox.effects.is_empty() {
-                return Poll::Ready(Some(std::mem::take(&mut mailbox.effects)));
-            }
-            if mailbox.is_closed {
-                return Poll::Ready(None);
-            }
-            mailbox.reader = Some(context.waker().clone());
-            Poll::Pending
-        })
+    pub(crate) fn poll_recv(&self, context: &Context<'_>) -> Poll<Option<Vec<Effect>>> {
+        let mut mailbox = lock(&self.0);
+        if !mailbox.effects.is_empty() {
+            return Poll::Ready(Some(std::mem::take(&mut mailbox.effects)));
+        }
+        if mailbox.is_closed {
+            return Poll::Ready(None);
+        }
+        mailbox.reader = Some(context.waker().clone());
+        Poll::Pending
     }
 }

@@ -3,8 +3,11 @@
 //! somebody else's address, and a client that logs in at once always gets through.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -50,13 +53,18 @@ pub(crate) struct GiveWay(Option<oneshot::Receiver<()>>);
 impl GiveWay {
     /// Ends when the connection is to be closed; never if it is known by then.
     pub(crate) async fn told(&mut self) {
-        let Some(told) = &mut self.0 else { return std::future::pending().await };
-        if told.await.is_err() {
-            // The broker knows this connection, and never asks it to leave. A connection asks again for as long as it
-            // lives.
-            self.0 = None;
-            std::future::pending::<()>().await;
+        poll_fn(|context| self.poll_told(context)).await;
+    }
+
+    /// The same, to be polled.
+    pub(crate) fn poll_told(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Some(told) = &mut self.0 else { return Poll::Pending };
+        if ready!(Pin::new(told).poll(context)).is_ok() {
+            return Poll::Ready(());
         }
+        // The broker knows this connection, and never asks it to leave. A connection asks again for as long as it lives.
+        self.0 = None;
+        Poll::Pending
     }
 }
 

@@ -4,6 +4,9 @@ use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
+/// Chunks that the shortest list has room for.
+const FEW: usize = 4;
+
 /// What is to be written to the peer: a list of byte chunks for a vectored write.
 ///
 /// One `Output` serves a connection for life: fill it with what is ready, write from it (it is a
@@ -36,6 +39,13 @@ impl Output {
     /// The chunks that wait to be written, in order; none is empty.
     pub fn chunks(&self) -> impl Iterator<Item = &Bytes> {
         self.chunks.iter()
+    }
+
+    /// Frees a short list of chunks that is empty, so that a silent connection has none. A busy one keeps its longer list.
+    pub fn shrink(&mut self) {
+        if self.chunks.is_empty() && self.chunks.capacity() <= FEW {
+            self.chunks = VecDeque::new();
+        }
     }
 
     /// Adds bytes to the end.
