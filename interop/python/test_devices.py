@@ -108,6 +108,30 @@ def test_all_devices_are_back_after_a_kill(make_broker):
     proves("MQTT-15")
 
 
+def test_a_silent_device_takes_little_memory(broker):
+    def resident():
+        with open(f"/proc/{broker.process.pid}/status") as status:
+            return next(int(line.split()[1]) for line in status if line.startswith("RssAnon"))
+
+    def arrive(stack, names):
+        for name in names:
+            line = stack.enter_context(socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=60))
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01" + bytes(7))
+            line.sendall(packet(0x10, text("MQTT") + b"\x04\0\x0e\x10" + text(name)) + packet(0x82, b"\0\1" + text(f"in/{name}") + b"\1"))
+            yield line
+
+    _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    with contextlib.ExitStack() as stack:
+        for first in range(0, 3000, 50):
+            # The first thousand also pay for the broker's buffers.
+            if first == 1000:
+                before = resident()
+            for line in list(arrive(stack, (f"d{number}" for number in range(first, first + 50)))):
+                assert read(line, 9) == b"\x20\2\0\0\x90\3\0\1\1"
+        assert (resident() - before) / 2000 < 7, "KiB for each"
+
+
 def test_a_device_has_its_own_topics_and_its_own_session(make_broker):
     broker = make_broker(FLEET)
     broker.api.login = ("root", "r")

@@ -10,9 +10,10 @@ use postroad_engine::{
     CloseMode, Command, ConsumerKey, Delivery, FilterOptions, Leftover, LinkNo, SessionAsk,
 };
 use postroad_model::id::EventId;
+use postroad_model::small::SmallMap;
 use postroad_mqtt::{Ack, AckKind, Properties, Publish, QoS, Version, reason};
 use postroad_topics::FilterMap;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Packet ids of the session's queue go from 1 to this; those of other places are above.
 const SESSION_IDS: u64 = 32_767;
@@ -26,13 +27,13 @@ pub(crate) const SESSION: LinkNo = LinkNo(1);
 #[derive(Debug, Default)]
 pub(crate) struct Delivering {
     /// The places that it reads, by their links.
-    pub(crate) sources: BTreeMap<LinkNo, Source>,
+    pub(crate) sources: SmallMap<LinkNo, Source>,
     /// Its subscriptions to topics.
     pub(crate) filters: FilterMap<FilterOptions>,
     /// Messages without an answer, by their packet ids.
-    in_flight: BTreeMap<u16, Flight>,
+    in_flight: SmallMap<u16, Flight>,
     /// Packet ids that the client has to forget, and whether it was told to.
-    owed: BTreeMap<u16, bool>,
+    owed: SmallMap<u16, bool>,
     /// Messages that wait for a packet id.
     held: VecDeque<Box<Delivery>>,
     held_bytes: u64,
@@ -78,13 +79,14 @@ impl Delivering {
     }
 
     pub(crate) fn open(&mut self, link: LinkNo, consumer: ConsumerKey) {
-        self.sources.entry(link).or_default().open(consumer, self.window);
+        self.sources.get_or_default(link).open(consumer, self.window);
     }
 
     /// The client leaves in order: messages of queues and groups that it holds count as no failed attempts.
     pub(crate) fn close_shared(&mut self, commands: &mut Vec<Command>) {
         self.flush(commands);
-        for consumer in self.sources.split_off(&LinkNo(SESSION.0 + 1)).values().filter_map(Source::consumer) {
+        for consumer in self.sources.take_from(&LinkNo(SESSION.0 + 1)).filter_map(|source| source.consumer())
+        {
             commands.push(Command::CloseConsumer {
                 consumer,
                 mode: CloseMode::Detach,

@@ -12,6 +12,7 @@ use postroad_engine::{
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::EventId;
 use postroad_model::refusal::Refusal;
+use postroad_model::small::SmallMap;
 use postroad_mqtt::{DecodeError, Filter, Packet, QoS, Retain, SubAck, Subscribe, Unsubscribe, reason};
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ const UNASKED: u16 = 0;
 #[derive(Debug, Default)]
 pub(crate) struct Subscribing {
     /// The reason codes so far, by packet id; `None` where the engine has not answered.
-    answers: BTreeMap<u16, Vec<Option<u8>>>,
+    answers: SmallMap<u16, Vec<Option<u8>>>,
     /// The filter of each link, and the answer that waits for it.
     links: BTreeMap<LinkNo, (String, Option<(u16, usize)>)>,
     last_link: u32,
@@ -156,7 +157,7 @@ impl Adapter {
         };
         self.subscribing.last_link = self.subscribing.last_link.max(SESSION.0) + 1;
         let link = LinkNo(self.subscribing.last_link);
-        let source = self.delivering.sources.entry(link).or_default();
+        let source = self.delivering.sources.get_or_default(link);
         source.options = granted_elsewhere(options);
         source.queue = filter.starts_with(QUEUES).then(|| filter.clone());
         self.subscribing.links.insert(link, (filter, answer));

@@ -10,7 +10,7 @@ use crate::report::Reporter;
 use crate::session::SessionKeeper;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::store::Kind;
+use crate::store::{Kind, unused};
 use crate::transaction::Transactions;
 use crate::transaction::coordinator::Coordinator;
 use crate::work::{Now, Task, Work};
@@ -96,6 +96,8 @@ impl Engine {
             .bodies
             .evict(self.state().settings.cache.min(self.state().settings.memory / 2));
         self.cool_some_stores();
+        let State { stores, now, .. } = &mut self.broker.storage.state;
+        stores.rest_some(now.mono);
         std::mem::swap(&mut self.storage().work.out, out);
     }
 
@@ -143,11 +145,11 @@ impl Engine {
     /// Gives the hash tables another seed. Nothing that can be seen may change by it, which is what a simulator tries.
     pub fn rehash(&mut self, seed: u64) {
         self.storage().state.topics.filters.reseed(seed);
-        for store in self.broker.storage.state.stores.iter_mut() {
+        self.broker.storage.state.stores.change_awake(|store| {
             if let Kind::Channel(channel) = &mut store.kind {
                 channel.readers.filtered.reseed(seed);
             }
-        }
+        });
     }
 
     /// Says whether the disk has no room for more.
@@ -238,6 +240,7 @@ impl Engine {
             Task::Evict(store) => self.broker.evict(store),
             Task::Reap(store) => self.broker.reap(store),
             Task::Lapse(object) => self.broker.lapse(object),
+            Task::DeleteUnused => unused::delete_some(&mut self.broker),
             Task::LapseAll => self.broker.expire_after_start(),
             Task::Undelay(store) => self.storage().undelay(store),
             Task::Due(store) => self.broker.release_due(store),
@@ -304,7 +307,7 @@ impl Engine {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }
-        self.broker.clients.conns.insert(conn, Conn::new(client));
+        self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
         self.storage().work.emit(Step(0), Effect::Connected { conn });
     }
 
@@ -316,13 +319,14 @@ impl Engine {
         // The rest of it stays until the end: dead letters name the client.
         let (producers, consumers) = (take(&mut state.producers), take(&mut state.consumers));
         let temporaries = take(&mut state.temporaries);
-        for producer in producers {
+        for &producer in producers.iter() {
             let gone = self.broker.close_producer_quietly(producer);
             if let Some(store) = gone.and_then(|producer| producer.store()) {
+                self.storage().state.unused.note_use(store);
                 self.storage().reap_later(store);
             }
         }
-        for consumer in consumers {
+        for &consumer in consumers.iter() {
             let reader = self.broker.left_alone_by(consumer);
             self.broker.lose_consumer(consumer);
             self.storage().watch_indexes();

@@ -17,6 +17,7 @@
 //! `manage` carries out what operators ask.
 
 mod access;
+mod alike;
 mod broker;
 mod channel;
 mod client;

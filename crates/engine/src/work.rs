@@ -79,6 +79,8 @@ pub(crate) enum Task {
     Report,
     /// Apply rules to dead letters.
     ApplyRules,
+    /// Delete queues that first use made, and that nobody uses any more.
+    DeleteUnused,
     /// Publish wills and end sessions of MQTT clients that did not come back.
     Sessions,
 }
@@ -105,6 +107,7 @@ impl Task {
             | Self::BacklogCount(_)
             | Self::Lapse(_)
             | Self::LapseAll
+            | Self::DeleteUnused
             | Self::Request(_)
             | Self::Compact
             | Self::Spill

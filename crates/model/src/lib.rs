@@ -15,5 +15,6 @@ pub mod name;
 pub mod refusal;
 pub mod report;
 pub mod settings;
+pub mod small;
 pub mod suggest;
 pub mod transit;

@@ -22,8 +22,8 @@ pub struct StoredEvent {
     pub priority: u8,
     /// Whether the sender asked for it to be kept.
     pub durable: bool,
-    /// Facts that most events do not have.
-    pub extra: Option<Box<Extra>>,
+    /// Facts that most events do not have. The copies of an event in many subscriptions share them.
+    pub extra: Option<Arc<Extra>>,
 }
 
 impl StoredEvent {

@@ -5,6 +5,7 @@ use crate::columns::{put_column, put_number, take_column, take_number};
 use crate::{Extra, StoredEvent};
 use postroad_model::id::{BodyId, Origin};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// Events or bodies in one page at most.
 pub const PAGE: usize = 512;
@@ -158,7 +159,7 @@ pub fn take_events(bytes: &mut &[u8]) -> Result<Vec<PagedEvent>, PageError> {
     Ok(events)
 }
 
-fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Box<Extra>>>, PageError> {
+fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Arc<Extra>>>, PageError> {
     let wrong = PageError("extra facts");
     let numbers = take_column(bytes, count).ok_or(wrong)?;
     let kinds = take_number(bytes).ok_or(wrong)?;
@@ -172,15 +173,15 @@ fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Box<Extra>>
             None => None,
             Some(at) => Some(usize::try_from(at).ok().and_then(|at| known.get(at)).ok_or(wrong)?),
         };
-        extras.push(kind.cloned().map(Box::new));
+        extras.push(kind.cloned().map(Arc::new));
     }
     let origins = extras.iter().flatten().filter(|extra| extra.origin.is_some()).count();
     let origins = take_column(bytes, origins).ok_or(wrong)?;
-    let with_origin = extras.iter_mut().flatten().filter_map(|extra| extra.origin.as_mut());
+    let with_origin = extras.iter_mut().flatten().filter_map(|extra| Arc::make_mut(extra).origin.as_mut());
     for (origin, event) in with_origin.zip(origins) {
         origin.event = event;
     }
-    for id in extras.iter_mut().flatten().filter_map(|extra| extra.message_id.as_mut()) {
+    for id in extras.iter_mut().flatten().filter_map(|extra| Arc::make_mut(extra).message_id.as_mut()) {
         *id = take_postcard(bytes).ok_or(wrong)?;
     }
     Ok(extras)

@@ -347,7 +347,7 @@ impl Ledger {
             Record::HopsRaised { store, event, hops_left, .. } => {
                 let found = self.stores.get_mut(store).and_then(|s| s.events.get_mut(event));
                 if let Some(extra) = found.and_then(|e| e.stored.extra.as_mut()) {
-                    extra.hops_left = *hops_left;
+                    std::sync::Arc::make_mut(extra).hops_left = *hops_left;
                 }
             }
             other => self.apply_definition(other),

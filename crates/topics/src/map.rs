@@ -1,8 +1,6 @@
 //! The filters of one subscriber, each with a value. Most have a few, and some thousands.
 
 use crate::{Filters, matches};
-use std::collections::BTreeMap;
-use std::ops::Deref;
 
 /// The largest number of filters that are tried one by one.
 const FEW: usize = 8;
@@ -10,22 +8,54 @@ const FEW: usize = 8;
 /// A map from filters to values, in which topics can be looked up.
 #[derive(Debug)]
 pub struct FilterMap<V> {
-    all: BTreeMap<String, V>,
+    /// In the order of the filters. A tree would take room for eleven from the first one on.
+    all: Vec<(String, V)>,
     /// The same, once there were more than a few.
     index: Option<Box<Filters<V>>>,
 }
 
 impl<V> Default for FilterMap<V> {
     fn default() -> Self {
-        Self { all: BTreeMap::new(), index: None }
+        Self { all: Vec::new(), index: None }
     }
 }
 
-impl<V> Deref for FilterMap<V> {
-    type Target = BTreeMap<String, V>;
+impl<V> FilterMap<V> {
+    fn find(&self, filter: &str) -> Result<usize, usize> {
+        self.all.binary_search_by(|(known, _)| known.as_str().cmp(filter))
+    }
 
-    fn deref(&self) -> &Self::Target {
-        &self.all
+    /// The number of filters.
+    #[must_use]
+    pub const fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Whether there is no filter.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Whether a filter is there.
+    #[must_use]
+    pub fn contains_key(&self, filter: &str) -> bool {
+        self.find(filter).is_ok()
+    }
+
+    /// The filters in their order, with their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
+        self.all.iter().map(|(filter, value)| (filter, value))
+    }
+
+    /// The filters in their order.
+    pub fn keys(&self) -> impl Iterator<Item = &String> {
+        self.all.iter().map(|(filter, _)| filter)
+    }
+
+    /// The values, in the order of their filters.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.all.iter().map(|(_, value)| value)
     }
 }
 
@@ -42,13 +72,15 @@ impl<V: Ord + Copy> FilterMap<V> {
         if let Some(index) = &mut self.index {
             index.insert(&filter, value);
         }
-        self.all.insert(filter, value);
+        let (Ok(at) | Err(at)) = self.find(&filter);
+        self.all.reserve_exact(usize::from(self.all.is_empty()));
+        self.all.insert(at, (filter, value));
         before
     }
 
     /// Takes a filter out; its value.
     pub fn remove(&mut self, filter: &str) -> Option<V> {
-        let value = self.all.remove(filter)?;
+        let (_, value) = self.all.remove(self.find(filter).ok()?);
         self.index.take_if(|_| self.all.len() < FEW);
         if let Some(index) = &mut self.index {
             index.remove(filter, &value);
@@ -64,7 +96,7 @@ impl<V: Ord + Copy> FilterMap<V> {
         }
         let tried = self.all.iter().take(if self.index.is_some() { 0 } else { FEW });
         tried
-            .filter(move |(filter, _)| *filter == topic || matches(filter, topic))
+            .filter(move |(filter, _)| filter == topic || matches(filter, topic))
             .map(|(_, value)| *value)
             .chain(found)
     }

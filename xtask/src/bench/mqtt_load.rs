@@ -13,6 +13,8 @@ const PAYLOAD: [u8; 16] = [b'x'; 16];
 /// Clients that connect at the same time.
 const AT_ONCE: usize = 50;
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Time before the memory of silent clients is measured: a broker's statistics have seen them by then.
+const SILENCE: Duration = Duration::from_secs(5);
 
 const CONNECT: u8 = 0x10;
 const CONNACK: u8 = 0x20;
@@ -128,6 +130,9 @@ pub(crate) fn run(
     let Shape::Messages { qos, topics, each } = shape else {
         let before = used()?;
         let _clients = connect(port, "silent", many, Some((1, many)))?;
+        if matches!(shape, Shape::Silent) {
+            std::thread::sleep(SILENCE);
+        }
         return Ok((used()? - before) / f64::from(many));
     };
     let mut subscribers = connect(port, "subscriber", topics * each, Some((qos, topics)))?;

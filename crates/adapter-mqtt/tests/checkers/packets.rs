@@ -37,6 +37,54 @@ fn the_last_acknowledgement_counts() {
 }
 
 #[test]
+fn no_number_of_cuts_makes_a_dead_letter() {
+    let (mut world, mut hall) = subscriber(Properties::default(), &["a"]);
+    world.send(hall, &Packet::Publish(publish("a", "", QoS::AtLeastOnce)));
+    for cuts in 0..30 {
+        assert_eq!(world.messages(hall).len(), 1, "after {cuts} cuts");
+        world.cut(hall);
+        hall = world.connect(connect("hall"));
+    }
+}
+
+#[test]
+fn a_run_of_publications_reaches_many_sessions_once_through_a_crash_at_any_step() {
+    const STEPS: usize = 14;
+    for kept in 0..=STEPS {
+        let mut world = World::new(Bug::None);
+        let names: Vec<String> = (0..20).map(|number| format!("hall{number}")).collect();
+        for name in &names {
+            let hall = world.connect(connect(name));
+            world.send(hall, &subscribe("a/+", QoS::AtLeastOnce));
+        }
+        let press = world.connect(connect("press"));
+        assert!(!world.is_present(press));
+        world.auto_sync = false;
+        let topics = ["a/1", "a/1", "a/1", "a/2", "a/1", "a/1", "a/2", "a/2"];
+        for (id, topic) in (1..).zip(topics) {
+            world.send(
+                press,
+                &Packet::Publish(Publish { id, ..publish(topic, &id.to_string(), QoS::AtLeastOnce) }),
+            );
+        }
+        world.turn();
+        world.sync(kept);
+        let confirmed = world.received(press).len();
+        world.auto_sync = true;
+        world.crash();
+        for name in &names {
+            let hall = world.connect(connect(name));
+            let got: Vec<_> = world.messages(hall).into_iter().map(|message| message.payload).collect();
+            assert!(
+                got.len() >= confirmed && (1..).zip(&got).all(|(id, got)| *got == format!("{id}")),
+                "{got:?}"
+            );
+        }
+        assert!(kept < STEPS || confirmed == topics.len());
+    }
+}
+
+#[test]
 fn a_retained_message_ends_in_its_turn() {
     let (mut world, hall) = subscriber(Properties::default(), &[]);
     for payload in ["on", ""] {

@@ -74,6 +74,7 @@ pub(super) fn auto_create(mut table: Table<'_>, broker: &mut BrokerSettings) {
     let enabled = table.boolean("enabled").unwrap_or(false);
     let queues = patterns(&mut table, "match", '.', "*", ">");
     let channels = patterns(&mut table, "channels", '/', "+", "#");
+    set(&mut broker.delete_unused_after, table.duration("delete_after"));
     if enabled {
         let everything = queues.is_none() && channels.is_none();
         let all = |pattern: &str| if everything { vec![pattern.to_owned()] } else { Vec::new() };

@@ -472,7 +472,7 @@ impl Broker {
         }
         let mut lost = Vec::new();
         for conn in self.clients.conns.values() {
-            for key in &conn.consumers {
+            for key in conn.consumers.iter() {
                 let asked = self.clients.consumers.get(*key).and_then(|consumer| consumer.asked.as_ref());
                 let checked =
                     asked.map(|(right, on)| self.storage.state.check_right(&conn.client.user, *right, on));

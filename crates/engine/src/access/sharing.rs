@@ -68,7 +68,7 @@ impl Broker {
     fn inherit(&mut self, key: ObjectKey, conn: ConnId, has_lost: impl Fn(&State, &str, &str) -> bool) {
         let (state, heir) = (&self.storage.state, self.user_of(conn));
         let object = &state.objects[&key];
-        let mut settings = object.settings.clone();
+        let mut settings = (*object.settings).clone();
         let Some(topics) = settings.topics.as_mut().filter(|topics| topics.user != heir) else { return };
         if has_lost(state, &topics.user, &topics.filter) && state.may_have_all(heir, &topics.filter) {
             tracing::warn!(subscription = %object.name, from = %topics.user, to = heir, "a shared subscription goes by the rights of another user");

@@ -26,7 +26,7 @@ impl Storage {
         self.state.leave_tail(reader_key);
         self.state.object_names.remove(&before);
         let Some(object) = self.state.objects.get_mut(&key) else { return };
-        (object.name, object.settings) = (name, settings);
+        (object.name, object.settings) = (name, settings.into());
         (object.low, object.begin) = (low, object.begin.min(low));
         object.page_counts = PageCounts::new();
         if object.settings.selector.is_some() {

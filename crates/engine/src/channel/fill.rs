@@ -9,6 +9,7 @@ use crate::effect::Step;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::event_log::Entry;
 use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -114,8 +115,28 @@ impl Storage {
         self.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
     }
 
+    /// The same for a run of events, which the reader wants all.
+    pub(crate) fn fill_run(&mut self, key: ReaderKey, queue: StoreKey, run: &[Entry]) {
+        let (reader, Some(last)) = (&self.state.readers[key], run.last()) else { return };
+        // Invariant: only the reader of a named object has a queue.
+        let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
+        let (object, durable) = (object.key, object.settings.persistent && last.on_disk);
+        let first = reader.is_session().then(|| self.state.stores[queue].next_id);
+        for (at, entry) in (0..).zip(run) {
+            let id = first.map_or(entry.event.id, |first| first + at);
+            self.store_copy(queue, StoredEvent { id, ..entry.event.clone() }, entry.after, durable);
+        }
+        self.work.schedule(Task::Dispatch(queue));
+        self.record(Record::ObjectMoved { object, low: last.event.id + 1, done: Vec::new() }, durable);
+    }
+
     /// Stores a copy of an event in the queue of an object. It leaves the broker no sooner than the event itself, `after` a step.
     pub(crate) fn copy_into(&mut self, queue: StoreKey, event: StoredEvent, after: Step, durable: bool) {
+        self.store_copy(queue, event, after, durable);
+        self.work.schedule(Task::Dispatch(queue));
+    }
+
+    fn store_copy(&mut self, queue: StoreKey, event: StoredEvent, after: Step, durable: bool) {
         let store = &mut self.state.stores[queue];
         store.last_after = store.last_after.max(after);
         let leaves = store.leaves_at(&event);
@@ -124,7 +145,6 @@ impl Storage {
             self.watch_expiry(queue, leaves);
         }
         self.state.bodies.note_copy();
-        self.work.schedule(Task::Dispatch(queue));
     }
 
     /// A consumer brings a selector to a shared object to which selectors are bound. It becomes the object's while nobody

@@ -164,6 +164,9 @@ impl Broker {
         if let Some(topic) = entry.and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref()) {
             self.storage.state.topics.filters.matches(topic, &mut wanting);
         }
+        if crate::topic::run::offer(&mut self.storage, key, id, &wanting) {
+            return;
+        }
         self.storage.state.note_offer(key, id);
         for reader in wanting {
             let at_tail = |reader: &Reader| reader.position == Position::Tail;

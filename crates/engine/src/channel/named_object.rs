@@ -19,6 +19,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{AckPolicy, NamedObjectSettings, ObjectType, Start};
 use postroad_record::{IdRange, MadeBy, Owner, Record, StoredEvent};
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 /// Stands for the number of a delivery where an event is finished without one: that finishes no earlier event (EX-4).
 pub(crate) const NO_DELIVERY: u64 = u64::MAX;
@@ -40,7 +41,7 @@ pub(crate) struct Object {
     /// Its name in its owner's space.
     pub name: String,
     /// Its settings.
-    pub settings: NamedObjectSettings,
+    pub settings: Arc<NamedObjectSettings>,
     /// The selector that its consumers brought, if it is shared and has none of its own (SH-9).
     pub bound: Option<String>,
     /// The first event that it was to have when it was created.
@@ -110,7 +111,7 @@ impl Object {
         store: StoreKey,
         owner: Owner,
         name: String,
-        settings: NamedObjectSettings,
+        settings: Arc<NamedObjectSettings>,
         low: EventId,
         made_by: MadeBy,
         reader: ReaderKey,
@@ -141,7 +142,7 @@ impl Object {
 
     /// Whether attempts count as failed on disk before they are made (AK-10).
     #[must_use]
-    pub(crate) const fn counts_ahead(&self) -> bool {
+    pub(crate) fn counts_ahead(&self) -> bool {
         self.settings.persistent && self.settings.redelivery.persist_count_before_delivery
     }
 
@@ -226,7 +227,7 @@ impl Broker {
                 let object = &self.storage.state.objects[&key];
                 let address =
                     self.storage.state.store(object.store).map_or_else(String::new, |s| s.name.to_string());
-                let settings = Box::new(object.settings.clone());
+                let settings = Box::new((*object.settings).clone());
                 self.storage.work.emit(
                     self.storage.work.latest_step(),
                     Effect::SubscriptionFound { conn, link, address, settings },
@@ -306,7 +307,7 @@ impl Broker {
             channel: object.channel_name(store),
             created,
             created_by: made_by_text(object.made_by),
-            settings: object.settings.clone(),
+            settings: (*object.settings).clone(),
             bound_selector: None,
             last_event_id: low.saturating_sub(1),
             outstanding_events: -1,
@@ -341,7 +342,7 @@ impl Broker {
             channel: object.channel_name(channel),
             created,
             created_by: made_by_text(object.made_by),
-            settings: object.settings.clone(),
+            settings: (*object.settings).clone(),
             bound_selector: object.bound.clone(),
             last_event_id: first.saturating_sub(1),
             outstanding_events: i64::try_from(queue.log.len()).unwrap_or(i64::MAX),
@@ -383,7 +384,7 @@ impl Storage {
         let name = ObjectName::of(&object);
         self.state.object_names.insert(name, object.key);
         let reader = object.reader;
-        self.state.objects.insert(key, object);
+        self.state.objects.insert(key, Box::new(object));
         self.file_filter(key, true);
         if !self.work.replaying {
             self.list_need(reader);
@@ -465,7 +466,7 @@ impl Storage {
             return;
         };
         let cumulative =
-            self.state.objects.get(&object).map(Object::ack_policy) == Some(AckPolicy::Cumulative);
+            self.state.objects.get(&object).map(|object| object.ack_policy()) == Some(AckPolicy::Cumulative);
         let finished = self.state.take_finished(key, closed, cumulative);
         self.move_object(object, key, &finished);
     }

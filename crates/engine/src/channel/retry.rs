@@ -11,6 +11,7 @@ use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Owner, Record, StoredEvent};
+use std::sync::Arc;
 
 impl Object {
     /// The component in the header of its dead letters. Many clients may have a subscription of one name.
@@ -84,11 +85,12 @@ impl<'a> Retry<'a> {
         let state = &self.storage.state;
         let object = &state.objects[&self.object];
         let channel = &state.stores[object.store];
-        let mut extra = event.extra.take().unwrap_or_default();
+        let mut extra = Arc::unwrap_or_clone(event.extra.take().unwrap_or_default());
         event.id = extra.dead.take().map_or(0, |dead| dead.event_id);
         extra.origin.take_if(|origin| channel.was_identity(origin.store));
         extra.message_id = None;
-        (event.extra, event.arrived) = (Some(extra).filter(|extra| !extra.is_empty()), state.now.wall);
+        (event.extra, event.arrived) =
+            (Some(extra).filter(|extra| !extra.is_empty()).map(Arc::new), state.now.wall);
         if !(1..channel.next_id).contains(&event.id) {
             return Err(self.refusal("its channel was made anew"));
         }

@@ -109,20 +109,21 @@ impl Broker {
             || self.storage.state.has_no_local_topics();
         let mut extra = self.clients.publish_extra(conn, store, message_id, named);
         if let Some(envelope) = envelope {
-            extra.get_or_insert_default().transit = Some(envelope);
+            Arc::make_mut(extra.get_or_insert_default()).transit = Some(envelope);
         }
         if takes_commands {
             // A command may do what its sender may do.
             let user = Some(self.user_of(conn).to_owned());
-            extra.get_or_insert_default().transit = Some(Arc::new(Transit { user, ..Transit::default() }));
+            Arc::make_mut(extra.get_or_insert_default()).transit =
+                Some(Arc::new(Transit { user, ..Transit::default() }));
         }
         // The step of a commit is large enough without copies.
         let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
         if store.is_hidden {
-            extra.get_or_insert_default().topic = Some(name.clone());
+            Arc::make_mut(extra.get_or_insert_default()).topic = Some(name.clone());
         }
         if !report.is_empty() {
-            extra.get_or_insert_default().report = report;
+            Arc::make_mut(extra.get_or_insert_default()).report = report;
         }
         if let Some(due) = due {
             self.storage.take_for_later(key, due, &facts, extra, sent);

@@ -464,9 +464,9 @@ impl Storage {
         let settings = NamedObjectSettings {
             expiry_policy: expiry.policy,
             expiry_timeout: expiry.timeout,
-            ..object.settings.clone()
+            ..(*object.settings).clone()
         };
-        if settings != object.settings {
+        if settings != *object.settings {
             let durable = settings.persistent;
             self.record(Record::ObjectAltered { object: key, settings }, durable);
         }

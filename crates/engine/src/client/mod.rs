@@ -22,6 +22,7 @@ use crate::client::producer::Producer;
 use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
 use crate::slots::Slots;
 use postroad_model::id::StoreKey;
+use postroad_model::small::SmallSet;
 use postroad_record::SessionKey;
 use postroad_selector::Tally;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -31,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(crate) struct Clients {
     /// The latest consumers whose links the broker has ended. Their clients may not know yet, and acknowledge in a transaction.
     pub(crate) thrown_out: VecDeque<(ConsumerKey, ConnId, StoreKey)>,
-    pub(crate) conns: BTreeMap<ConnId, Conn>,
+    pub(crate) conns: BTreeMap<ConnId, Box<Conn>>,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
     /// Bytes of messages on the way to all connections.
@@ -56,8 +57,8 @@ impl Clients {
 #[derive(Debug)]
 pub(crate) struct Conn {
     pub(crate) client: Client,
-    pub(crate) producers: BTreeSet<ProducerKey>,
-    pub(crate) consumers: BTreeSet<ConsumerKey>,
+    pub(crate) producers: SmallSet<ProducerKey>,
+    pub(crate) consumers: SmallSet<ConsumerKey>,
     pub(crate) temporaries: BTreeSet<StoreKey>,
     /// Those of its consumers.
     pub(crate) selectors: Tally,
@@ -88,8 +89,8 @@ impl Conn {
     pub(crate) fn new(client: Client) -> Self {
         Self {
             client,
-            producers: BTreeSet::new(),
-            consumers: BTreeSet::new(),
+            producers: SmallSet::default(),
+            consumers: SmallSet::default(),
             temporaries: BTreeSet::new(),
             selectors: Tally::default(),
             on_the_way: 0,

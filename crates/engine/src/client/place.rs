@@ -142,6 +142,9 @@ impl Storage {
                 ..self.state.settings.defaults.channel.clone()
             }),
         };
+        if kind == Kind::Queue {
+            self.watch_unused();
+        }
         Ok(self.create_store(name, definition, MadeBy::FirstUse, true))
     }
 

@@ -56,7 +56,7 @@ impl Broker {
             Arc::new(Transit { from, user, ..Transit::clone(&envelope) })
         });
         let body = self.storage.state.bodies.take_in(sent);
-        self.store_event(target, body, facts, Some(Box::new(extra)).filter(|extra| !extra.is_empty()));
+        self.store_event(target, body, facts, Some(Arc::new(extra)).filter(|extra| !extra.is_empty()));
         Ok(())
     }
 }

@@ -172,10 +172,9 @@ impl Broker {
         key: StoreKey,
         body: BodyId,
         facts: &Facts,
-        mut extra: Option<Box<Extra>>,
+        mut extra: Option<Arc<Extra>>,
     ) -> EventId {
-        let reported =
-            extra.as_deref_mut().and_then(|extra| self.storage.state.take_arrival_report(key, extra));
+        let reported = extra.as_mut().and_then(|extra| self.storage.state.take_arrival_report(key, extra));
         let store = &self.storage.state.stores[key];
         let id = store.next_id;
         let durable = store.keeps_on_disk(facts.durable || facts.stays_on_disk);
@@ -287,7 +286,7 @@ impl State {
         id: EventId,
         body: BodyId,
         facts: &Facts,
-        extra: Option<Box<Extra>>,
+        extra: Option<Arc<Extra>>,
     ) -> StoredEvent {
         StoredEvent {
             id,
@@ -356,7 +355,7 @@ impl Clients {
         store: &Store,
         message_id: Option<String>,
         named: bool,
-    ) -> Option<Box<Extra>> {
+    ) -> Option<Arc<Extra>> {
         let dedupes = store.publisher_dedupe() == PublisherDedupe::MessageId;
         let message_id = message_id.filter(|_| dedupes);
         let publisher = named.then(|| self.conns.get(&conn)).flatten();
@@ -364,6 +363,6 @@ impl Clients {
             return None;
         }
         let publisher = publisher.map(|conn| conn.client.id.clone());
-        Some(Box::new(Extra { message_id, publisher, ..Extra::default() }))
+        Some(Arc::new(Extra { message_id, publisher, ..Extra::default() }))
     }
 }

@@ -473,5 +473,5 @@ fn without_destination(transit: Arc<Transit>) -> Arc<Transit> {
 /// An event on its way to another store, with what it takes along.
 fn parcel(event: &StoredEvent, extra: Extra) -> StoredEvent {
     let &StoredEvent { id, body, arrived, expires, priority, durable, .. } = event;
-    StoredEvent { id, body, arrived, expires, priority, durable, extra: Some(Box::new(extra)) }
+    StoredEvent { id, body, arrived, expires, priority, durable, extra: Some(Arc::new(extra)) }
 }

@@ -309,7 +309,7 @@ impl Engine {
             address: neighbour.address.clone(),
             sole: false,
         };
-        self.broker.clients.conns.insert(conn, Conn::new(client));
+        self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
         let hello = self.state().hello(&neighbour.hello.link, direction);
         let clock = self.state().clock_difference(&neighbour);
         let Some(link) = self.broker.storage.state.links.table.get_mut(&key) else { return };

@@ -8,6 +8,7 @@ use crate::link::resting::Resting;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::stores::Peek;
 use crate::work::Task;
 use postroad_model::id::{BrokerId, FlowKey, StoreKey};
 use postroad_network::{Key, Value, Wanted};
@@ -259,14 +260,14 @@ impl Storage {
 impl State {
     /// The first neighbour is there: all consumers count that came before.
     pub(crate) fn tell_all_demand(&mut self) {
-        let wanted = |store: &&Store| store.queue().is_some_and(|queue| !queue.rings.is_empty());
+        let wanted = |store: &Peek<'_>| store.queue().is_some_and(|queue| !queue.rings.is_empty());
         let queues: Vec<StoreKey> = self.all_stores().filter(wanted).map(|store| store.key).collect();
         self.links.demand.changed.extend(queues);
     }
 
     /// After a start: the queues that were made for messages in transit.
     pub(crate) fn find_made_queues(&mut self) {
-        let made = |store: &&Store| store.made_by == MadeBy::Transit;
+        let made = |store: &Peek<'_>| store.made_by == MadeBy::Transit;
         let made: Vec<StoreKey> = self.all_stores().filter(made).map(|store| store.key).collect();
         self.links.demand.in_transit = made.into_iter().map(|key| (key, self.now.mono)).collect();
     }

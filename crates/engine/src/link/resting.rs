@@ -115,7 +115,7 @@ impl Engine {
             let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
             let extra = Extra { transit: fresh, report: event.report_options(), ..Extra::default() };
             self.storage().prove_identity(key);
-            self.broker.store_event(key, event.body, &Facts::of(&event), Some(Box::new(extra)));
+            self.broker.store_event(key, event.body, &Facts::of(&event), Some(Arc::new(extra)));
             self.broker.take_out(key, &[event.id], Removal::Forwarded);
             again += 1;
             self.storage().work.end_long_step();

@@ -530,7 +530,7 @@ impl State {
             expires,
             priority: message.priority.min(9),
             durable: message.durable,
-            extra: Some(Box::new(extra)),
+            extra: Some(Arc::new(extra)),
         }
     }
 }

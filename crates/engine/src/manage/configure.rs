@@ -254,7 +254,7 @@ impl State {
     fn object_settings(&self, name: &str) -> Option<&NamedObjectSettings> {
         let (channel, name) = name.split_once("::")?;
         let key = self.find_object(*self.channels.get(channel)?, &Owner::Native, name)?;
-        self.objects.get(&key).map(|object| &object.settings)
+        self.objects.get(&key).map(|object| &*object.settings)
     }
 
     /// The settings of a definition without messages.

@@ -38,8 +38,8 @@ impl Engine {
         };
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let stores = names.range::<str, _>((from, Bound::Unbounded));
-        let stores = stores.filter_map(|(_, &key)| self.state().store(key));
-        stores.filter(|store| !State::is_temporary(store)).take(limit).map(|s| self.count_store(s)).collect()
+        let stores = stores.filter_map(|(_, &key)| self.state().stores.peek(key));
+        stores.filter(|store| !State::is_temporary(store)).take(limit).map(|s| self.count_store(&s)).collect()
     }
 
     fn count_store(&self, store: &Store) -> StoreCount {
@@ -100,13 +100,17 @@ impl Engine {
                 window: 0,
             }
         });
+        let ends_total = conn.consumers.len() + conn.producers.len();
+        // The table keeps the list for as long as the client stays.
+        let mut ends = Vec::with_capacity(ends_total.min(MAX_ENDS));
+        ends.extend(taking.chain(sending).take(MAX_ENDS));
         ClientCount {
             number: id.0,
             id: conn.client.id.clone(),
             user: conn.client.user.clone(),
             address: conn.client.address.clone(),
-            ends: taking.chain(sending).take(MAX_ENDS).collect(),
-            ends_total: conn.consumers.len() + conn.producers.len(),
+            ends,
+            ends_total,
             sent: producers.map(|producer| producer.received()).sum(),
             given: consumers.clone().map(|consumer| consumer.sent).sum(),
             held: consumers.map(Consumer::held).sum(),
@@ -120,7 +124,7 @@ impl Engine {
             Source::Queue | Source::Browser { .. } => None,
         };
         // A shared object's consumers take from a queue of its own.
-        let backlog_of = state.store(consumer.store).and_then(|store| store.backlog_of);
+        let backlog_of = state.stores.backlog_of(consumer.store);
         let object = backlog_of.or_else(|| reader?.who.object()).and_then(|key| state.objects.get(&key));
         let (store, kind) = self.name_and_kind(Some(object.map_or(consumer.store, |object| object.store)));
         EndCount {
@@ -137,7 +141,7 @@ impl Engine {
     }
 
     fn name_and_kind(&self, store: Option<StoreKey>) -> (Option<Arc<str>>, Option<StoreKind>) {
-        let Some(store) = store.and_then(|key| self.state().store(key)) else { return (None, None) };
+        let Some(store) = store.and_then(|key| self.state().stores.peek(key)) else { return (None, None) };
         let kind = if store.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
         (Some(Arc::clone(&store.name)), Some(kind))
     }

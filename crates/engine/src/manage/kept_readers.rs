@@ -66,7 +66,7 @@ fn kept_object(state: &State, key: ObjectKey) -> KeptObject {
     KeptObject {
         owner: object.owner.clone(),
         name: object.name.clone(),
-        settings: object.settings.clone(),
+        settings: (*object.settings).clone(),
         bound: object.bound.clone(),
         low: object.low,
         done: state.readers[object.reader].done.iter().collect(),

@@ -193,7 +193,8 @@ impl Engine {
             named_objects: self.state().objects.len(),
             events: self
                 .state()
-                .all_stores()
+                .stores
+                .awake()
                 .filter(|store| !store.deleted)
                 .map(|store| store.log.len())
                 .sum(),

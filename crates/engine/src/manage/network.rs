@@ -132,7 +132,7 @@ impl State {
 
     /// The transmission queues with messages that no link serves (RES-11).
     pub(super) fn unserved_queues(&self) -> Vec<String> {
-        let queues = self.all_stores().filter(|store| store.log.len() > 0 && self.is_unserved(store));
+        let queues = self.stores.awake().filter(|store| store.log.len() > 0 && self.is_unserved(store));
         queues.map(|store| store.name.to_string()).collect()
     }
 

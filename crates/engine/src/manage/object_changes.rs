@@ -69,7 +69,7 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let state = &self.storage.state;
         let Some(object) = state.objects.get(&key) else { return Ok(()) };
-        let (name, held, low) = (object.name.clone(), object.settings.clone(), object.low);
+        let (name, held, low) = (object.name.clone(), (*object.settings).clone(), object.low);
         settings.check(&name)?;
         parse_selector(settings.selector.as_deref())?;
         let mut wanted = NamedObjectSettings {
@@ -136,7 +136,7 @@ impl Broker {
             return Err(Refusal::new(Code::ObjectExists, new, text));
         }
         state.check_unused(object, "rename")?;
-        let (settings, low) = (object.settings.clone(), object.low);
+        let (settings, low) = ((*object.settings).clone(), object.low);
         let done =
             state.readers.get(object.reader).map_or_else(Vec::new, |reader| reader.done.iter().collect());
         self.set_object(key, new, settings, low, done);
@@ -157,7 +157,7 @@ impl Broker {
         let Some(channel) = state.store(object.store) else { return Ok(()) };
         let first = channel.log.first().map_or(channel.next_id, |entry| entry.event.id);
         let low = to.clamp(first, channel.next_id);
-        let settings = NamedObjectSettings { earlier: Vec::new(), ..object.settings.clone() };
+        let settings = NamedObjectSettings { earlier: Vec::new(), ..(*object.settings).clone() };
         let (store, made_by) = (object.store, object.made_by);
         let before = state.backlog(key).map(|queue| (queue.key, queue.taken()));
         if let Some((_, waiting)) = before {
@@ -190,7 +190,8 @@ impl Broker {
         if object.settings.enabled == enabled {
             return;
         }
-        let (reader, settings) = (object.reader, NamedObjectSettings { enabled, ..object.settings.clone() });
+        let (reader, settings) =
+            (object.reader, NamedObjectSettings { enabled, ..(*object.settings).clone() });
         let durable = settings.persistent;
         self.storage.record(Record::ObjectAltered { object: key, settings }, durable);
         let queue = self.storage.state.backlogs.get(&key).copied();

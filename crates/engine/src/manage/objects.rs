@@ -145,7 +145,7 @@ impl Storage {
 
 impl State {
     fn check_same(&self, key: ObjectKey, name: &str, settings: &NamedObjectSettings) -> Result<(), Refusal> {
-        let Some(held) = self.objects.get(&key).map(|object| &object.settings) else { return Ok(()) };
+        let Some(held) = self.objects.get(&key).map(|object| &*object.settings) else { return Ok(()) };
         // Where it begins matters only at creation (NO-10).
         let wanted = NamedObjectSettings { start_event_id: held.start_event_id, ..settings.clone() };
         let differences: Vec<String> = changed(held, &wanted)

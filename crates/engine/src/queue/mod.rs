@@ -62,7 +62,7 @@ pub(crate) struct Queue {
     /// Consumers that drain.
     pub draining: BTreeSet<ConsumerKey>,
     /// The window that a consumer had when it last gave credit.
-    window: u64,
+    pub window: u64,
     /// Its consumers.
     pub rings: Rings,
     /// Enough consumers were there to begin; until the last one leaves.

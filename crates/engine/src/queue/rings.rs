@@ -29,6 +29,29 @@ struct Ring {
     next: u64,
 }
 
+/// The rings of a queue that has one consumer, in their shortest form.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lone {
+    pub(crate) consumer: ConsumerKey,
+    priority: Reverse<i32>,
+    number: u64,
+    is_open: bool,
+    next: u64,
+    attached: u64,
+}
+
+impl From<Lone> for Rings {
+    fn from(Lone { consumer, priority, number, is_open, next, attached }: Lone) -> Self {
+        let (mut rings, mut ring) = (BTreeMap::new(), Ring { next, ..Ring::default() });
+        ring.all.insert(number, consumer);
+        if is_open {
+            ring.open.insert(number, consumer);
+        }
+        rings.insert(priority, ring);
+        Self { rings, attached }
+    }
+}
+
 impl Turn {
     /// The consumer's priority.
     pub(crate) const fn priority(self) -> i32 {
@@ -84,6 +107,14 @@ impl Rings {
         if let Some(ring) = self.rings.get_mut(&turn.priority) {
             ring.next = turn.number + 1;
         }
+    }
+
+    /// The consumer, if there is exactly one.
+    pub(crate) fn lone(&self) -> Option<Lone> {
+        let (&priority, ring) = self.rings.first_key_value().filter(|_| self.rings.len() == 1)?;
+        let (&number, &consumer) = ring.all.first_key_value().filter(|_| ring.all.len() == 1)?;
+        let (is_open, next, attached) = (!ring.open.is_empty(), ring.next, self.attached);
+        Some(Lone { consumer, priority, number, is_open, next, attached })
     }
 
     /// Whether there is no consumer.

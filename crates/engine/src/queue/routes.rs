@@ -71,6 +71,11 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
+    /// Whether no other broker has to do with the queue.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.all.is_empty() && self.demand.is_empty() && !self.compete
+    }
+
     /// The routes whose neighbours take messages.
     pub(crate) fn open(&self) -> impl Iterator<Item = ConsumerKey> + '_ {
         self.all.iter().filter_map(|route| route.consumer)

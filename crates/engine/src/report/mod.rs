@@ -28,6 +28,7 @@ use postroad_model::report::{ReportOn, ReportOptions};
 use postroad_model::settings::{AckPolicy, QueueSettings};
 use postroad_record::{Extra, Feedback, MadeBy, Removal, StoreDefinition, StoredEvent};
 use postroad_resolver::Intent;
+use std::sync::Arc;
 
 /// The queue of messages that reports are to be made of.
 const QUEUE: &str = "$reports";
@@ -62,7 +63,7 @@ impl<'a> Reporter<'a> {
         let stays_on_disk = self.broker.storage.state.bodies.on_disk(event.body);
         let facts = Facts { expires, stays_on_disk, ..Facts::of(event) };
         let extra = Extra { report: asked, feedback: Some(feedback), ..Extra::default() };
-        self.broker.store_event(queue, event.body, &facts, Some(Box::new(extra)));
+        self.broker.store_event(queue, event.body, &facts, Some(Arc::new(extra)));
         self.broker.storage.work.schedule(Task::Report);
     }
 
@@ -242,13 +243,13 @@ impl State {
     /// Takes out of the facts of a new event that its arrival is to be reported, if it reaches its destination here; the
     /// options as they were then. A queue reports it once, also if the message moves on to consumers at other brokers; of
     /// the channels that store a publication each does (RPT-5, RPT-6).
-    pub(crate) fn take_arrival_report(&self, key: StoreKey, extra: &mut Extra) -> Option<ReportOptions> {
+    pub(crate) fn take_arrival_report(&self, key: StoreKey, extra: &mut Arc<Extra>) -> Option<ReportOptions> {
         let asked = extra.report;
         asked.asks(ReportOn::Arrival)?;
         let is_aside = extra.dead.is_some() || extra.feedback.is_some() || extra.archived;
         let store = self.store(key).filter(|store| !is_aside && !store.is_transmission())?;
         if store.is_queue() {
-            extra.report = asked.without(ReportOn::Arrival);
+            Arc::make_mut(extra).report = asked.without(ReportOn::Arrival);
         }
         Some(asked)
     }

@@ -69,7 +69,7 @@ impl<'a> SessionKeeper<'a> {
     }
 
     pub(super) fn session(&mut self, key: SessionKey) -> Option<&mut Session> {
-        self.state().sessions.all.get_mut(&key)
+        self.state().sessions.all.get_mut(&key).map(Box::as_mut)
     }
 
     /// Changes a session, on disk if it is there.
@@ -140,7 +140,7 @@ impl<'a> SessionKeeper<'a> {
         let is_taken = |session: &Session| {
             session.user != client.user && !state.was_deleted(&session.user) && state.is_whole(session)
         };
-        if state.knows_users() && session.is_some_and(is_taken) {
+        if state.knows_users() && session.is_some_and(|session| is_taken(session)) {
             let text = format!("the client id '{}' belongs to another user: choose another one", client.id);
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
         }

@@ -40,7 +40,7 @@ const NEVER: u32 = u32::MAX;
 /// All sessions.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    all: BTreeMap<SessionKey, Session>,
+    all: BTreeMap<SessionKey, Box<Session>>,
     by_client: BTreeMap<String, SessionKey>,
     next: u32,
     /// Subscriptions that leave out what their own client published.
@@ -134,7 +134,7 @@ impl Session {
 
 impl State {
     /// The filters of a client's session.
-    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&BTreeMap<String, FilterOptions>> {
+    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&FilterMap<FilterOptions>> {
         let Owner::Client(client) = owner else { return None };
         Some(&self.sessions.all.get(self.sessions.by_client.get(client)?)?.filters)
     }

@@ -19,6 +19,7 @@ use postroad_record::{
     StoreDefinition, StoredBody,
 };
 use postroad_selector::Selector;
+use std::sync::Arc;
 
 impl Engine {
     /// Reads a step of the journal, or a piece of a [`Engine::snapshot`], back: `payload` is that of the frame at `frame`.
@@ -38,6 +39,7 @@ impl Engine {
             Item::Record(record) => self.storage().apply(record, true),
         })?;
         self.broker.storage.state.bodies.cool();
+        self.broker.storage.state.stores.rest_latest();
         self.storage().watch_indexes();
         Ok(())
     }
@@ -54,7 +56,7 @@ impl Engine {
     pub fn recovered(&mut self, continues: bool) {
         self.replayed();
         self.storage().work.replaying = false;
-        for store in self.broker.storage.state.stores.iter_mut() {
+        self.broker.storage.state.stores.change_all(|store| {
             store.identity_proved = continues;
             store.next_id = store.next_id.max(store.reserved_below);
             store.last_after = Step(0);
@@ -63,7 +65,7 @@ impl Engine {
                 Kind::Channel(channel) => channel.offered = store.next_id - 1,
                 Kind::Queue(queue) => queue.returned_up_to = store.sent_up_to.min(store.next_id - 1),
             }
-        }
+        });
         for object in self.broker.storage.state.objects.values() {
             if let Some(reader) = self.broker.storage.state.readers.get_mut(object.reader) {
                 reader.returned_up_to = object.sent_up_to;
@@ -85,9 +87,7 @@ impl Engine {
         let references = self.check_references();
         assert!(references.is_ok(), "the data of this member is inconsistent: {references:?}");
         self.recovered(false);
-        for store in self.broker.storage.state.stores.iter_mut() {
-            store.identity_proved = true;
-        }
+        self.broker.storage.state.stores.change_all(|store| store.identity_proved = true);
         // This member may never have seen messages that are gone, and give their numbers again. The others must forget them first.
         self.storage().record(Record::Swept { below: BodyId(u64::MAX), but: Vec::new() }, true);
     }
@@ -186,7 +186,7 @@ impl Storage {
     fn apply_store(&mut self, record: Record, durable: bool) {
         match record {
             Record::StoreCreated { store, uid, name, definition, made_by } => {
-                let mut created = Store::new(store, uid, &name, definition, made_by);
+                let mut created = Store::new(store, uid, name.into(), definition, made_by);
                 created.in_memory = !durable;
                 let is_stream = created.queue().is_some_and(|queue| queue.settings.stream);
                 self.state.insert_store(created);
@@ -272,6 +272,7 @@ impl Storage {
                     reader.no_local = no_local;
                     reader
                 });
+                let settings = self.state.object_settings.share(settings);
                 self.insert_object(Object::new(object, store, owner, name, settings, low, made_by, reader));
             }
             Record::ObjectAltered { object, settings } => {
@@ -279,7 +280,7 @@ impl Storage {
                 if let Some(reader) = self.state.readers.get_mut(object.reader) {
                     reader.is_paused = !settings.enabled;
                 }
-                object.settings = settings;
+                object.settings = Arc::new(settings);
             }
             Record::ObjectSet { object, name, settings, low, done } => {
                 self.set_object(object, name, settings, low, done);
@@ -425,7 +426,7 @@ impl Storage {
         reader.done.trim_below(low);
         if !reader.earlier.is_empty() {
             reader.earlier.retain(|(up_to, _)| *up_to >= low);
-            object.settings.earlier.retain(|(up_to, _)| *up_to >= low);
+            Arc::make_mut(&mut object.settings).earlier.retain(|(up_to, _)| *up_to >= low);
         }
         while let Some(attempt) = reader.attempts.first_entry().filter(|attempt| *attempt.key() < low) {
             attempt.remove();
@@ -437,7 +438,7 @@ impl Storage {
     fn apply_hops_left(&mut self, key: StoreKey, id: EventId, hops_left: Option<u8>, reoffer: bool) {
         let Some(store) = self.state.store_mut(key) else { return };
         if let Some(extra) = store.log.get_mut(id).and_then(|e| e.event.extra.as_mut()) {
-            extra.hops_left = hops_left;
+            Arc::make_mut(extra).hops_left = hops_left;
         }
         if !reoffer {
             return;
@@ -456,7 +457,7 @@ impl Storage {
     fn apply_brought_by_join(&mut self, key: StoreKey, id: EventId) {
         let Some(store) = self.state.store_mut(key) else { return };
         if let Some(extra) = store.log.get_mut(id).and_then(|entry| entry.event.extra.as_mut()) {
-            extra.interest_hops = 0;
+            Arc::make_mut(extra).interest_hops = 0;
         }
         let joins: Vec<JoinKey> = store.joins_out.iter().copied().collect();
         for key in joins {
@@ -573,6 +574,7 @@ impl State {
 
     fn drop_store(&mut self, key: StoreKey) {
         self.free_name(key);
+        self.unused.note_use(key);
         self.jobs.retain(|_, job| job.store() != Some(key));
         let Some(store) = self.stores.take(key) else { return };
         if store.in_memory {

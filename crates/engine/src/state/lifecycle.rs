@@ -41,15 +41,20 @@ impl Engine {
         if std::mem::take(&mut self.broker.storage.state.crashed) {
             self.storage().suspect_deliveries();
         }
+        if self.state().stores.of_first_use() > 0 {
+            self.storage().watch_unused();
+        }
         self.storage().work.end_step();
     }
 
     /// Prepares an orderly stop, which the next start takes for a proof that no event was numbered since: stores whose
     /// identity this start did not prove, and that nobody published to, get a new one now (DUP-3). Its records are a step.
     pub fn prepare_stop(&mut self) {
-        let stores: Vec<StoreKey> = self.state().all_stores().map(|store| store.key).collect();
+        let stores: Vec<StoreKey> =
+            self.state().all_stores().filter(|store| !store.identity_proved).map(|store| store.key).collect();
         for store in stores {
             self.storage().prove_identity(store);
+            self.storage().state.stores.rest_latest();
         }
         self.storage().work.end_step();
     }
@@ -76,9 +81,8 @@ impl Broker {
         self.storage.abandon_jobs(&name, |job| job.store() == Some(key));
         joins.into_iter().for_each(|join| self.end_join(join));
         if has_objects {
-            let of_store = |object: &&crate::channel::named_object::Object| object.store == key;
             let objects: Vec<ObjectKey> =
-                self.storage.state.objects.values().filter(of_store).map(|o| o.key).collect();
+                self.storage.state.objects.values().filter(|o| o.store == key).map(|o| o.key).collect();
             for object in objects {
                 self.delete_object_now(object);
             }
@@ -133,6 +137,7 @@ impl Storage {
         let suspects: Vec<_> = stores.chain(objects).filter(|(_, up_to, known)| up_to > known).collect();
         for (place, up_to, _) in suspects {
             self.record(Record::Suspected { place, up_to }, true);
+            self.state.stores.rest_latest();
         }
     }
 
@@ -160,7 +165,8 @@ impl Storage {
             }
             self.work.schedule(Task::Join(key));
         }
-        let stores: Vec<(StoreKey, bool)> = self.state.all_stores().map(|s| (s.key, s.is_queue())).collect();
+        let stores: Vec<(StoreKey, bool)> =
+            self.state.stores.awake().map(|s| (s.key, s.is_queue())).collect();
         for (key, is_queue) in stores {
             self.work.schedule(Task::Expire(key));
             self.work.schedule(Task::Due(key));

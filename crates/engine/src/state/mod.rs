@@ -9,6 +9,7 @@ pub(crate) mod snapshot;
 
 use crate::access::Access;
 use crate::admin::StoreCounters;
+use crate::alike::Alike;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::channel::reader::Reader;
 use crate::join::Join;
@@ -21,13 +22,14 @@ use crate::store::Store;
 use crate::store::index_memory::IndexMemory;
 use crate::store::job::Job;
 use crate::store::key_memory::KeyMemory;
-use crate::store::stores::Stores;
+use crate::store::stores::{Peek, Stores};
+use crate::store::unused::Unused;
 use crate::table::Table;
 use crate::topic::Topics;
 use crate::work::Now;
 use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
-use postroad_model::settings::BrokerSettings;
+use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,12 +45,15 @@ pub(crate) struct State {
     pub(crate) free_stores: Vec<StoreKey>,
     pub(crate) queues: BTreeMap<Arc<str>, StoreKey>,
     pub(crate) channels: BTreeMap<Arc<str>, StoreKey>,
+    /// Queues that first use made, and that nobody has used lately.
+    pub(crate) unused: Unused,
     pub(crate) bodies: Bodies,
     /// The memory of message-ids and publish keys.
     pub(crate) key_memory: KeyMemory,
     /// The memory of the indexes of events.
     pub(crate) index_memory: IndexMemory,
-    pub(crate) objects: Table<ObjectKey, Object>,
+    pub(crate) objects: Table<ObjectKey, Box<Object>>,
+    pub(crate) object_settings: Alike<NamedObjectSettings>,
     pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
     pub(crate) next_object: u32,
     /// The queues of shared objects.
@@ -102,10 +107,12 @@ impl State {
             free_stores: Vec::new(),
             queues: BTreeMap::new(),
             channels: BTreeMap::new(),
+            unused: Unused::default(),
             bodies: Bodies::default(),
             key_memory: KeyMemory::default(),
             index_memory: IndexMemory::default(),
             objects: Table::default(),
+            object_settings: Alike::default(),
             object_names: BTreeMap::new(),
             next_object: 0,
             backlogs: BTreeMap::new(),
@@ -147,8 +154,8 @@ impl State {
         }
     }
 
-    /// Every store, in the order of creation.
-    pub(crate) fn all_stores(&self) -> impl Iterator<Item = &Store> {
+    /// Every store, in the order of creation. Those that rest are copies.
+    pub(crate) fn all_stores(&self) -> impl Iterator<Item = Peek<'_>> {
         self.stores.iter()
     }
 }

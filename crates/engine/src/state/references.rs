@@ -32,7 +32,9 @@ impl State {
             let what = || format!("named object '{}'", object.name);
             self.check_channel(object.store, what)?;
             let queue = self.readers.get(object.reader).and_then(|reader| reader.backlog);
-            if let Some(queue) = queue.filter(|&queue| self.store(queue).and_then(Store::queue).is_none()) {
+            if let Some(queue) =
+                queue.filter(|&queue| !self.stores.peek(queue).is_some_and(|store| store.is_queue()))
+            {
                 return Err(BrokenReference {
                     what: what(),
                     to: format!("the queue with number {}", queue.0),

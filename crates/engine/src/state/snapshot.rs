@@ -8,6 +8,7 @@ use crate::join::Join;
 use crate::message::bodies::SegmentUse;
 use crate::state::State;
 use crate::store::job::Job;
+use crate::store::stores::Peek;
 use crate::store::{Kind, Store};
 use crate::view::View;
 use bytes::Bytes;
@@ -85,11 +86,14 @@ impl State {
             let (name, definition, made_by) = (name.clone(), defined.definition.clone(), defined.made_by);
             visit(Record::Defined { name, definition, made_by });
         }
-        let mut stores: Vec<&Store> = self.all_stores().filter(|store| !store.in_memory).collect();
         // Deleted stores come first: the end of one frees its name, which a newer store may have. Numbers do not tell
         // the two apart: a store may have that of a temporary queue that is gone.
-        stores.sort_by_key(|store| !store.deleted);
-        for store in &stores {
+        let stores = || {
+            let deleted = self.stores.awake().filter(|store| store.deleted).map(Peek::Awake);
+            deleted.chain(self.all_stores().filter(|store| !store.deleted)).filter(|store| !store.in_memory)
+        };
+        for store in stores() {
+            let store = &*store;
             visit_store(store, visit);
             self.visit_jobs(|job| store.deleted && job.store() == Some(store.key), visit);
             if store.remembers_on_disk() && !self.is_gone(store) {
@@ -121,7 +125,8 @@ impl State {
             Form::Plain => self.visit_body_pages(visit),
             Form::Canonical => self.visit_bodies(read, visit),
         }
-        for store in stores {
+        for store in stores() {
+            let store = &*store;
             match form {
                 Form::Plain => visit_event_pages(store, visit),
                 Form::Canonical => visit_each_event(store, visit),
@@ -428,7 +433,7 @@ fn object_created(object: &Object) -> Record {
         store: object.store,
         owner: object.owner.clone(),
         name: object.name.clone(),
-        settings: object.settings.clone(),
+        settings: (*object.settings).clone(),
         low: object.begin,
         made_by: object.made_by,
     }

@@ -119,7 +119,7 @@ mod tests {
 
     fn copy(id: EventId, origin: Origin) -> crate::store::event_log::Entry {
         let mut entry = entry(id, 4);
-        entry.event.extra = Some(Box::new(Extra { origin: Some(origin), ..Extra::default() }));
+        entry.event.extra = Some(std::sync::Arc::new(Extra { origin: Some(origin), ..Extra::default() }));
         entry
     }
 

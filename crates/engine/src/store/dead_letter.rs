@@ -19,6 +19,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use postroad_record::{DeadLetter, Extra, MadeBy, Record, Removal, StoreDefinition, StoredEvent};
 use postroad_resolver::{Ask, Intent, resolve};
+use std::sync::Arc;
 
 /// Milliseconds after which a blocked dead letter is tried again, should nothing make room before.
 const RETRY_MS: u64 = 30_000;
@@ -165,7 +166,7 @@ impl Broker {
         // A dead letter does not expire: evidence must not vanish (DLQ-4).
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body);
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
-        let copy = self.storage.state.event(event.id, event.body, &facts, Some(Box::new(extra)));
+        let copy = self.storage.state.event(event.id, event.body, &facts, Some(Arc::new(extra)));
         let target = &self.storage.state.stores[dead_store];
         let durable = target.keeps_on_disk(event.durable || stays_on_disk);
         let values =
@@ -327,7 +328,7 @@ impl Broker {
         let extra = Extra { dead: Some(Box::new(dead)), ..Extra::default() };
         let body = self.storage.state.bodies.next_id();
         self.storage.state.bodies.insert(body, message.message.clone());
-        self.store_event(dead_store, body, &facts, Some(Box::new(extra)));
+        self.store_event(dead_store, body, &facts, Some(Arc::new(extra)));
         self.storage.note_dead_letter();
         true
     }

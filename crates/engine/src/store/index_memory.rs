@@ -164,7 +164,7 @@ impl State {
 
     /// Cools stores in turn until the hot pages take no more than `limit`. The bytes that are left of it.
     fn cool_down_to(&mut self, limit: u64) -> u64 {
-        let mut hot: u64 = self.stores.iter().map(|store| store.index_bytes().0).sum();
+        let mut hot: u64 = self.stores.awake().map(|store| store.index_bytes().0).sum();
         for mut turn in [self.index_memory.turn, 0] {
             while hot > limit
                 && let Some(store) = self.stores.first_from(StoreKey(turn))
@@ -181,7 +181,7 @@ impl State {
     /// Bytes of the cold pages with publications, and the store with most of them. Retained ones have a limit of their own.
     fn cold_publications(&self) -> (u64, String) {
         let (mut all, mut largest) = (0, (0, ""));
-        for store in self.stores.iter().filter(|store| Some(store.key) != self.topics.retained_log()) {
+        for store in self.stores.awake().filter(|store| Some(store.key) != self.topics.retained_log()) {
             if store.weight.has_topics || store.backlog_of.is_some() {
                 let (_, cold) = store.index_bytes();
                 all += cold;

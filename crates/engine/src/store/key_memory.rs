@@ -67,12 +67,13 @@ impl KeyMemory {
         if sent == 0 || (sent < COUNT_AFTER && now.mono < self.at + COUNT_EVERY_MS) {
             return;
         }
-        let of_store = |store: &mut Store| {
+        let mut counted = 0;
+        stores.change_awake(|store| {
             if self.counted > LEAST / 2 {
                 store.message_ids.forget_old(now.wall, store.publisher_dedupe_window());
             }
-            store.message_ids.memory() + store.keys.memory()
-        };
-        *self = Self { counted: stores.iter_mut().map(of_store).sum(), at: now.mono, sent: Cell::new(0) };
+            counted += store.message_ids.memory() + store.keys.memory();
+        });
+        *self = Self { counted, at: now.mono, sent: Cell::new(0) };
     }
 }

@@ -13,10 +13,12 @@ pub(crate) mod keys;
 pub(crate) mod lifetimes;
 pub(crate) mod message_ids;
 pub(crate) mod origins;
+mod resting;
 pub(crate) mod schedule;
 pub(crate) mod sent_marks;
 pub(crate) mod stores;
 pub(crate) mod temporary;
+pub(crate) mod unused;
 
 use crate::channel::Channel;
 use crate::command::{ConnId, ConsumerKey, ProducerKey};
@@ -183,7 +185,7 @@ impl Store {
     pub(crate) fn new(
         key: StoreKey,
         uid: StoreUid,
-        name: &str,
+        name: Arc<str>,
         definition: StoreDefinition,
         made_by: MadeBy,
     ) -> Self {
@@ -200,14 +202,14 @@ impl Store {
         };
         Self {
             key,
-            name: Arc::from(name),
+            is_hidden: matches!(&*name, TOPICS | RETAINED),
+            name,
             uid,
             identities: vec![(first, uid)],
             identity_proved: true,
             made_by,
             kind,
             in_memory: false,
-            is_hidden: matches!(name, TOPICS | RETAINED),
             backlog_of,
             owner: None,
             temporary: None,

@@ -38,6 +38,11 @@ pub(crate) struct Origins {
 }
 
 impl Origins {
+    /// Whether it has taken nothing from other stores.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_store.is_empty()
+    }
+
     /// Judges an arrival.
     #[must_use]
     pub(crate) fn judge(&self, origin: Origin) -> Verdict {

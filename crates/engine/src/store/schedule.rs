@@ -20,6 +20,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
 use postroad_record::{Extra, Feedback, IdRange, Record, StoredEvent, Unscheduling};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Messages that one task makes events of at most.
 const DUE_PER_TASK: usize = 256;
@@ -77,6 +78,11 @@ impl Schedule {
     /// How many there are.
     pub(crate) fn len(&self) -> u64 {
         self.waiting.len() as u64
+    }
+
+    /// Whether no message was ever scheduled.
+    pub(crate) fn is_new(&self) -> bool {
+        self.next == 1 && self.horizon() == 1
     }
 
     /// The highest number given, 0 if none.
@@ -197,7 +203,10 @@ impl Broker {
         let Scheduled { event, on_disk, .. } = scheduled;
         let store = &self.storage.state.stores[target];
         let needed = self.storage.state.is_needed(store);
-        let extra = event.extra.map(|extra| extra_when_due(store, *extra)).filter(|extra| !extra.is_empty());
+        let extra = event
+            .extra
+            .map(|extra| extra_when_due(store, Arc::unwrap_or_clone(extra)))
+            .filter(|extra| !extra.is_empty());
         // Its message must not go between the two records.
         self.storage.state.bodies.hold(event.body, false);
         self.storage.unschedule(key, &[number], Unscheduling::Due);
@@ -205,7 +214,7 @@ impl Broker {
             self.storage.prove_identity(target);
             let (durable, priority, expires) = (event.durable, event.priority, event.expires);
             let facts = Facts { durable, priority, expires, stays_on_disk: on_disk };
-            self.store_event(target, event.body, &facts, extra.map(Box::new));
+            self.store_event(target, event.body, &facts, extra.map(Arc::new));
         }
         self.storage.state.bodies.release(event.body, false);
         true
@@ -255,7 +264,7 @@ impl Storage {
         key: StoreKey,
         due: WallMs,
         facts: &Facts,
-        extra: Option<Box<Extra>>,
+        extra: Option<Arc<Extra>>,
         sent: Sent,
     ) {
         let store = &self.state.stores[key];

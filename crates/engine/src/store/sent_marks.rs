@@ -10,7 +10,7 @@ use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Place, Record};
 
 /// The steps that moved the sent mark of a queue or named object lately, oldest first, each with the mark before it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SentMarks {
     /// The step that covers everything before `latest`. It is on this disk, but may not be safe in a cluster yet.
     earlier: Step,

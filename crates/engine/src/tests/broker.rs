@@ -120,6 +120,8 @@ pub(super) struct Broker {
     pub seen_effects: Vec<String>,
     /// Pieces of work that one call does.
     pub pieces: usize,
+    /// Each store rests as soon as it can. Nothing that can be seen may change by it.
+    pub rests: bool,
     /// Operators do not wait for answers, so that nothing is synced for them.
     pub hasty: bool,
     /// Messages with this text can't be read back.
@@ -171,6 +173,7 @@ impl Broker {
             seen_steps: Vec::new(),
             seen_effects: Vec::new(),
             pieces: 1,
+            rests: true,
             hasty: false,
             damaged: None,
             slow: false,
@@ -352,6 +355,9 @@ impl Broker {
 
     /// Takes the engine's output.
     fn collect(&mut self) {
+        let stores = &mut self.engine.broker.storage.state.stores;
+        let awake: Vec<_> = stores.awake().map(|store| store.key).filter(|_| self.rests).collect();
+        awake.into_iter().for_each(|key| stores.rest(key));
         let mut out = Output::default();
         self.engine.take_output(&mut out);
         for step in out.steps {

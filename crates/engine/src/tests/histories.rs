@@ -287,7 +287,7 @@ const fn range(from: u64, count: u64) -> Selection {
 fn history(ops: &[Op], pieces: usize, cache: u64) -> Broker {
     let settings = BrokerSettings { job_batch: 2, cache, keep_deleted: 30_000, ..Broker::settings() };
     let mut broker = Broker::with(settings);
-    broker.pieces = pieces;
+    (broker.pieces, broker.rests) = (pieces, pieces > 1);
     continue_with(&mut broker, WORLD);
     (broker.auto_sync, broker.hasty) = (false, true);
     for (number, op) in ops.iter().enumerate() {

@@ -32,6 +32,7 @@ mod objects;
 mod paging;
 mod paths;
 mod queues;
+mod resting;
 mod retries;
 mod returns;
 mod runs;

@@ -527,3 +527,31 @@ fn consumers_that_passed_over_messages_are_told_once_of_all_that_come_back() {
     broker.run();
     continue_with(&mut broker, "consume B q credit=1\ngot B = 1*1");
 }
+
+#[test]
+fn a_queue_that_first_use_made_goes_after_an_hour_without_messages_and_clients() {
+    const MINUTE: u64 = 60_000;
+    let mut broker =
+        Broker::with(BrokerSettings { auto_create_queues: vec![">".into()], ..Broker::settings() });
+    let queues = |broker: &Broker| {
+        broker.engine.state().queues.keys().map(|name| &**name).collect::<Vec<_>>().join(" ")
+    };
+    let visit =
+        |broker: &mut Broker, queue: &str| continue_with(broker, &format!("consume V {queue}\nclose V"));
+    for queue in ["left", "visited", "joined"] {
+        visit(&mut broker, queue);
+    }
+    continue_with(&mut broker, "queue defined\npublish full 1\nconsume A read\nchannel c\njoin c->joined");
+    broker.wait(59 * MINUTE);
+    visit(&mut broker, "visited");
+    assert_eq!(queues(&broker), "DLQ defined full joined left read visited");
+    broker.wait(59 * MINUTE);
+    assert_eq!(queues(&broker), "DLQ defined full joined read visited");
+    // The time begins anew with a start.
+    broker.crash();
+    broker.wait(59 * MINUTE);
+    assert_eq!(queues(&broker), "DLQ defined full joined read visited");
+    broker.wait(17 * MINUTE);
+    assert_eq!(queues(&broker), "DLQ defined full joined");
+    proves("STOMP-12");
+}

@@ -22,6 +22,7 @@ use postroad_model::settings::TopicReader;
 use postroad_record::{Extra, Record, StoredEvent};
 use postroad_resolver::Intent;
 use postroad_rfh::Version;
+use std::sync::Arc;
 
 /// Milliseconds until a publication is tried again that not even the dead-letter queue could take.
 const RETRY_MS: u64 = 1_000;
@@ -171,7 +172,7 @@ impl Broker {
         let body = self.storage.state.form_of(topics, event)?;
         self.storage.state.bodies.hold(body, false);
         let extra = Extra { topic, dead, path, transit: placed.envelope, ..Extra::default() };
-        let parcel = StoredEvent { body, extra: Some(Box::new(extra)), ..event.clone() };
+        let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
         let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
         let expires = queue
             .map_or(event.expires, |q| q.settings.expires_at(self.storage.state.now.wall, event.expires));

@@ -6,6 +6,7 @@ use crate::client::publish::Facts;
 use crate::storage::Storage;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_record::{Extra, Record, StoredEvent};
+use std::sync::Arc;
 
 /// Subscriptions that one step fills at most.
 const FEW: usize = 16;
@@ -20,7 +21,7 @@ impl Storage {
         log: StoreKey,
         body: BodyId,
         facts: &Facts,
-        extra: &mut Option<Box<Extra>>,
+        extra: &mut Option<Arc<Extra>>,
     ) -> bool {
         let Some(readers) = extra.as_deref().and_then(|extra| self.direct_readers(log, extra)) else {
             return false;

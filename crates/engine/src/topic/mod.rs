@@ -16,6 +16,7 @@ mod options;
 pub(crate) mod publish;
 mod queued;
 pub(crate) mod retained;
+pub(crate) mod run;
 pub(crate) mod settings;
 pub(crate) mod subscribe;
 

@@ -46,7 +46,7 @@ impl Broker {
             if self.storage.state.topics.filters.any(topic) {
                 let log = self.storage.topic_log();
                 self.storage.prove_identity(log);
-                self.store_event(log, body, &facts, Some(Box::new(Extra { topic: Some(name), ..extra })));
+                self.store_event(log, body, &facts, Some(Arc::new(Extra { topic: Some(name), ..extra })));
             }
             return Ok(());
         };
@@ -61,7 +61,7 @@ impl Broker {
         let values = self.storage.state.values_for_room(store, self.storage.state.bodies.get(body), &event);
         self.make_room(key, durable, &values)?;
         self.storage.prove_identity(key);
-        let extra = Some(extra).filter(|extra| !extra.is_empty()).map(Box::new);
+        let extra = Some(extra).filter(|extra| !extra.is_empty()).map(Arc::new);
         self.store_event(key, body, &facts, extra);
         Ok(())
     }
@@ -94,7 +94,7 @@ impl Broker {
             }
         }
         self.storage.prove_identity(log);
-        self.store_event(log, event.body, &Facts::of(&event), Some(Box::new(extra)));
+        self.store_event(log, event.body, &Facts::of(&event), Some(Arc::new(extra)));
     }
 }
 

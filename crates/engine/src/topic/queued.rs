@@ -184,7 +184,7 @@ impl Broker {
             object.name.starts_with(QUEUED)
                 && object.settings.topics.as_ref().is_some_and(|topics| topics.to == to)
         };
-        let objects = self.storage.state.objects.values().filter(fills);
+        let objects = self.storage.state.objects.values().map(Box::as_ref).filter(fills);
         let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
         for key in keys {
             self.delete_object_now(key);

@@ -53,7 +53,7 @@ impl Broker {
         let before = self.storage.state.topics.kept.get(topic).copied();
         self.storage.prove_identity(key);
         let extra = Extra { topic: Some(topic.clone()), ..Extra::default() };
-        self.store_event(key, body, facts, Some(Box::new(extra)));
+        self.store_event(key, body, facts, Some(Arc::new(extra)));
         if let Some(before) = before {
             self.take_out(key, &[before], Removal::Replaced);
         }

@@ -126,7 +126,7 @@ impl Broker {
         };
         let log = self.storage.topic_log();
         if let Some(key) = self.storage.state.find_object(log, &Owner::Native, name) {
-            if self.storage.state.objects.get(&key).is_some_and(|object| object.settings == wanted) {
+            if self.storage.state.objects.get(&key).is_some_and(|object| *object.settings == wanted) {
                 return;
             }
             self.delete_object_now(key);

@@ -131,6 +131,8 @@ pub struct BrokerSettings {
     pub auto_create_queues: Vec<String>,
     /// Channels are made when first used, likewise.
     pub auto_create_channels: Vec<String>,
+    /// Milliseconds without messages and clients after which a queue goes that first use made; 0: never (STOMP-12).
+    pub delete_unused_after: u64,
     /// Defaults for stores that are made when first used.
     pub defaults: Defaults,
     /// Events held for joins beyond what the source shows, at most (FWD-2).
@@ -200,6 +202,7 @@ impl Default for BrokerSettings {
             max_window: 5_000,
             auto_create_queues: Vec::new(),
             auto_create_channels: Vec::new(),
+            delete_unused_after: 3_600_000,
             defaults: Defaults::default(),
             spool_max_events: 1_000_000,
             spool_max_bytes: 1024 * 1024 * 1024,

@@ -155,7 +155,7 @@ fn rich_event() -> StoredEvent {
         report: ReportOptions::from_bits(0x100),
         feedback: Some(Feedback::Failed { reason: "QUEUE_FULL".into(), code: 2053 }),
     };
-    StoredEvent { expires: 12, durable: false, extra: Some(Box::new(extra)), ..plain_event() }
+    StoredEvent { expires: 12, durable: false, extra: Some(Arc::new(extra)), ..plain_event() }
 }
 
 /// One of every record, and a second one where a field has several forms.

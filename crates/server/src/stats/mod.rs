@@ -24,8 +24,7 @@ use crate::certificates::Certificates;
 use crate::clock::Clock;
 use crate::http::{AdminError, AdminHandle, compare_streams};
 use postroad_api::{
-    ClientCount, ConsoleRequest, CountRequest, Counts, LinkState, Request, Response, StatusView, StoreCount,
-    StoreKind,
+    ConsoleRequest, CountRequest, Counts, LinkState, Request, Response, StatusView, StoreCount, StoreKind,
 };
 use postroad_api::{DefinitionView, JoinView};
 use postroad_model::definition::Noun;
@@ -53,14 +52,13 @@ pub(crate) struct Statistics {
     fetching: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// All counters at one time.
+/// All counters at one time, but for those of clients.
 #[derive(Debug)]
 pub(crate) struct Round {
     /// In wall-clock milliseconds.
     pub(crate) at: WallMs,
     pub(crate) status: StatusView,
     pub(crate) stores: Vec<StoreCount>,
-    pub(crate) clients: Vec<ClientCount>,
     pub(crate) joins: Vec<JoinView>,
     pub(crate) links: Vec<DefinitionView>,
 }
@@ -94,7 +92,7 @@ impl Statistics {
                 _ = stop.wait_for(|stop| *stop) => return,
             }
             let round = tokio::select! {
-                round = look(&admin, self.now()) => round,
+                round = look(&admin, &self, self.now()) => round,
                 _ = stop.wait_for(|stop| *stop) => return,
             };
             match round {
@@ -126,14 +124,18 @@ fn neighbours(round: &Round) -> BTreeSet<String> {
     running.filter_map(|link| Some(link.neighbour.as_ref()?.name.clone())).collect()
 }
 
-/// Asks the engine for everything that the table holds.
-pub(crate) async fn look(admin: &AdminHandle, at: WallMs) -> Result<Round, AdminError> {
+/// Asks the engine for everything that the table holds. Clients go into the table page by page, so that they are never there twice.
+pub(crate) async fn look(
+    admin: &AdminHandle,
+    statistics: &Statistics,
+    at: WallMs,
+) -> Result<Round, AdminError> {
     let Response::Status(status) = admin.request(Request::Status).await? else {
         return Err(AdminError::OddAnswer);
     };
     let mut stores = stores(admin, StoreKind::Queue).await?;
     stores.extend(self::stores(admin, StoreKind::Channel).await?);
-    let clients = clients(admin).await?;
+    take_clients(admin, statistics, at).await?;
     let Response::Joins { items: joins } = admin.request(Request::ListJoins { store: None }).await? else {
         return Err(AdminError::OddAnswer);
     };
@@ -141,7 +143,7 @@ pub(crate) async fn look(admin: &AdminHandle, at: WallMs) -> Result<Round, Admin
     let Response::Definitions { items: links } = admin.request(request).await? else {
         return Err(AdminError::OddAnswer);
     };
-    Ok(Round { at, status: *status, stores, clients, joins, links })
+    Ok(Round { at, status: *status, stores, joins, links })
 }
 
 pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
@@ -161,19 +163,19 @@ pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<S
     }
 }
 
-async fn clients(admin: &AdminHandle) -> Result<Vec<ClientCount>, AdminError> {
-    let mut all: Vec<ClientCount> = Vec::new();
+async fn take_clients(admin: &AdminHandle, statistics: &Statistics, at: WallMs) -> Result<(), AdminError> {
+    let mut after = None;
     loop {
-        let after = all.last().map(|client| client.number);
         let request =
             Request::Console(ConsoleRequest::Count(CountRequest::Clients { after, limit: AT_ONCE }));
-        let Response::Counted(Counts::Clients(mut page)) = admin.request(request).await? else {
+        let Response::Counted(Counts::Clients(page)) = admin.request(request).await? else {
             return Err(AdminError::OddAnswer);
         };
-        let is_last = page.len() < AT_ONCE;
-        all.append(&mut page);
-        if is_last {
-            return Ok(all);
+        let up_to = page.get(AT_ONCE - 1).map(|client| client.number);
+        statistics.table().take_clients(page, (after, up_to), at);
+        if up_to.is_none() {
+            return Ok(());
         }
+        after = up_to;
     }
 }

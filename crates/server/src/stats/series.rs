@@ -11,6 +11,8 @@ const RECENT: usize = 5;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Series {
     total: Option<u64>,
+    /// Samples of 0 before `rates`. So a silent client takes no memory for its samples.
+    zeros: usize,
     /// Per second, oldest first.
     rates: VecDeque<f32>,
 }
@@ -26,31 +28,45 @@ impl Series {
 
     /// Takes a value that is no counter.
     pub(crate) fn push(&mut self, value: f32) {
-        if self.rates.len() == SAMPLES {
-            self.rates.pop_front();
+        if self.len() == SAMPLES {
+            match self.zeros.checked_sub(1) {
+                Some(zeros) => self.zeros = zeros,
+                None => drop(self.rates.pop_front()),
+            }
         }
-        self.rates.push_back(value);
+        if value == 0.0 && self.rates.iter().all(|rate| *rate == 0.0) {
+            self.zeros += 1 + std::mem::take(&mut self.rates).len();
+        } else {
+            self.rates.push_back(value);
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.zeros + self.rates.len()
+    }
+
+    /// The samples, oldest first, behind as many of 0 as make them `len`.
+    fn padded(&self, len: usize) -> impl Iterator<Item = f32> {
+        std::iter::repeat_n(0.0, len - self.rates.len()).chain(self.rates.iter().copied())
     }
 
     /// Per second, over the last ten.
     pub(crate) fn rate(&self) -> f64 {
         let recent = self.rates.iter().rev().take(RECENT);
         #[allow(clippy::cast_precision_loss)] // there are at most five
-        let count = recent.len().max(1) as f64;
+        let count = self.len().clamp(1, RECENT) as f64;
         rounded(recent.copied().map(f64::from).sum::<f64>() / count)
     }
 
     /// The last two minutes, oldest first.
     pub(crate) fn samples(&self) -> Vec<f64> {
-        self.rates.iter().map(|rate| rounded(f64::from(*rate))).collect()
+        self.padded(self.len()).map(|rate| rounded(f64::from(rate))).collect()
     }
 
     /// The sum of two.
     pub(crate) fn with(&self, other: &Self) -> Vec<f64> {
-        let (long, short) = if self.rates.len() < other.rates.len() { (other, self) } else { (self, other) };
-        let missing = long.rates.len() - short.rates.len();
-        let padded = std::iter::repeat_n(&0.0, missing).chain(&short.rates);
-        long.rates.iter().zip(padded).map(|(a, b)| rounded(f64::from(a + b))).collect()
+        let len = self.len().max(other.len());
+        self.padded(len).zip(other.padded(len)).map(|(a, b)| rounded(f64::from(a + b))).collect()
     }
 }
 
@@ -74,6 +90,15 @@ mod tests {
         // A client that attached anew counts from 0.
         series.count(10, 2.0);
         assert_eq!(series.samples().last(), Some(&0.0));
+    }
+
+    #[test]
+    fn silence_takes_no_memory() {
+        let mut series = Series::default();
+        [0.0, 3.0, 0.0].into_iter().for_each(|value| series.push(value));
+        assert_eq!(series.samples(), [0.0, 3.0, 0.0]);
+        (0..SAMPLES).for_each(|_| series.push(0.0));
+        assert_eq!((series.samples(), series.rates.capacity()), (vec![0.0; SAMPLES], 0));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use postroad_api::{
 use postroad_model::definition::{Definition, LinkSettings};
 use postroad_model::id::WallMs;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// Notices that are kept.
@@ -113,7 +114,7 @@ pub(crate) struct Table {
     status: Option<StatusView>,
     /// By kind, as whether it is a queue, and name.
     stores: BTreeMap<(bool, Arc<str>), StoreLine>,
-    clients: BTreeMap<u64, ClientLine>,
+    clients: BTreeMap<u64, Box<ClientLine>>,
     joins: BTreeMap<String, JoinLine>,
     links: BTreeMap<String, LinkLine>,
     /// Queues that archive joins fill.
@@ -150,11 +151,11 @@ impl Table {
     }
 
     pub(crate) fn clients(&self) -> impl Iterator<Item = &ClientLine> + Clone {
-        self.clients.values()
+        self.clients.values().map(Box::as_ref)
     }
 
     pub(crate) fn client(&self, number: u64) -> Option<&ClientLine> {
-        self.clients.get(&number)
+        self.clients.get(&number).map(Box::as_ref)
     }
 
     pub(crate) fn joins(&self) -> impl Iterator<Item = &JoinLine> + Clone {
@@ -205,15 +206,13 @@ impl Table {
 
     /// Takes new counters. What is not among them is gone.
     pub(crate) fn take(&mut self, round: Round) {
-        #[allow(clippy::cast_precision_loss)] // some seconds in milliseconds
-        let seconds = round.at.saturating_sub(self.at).clamp(1, 60_000) as f32 / 1_000.0;
+        let seconds = self.seconds_until(round.at);
         self.at = round.at;
         self.details = None;
         self.status = Some(round.status);
         let archives = round.joins.iter().filter(|join| join.settings.archive);
         self.archives = archives.map(|join| join.settings.destination.clone()).collect();
         self.take_stores(round.stores, seconds);
-        self.take_clients(round.clients, seconds);
         self.take_joins(round.joins, seconds);
         let mut links = BTreeMap::new();
         for definition in round.links {
@@ -229,6 +228,12 @@ impl Table {
         self.find_alarms();
     }
 
+    /// The time from the last round to the one at `at`.
+    #[allow(clippy::cast_precision_loss)] // some seconds in milliseconds
+    fn seconds_until(&self, at: WallMs) -> f32 {
+        at.saturating_sub(self.at).clamp(1, 60_000) as f32 / 1_000.0
+    }
+
     fn take_stores(&mut self, counts: Vec<StoreCount>, seconds: f32) {
         let mut before = std::mem::take(&mut self.stores);
         for count in counts {
@@ -242,20 +247,35 @@ impl Table {
         }
     }
 
-    fn take_clients(&mut self, counts: Vec<ClientCount>, seconds: f32) {
-        let mut before = std::mem::take(&mut self.clients);
+    /// Takes the clients with numbers behind `after` and up to `up_to`, ascending, for the round at `at`. Others there are gone.
+    pub(super) fn take_clients(
+        &mut self,
+        counts: Vec<ClientCount>,
+        (after, up_to): (Option<u64>, Option<u64>),
+        at: WallMs,
+    ) {
+        let range = (
+            after.map_or(Bound::Unbounded, Bound::Excluded),
+            up_to.map_or(Bound::Unbounded, Bound::Included),
+        );
+        let is_gone = |number: &u64| counts.binary_search_by_key(number, |count| count.number).is_err();
+        let gone: Vec<u64> = self.clients.range(range).map(|(number, _)| *number).filter(is_gone).collect();
+        for number in gone {
+            self.clients.remove(&number);
+        }
+        let seconds = self.seconds_until(at);
         for count in counts {
-            let known = before.remove(&count.number).map(|line| (line.since, line.messages, line.held));
-            let (since, mut messages, was_held) =
-                known.unwrap_or_else(|| (self.at, Series::default(), BTreeMap::new()));
-            messages.count(count.sent + count.given, seconds);
+            let line = self.clients.entry(count.number).or_insert_with(|| {
+                let (messages, held) = Default::default();
+                Box::new(ClientLine { count: count.clone(), since: at, messages, held })
+            });
+            line.messages.count(count.sent + count.given, seconds);
             let held = count.ends.iter().filter_map(|end| {
                 let first = end.first_held?;
-                let known = was_held.get(&end.link).filter(|(delivery, _)| *delivery == first);
-                Some((end.link, (first, known.map_or(self.at, |(_, since)| *since))))
+                let known = line.held.get(&end.link).filter(|(delivery, _)| *delivery == first);
+                Some((end.link, (first, known.map_or(at, |(_, since)| *since))))
             });
-            let held = held.collect();
-            self.clients.insert(count.number, ClientLine { count, since, messages, held });
+            (line.held, line.count) = (held.collect(), count);
         }
     }
 

@@ -11,7 +11,7 @@ impl Api {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let handle = self.handle.clone();
         let looked = runtime.block_on(async {
-            let looked = stats::look(&handle, at);
+            let looked = stats::look(&handle, &info.statistics, at);
             tokio::pin!(looked);
             loop {
                 tokio::select! {

@@ -1,0 +1,132 @@
+//! Queues that clients made by using them go when nobody has used them for long (STOMP-12). Spring makes one for each browser session.
+//!
+//! Rounds look at all queues. A queue goes when it was quiet in all rounds for the whole time, so use costs nothing.
+
+use crate::broker::Broker;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::work::Task;
+use postroad_model::id::{EventId, StoreKey};
+use postroad_record::MadeBy;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Rounds in the time after which a queue goes.
+const ROUNDS: u64 = 4;
+/// Queues that one task looks at.
+const AT_ONCE: usize = 256;
+
+/// The findings of the rounds.
+#[derive(Debug, Default)]
+pub(crate) struct Unused {
+    /// Queues that were quiet at each look since this monotonic time, with the id of their next message.
+    quiet: BTreeMap<StoreKey, (u64, EventId)>,
+    /// A round is under way, or has its timer.
+    is_watching: bool,
+    round: Round,
+}
+
+/// The round under way.
+#[derive(Debug, Default)]
+struct Round {
+    /// The last queue that it looked at.
+    after: Option<Arc<str>>,
+    /// Some queue that first use made stays.
+    has_more: bool,
+    /// The queues that definitions send messages to, once a queue is due.
+    named: Option<BTreeSet<String>>,
+}
+
+impl Unused {
+    /// A client leaves a store, or the store is deleted: its quiet time is over.
+    pub(crate) fn note_use(&mut self, store: StoreKey) {
+        self.quiet.remove(&store);
+    }
+}
+
+impl Storage {
+    /// Sees to it that a round comes: there may be a queue that first use made.
+    pub(crate) fn watch_unused(&mut self) {
+        let time = self.state.settings.delete_unused_after;
+        // A round under way may have passed its name.
+        self.state.unused.round.has_more |= self.state.unused.is_watching;
+        if time > 0 && !std::mem::replace(&mut self.state.unused.is_watching, true) {
+            self.work.wake_at(self.state.now.mono.saturating_add(time.div_ceil(ROUNDS)), Task::DeleteUnused);
+        }
+    }
+}
+
+/// Does a piece of a round; whether there is more to do.
+pub(crate) fn delete_some(broker: &mut Broker) -> bool {
+    let state = &mut broker.storage.state;
+    let mut round = std::mem::take(&mut state.unused.round);
+    let from = round.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+    let queues = state.queues.range::<str, _>((from, Bound::Unbounded)).take(AT_ONCE);
+    let queues: Vec<(Arc<str>, StoreKey)> = queues.map(|(name, key)| (Arc::clone(name), *key)).collect();
+    for (name, key) in &queues {
+        let state = &mut broker.storage.state;
+        let Some(is_due) = look_at(state, *key) else { continue };
+        if is_due && !round.named.get_or_insert_with(|| named_queues(state)).contains(&**name) {
+            tracing::info!(queue = %name, "a queue that first use made is deleted: it had no messages and no clients for long");
+            broker.delete_store_now(*key);
+        } else {
+            round.has_more = true;
+        }
+    }
+    let unused = &mut broker.storage.state.unused;
+    if let Some((last, _)) = queues.get(AT_ONCE - 1) {
+        unused.round = Round { after: Some(Arc::clone(last)), ..round };
+        return true;
+    }
+    unused.is_watching = false;
+    if round.has_more {
+        broker.storage.watch_unused();
+    }
+    false
+}
+
+/// Whether a queue has been quiet for long enough; `None` if it is none that ever goes by itself.
+fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
+    let (now, time) = (state.now, state.settings.delete_unused_after);
+    let store = state.stores.peek(key)?;
+    // The broker's own queues for commands, and temporary ones, have their own rules.
+    if store.made_by != MadeBy::FirstUse || store.owner.is_some() || store.expect_queue().settings.stream {
+        return None;
+    }
+    if time == 0 || !is_quiet(&store, now.wall) {
+        state.unused.quiet.remove(&key);
+        return Some(false);
+    }
+    let seen = state.unused.quiet.entry(key).or_insert((now.mono, store.next_id));
+    if seen.1 != store.next_id {
+        *seen = (now.mono, store.next_id);
+    }
+    Some(now.mono - seen.0 >= time)
+}
+
+/// Whether a queue has no message and no client, and remembers nothing. Messages of other brokers would not make it again.
+fn is_quiet(store: &Store, now: u64) -> bool {
+    store.taken() == 0
+        && store.consumers.is_empty()
+        && store.producers.is_empty()
+        && !store.is_transmission()
+        && store.expect_queue().routes.is_empty()
+        && store.origins.is_empty()
+        && store.message_ids.durable(now, store.publisher_dedupe_window()).next().is_none()
+}
+
+/// The names of the queues that joins, subscriptions and other stores put messages into.
+fn named_queues(state: &State) -> BTreeSet<String> {
+    let joins = state.joins.values().filter_map(|join| state.store(state.find_destination(&join.settings)?));
+    let subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
+    let subscriptions = subscriptions.filter(|topics| !topics.to.is_empty());
+    let expiry =
+        state.queues.values().filter_map(|key| state.stores.peek(*key)?.expiry_queue().map(str::to_owned));
+    (joins.map(|store| store.name.to_string()))
+        .chain(subscriptions.filter_map(|topics| topics.to.split('@').next().map(str::to_owned)))
+        .chain(expiry)
+        .chain(state.dead_event_stores.keys().cloned())
+        .collect()
+}
