@@ -2,6 +2,7 @@
 //! A publish does both at once; a transaction does the second when it commits.
 
 use crate::broker::Broker;
+use crate::client::Clients;
 use crate::client::place::Placed;
 use crate::client::publish::{Facts, check_message_id};
 use crate::command::ConnId;
@@ -18,6 +19,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::PublisherDedupe;
 use postroad_model::transit::Transit;
+use postroad_record::Extra;
 use std::sync::Arc;
 
 /// A message that its store takes, without its bytes.
@@ -107,24 +109,14 @@ impl Broker {
         // message is due is not known yet.
         let named = store.channel().is_some_and(|channel| due.is_some() || channel.readers.no_local > 0)
             || self.storage.state.has_no_local_topics();
-        let mut extra = self.clients.publish_extra(conn, store, message_id, named);
-        if let Some(envelope) = envelope {
-            Arc::make_mut(extra.get_or_insert_default()).transit = Some(envelope);
-        }
-        if takes_commands {
-            // A command may do what its sender may do.
-            let user = Some(self.user_of(conn).to_owned());
-            Arc::make_mut(extra.get_or_insert_default()).transit =
-                Some(Arc::new(Transit { user, ..Transit::default() }));
-        }
+        let own = self.clients.publish_extra(conn, store, message_id, named);
+        // A command may do what its sender may do.
+        let user = takes_commands.then(|| self.user_of(conn).to_owned());
+        let transit =
+            user.map(|user| Arc::new(Transit { user: Some(user), ..Transit::default() })).or(envelope);
         // The step of a commit is large enough without copies.
         let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
-        if store.is_hidden {
-            Arc::make_mut(extra.get_or_insert_default()).topic = Some(name.clone());
-        }
-        if !report.is_empty() {
-            Arc::make_mut(extra.get_or_insert_default()).report = report;
-        }
+        let mut extra = self.clients.extra_with(own, transit, store.is_hidden.then(|| name.clone()), report);
         if let Some(due) = due {
             self.storage.take_for_later(key, due, &facts, extra, sent);
             return Step(0);
@@ -138,6 +130,31 @@ impl Broker {
             self.store_event(key, body, &facts, extra);
         }
         Step(0)
+    }
+}
+
+impl Clients {
+    /// The extra facts of a message, of which `own` are its alone. Messages without such share them with the message before.
+    fn extra_with(
+        &mut self,
+        own: Option<Extra>,
+        transit: Option<Arc<Transit>>,
+        topic: Option<Arc<str>>,
+        report: ReportOptions,
+    ) -> Option<Arc<Extra>> {
+        if let Some(own) = own {
+            return Some(Arc::new(Extra { transit, topic, report, ..own }));
+        }
+        if transit.is_none() && topic.is_none() && report.is_empty() {
+            return None;
+        }
+        let is_same = |latest: &Arc<Extra>| {
+            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report)
+        };
+        if !self.latest_extra.as_ref().is_some_and(is_same) {
+            self.latest_extra = Some(Arc::new(Extra { transit, topic, report, ..Extra::default() }));
+        }
+        self.latest_extra.clone()
     }
 }
 

@@ -23,9 +23,10 @@ use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
 use crate::slots::Slots;
 use postroad_model::id::StoreKey;
 use postroad_model::small::SmallSet;
-use postroad_record::SessionKey;
+use postroad_record::{Extra, SessionKey};
 use postroad_selector::Tally;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 /// Everybody who is connected.
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub(crate) struct Clients {
     pub(crate) conns: BTreeMap<ConnId, Box<Conn>>,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
+    /// The extra facts of the latest message that had none of its own.
+    latest_extra: Option<Arc<Extra>>,
     /// Bytes of messages on the way to all connections.
     pub(crate) on_the_way: i64,
     /// Producers that get no credit because the messages held take as much memory as they may.

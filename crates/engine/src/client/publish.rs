@@ -355,7 +355,7 @@ impl Clients {
         store: &Store,
         message_id: Option<String>,
         named: bool,
-    ) -> Option<Arc<Extra>> {
+    ) -> Option<Extra> {
         let dedupes = store.publisher_dedupe() == PublisherDedupe::MessageId;
         let message_id = message_id.filter(|_| dedupes);
         let publisher = named.then(|| self.conns.get(&conn)).flatten();
@@ -363,6 +363,6 @@ impl Clients {
             return None;
         }
         let publisher = publisher.map(|conn| conn.client.id.clone());
-        Some(Arc::new(Extra { message_id, publisher, ..Extra::default() }))
+        Some(Extra { message_id, publisher, ..Extra::default() })
     }
 }
