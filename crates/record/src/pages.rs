@@ -192,7 +192,7 @@ fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Arc<Extra>>
     let kinds = take_number(bytes).ok_or(wrong)?;
     let mut known = Vec::new();
     for _ in 0..kinds {
-        known.push(take_postcard::<Extra>(bytes).ok_or(wrong)?);
+        known.push(Arc::new(take_postcard::<Extra>(bytes).ok_or(wrong)?));
     }
     let mut extras = Vec::with_capacity(count);
     for number in numbers {
@@ -200,16 +200,16 @@ fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Arc<Extra>>
             None => None,
             Some(at) => Some(usize::try_from(at).ok().and_then(|at| known.get(at)).ok_or(wrong)?),
         };
-        extras.push(kind.cloned().map(Arc::new));
+        extras.push(kind.cloned());
     }
     let origins = extras.iter().flatten().filter(|extra| extra.origin.is_some()).count();
     let origins = take_column(bytes, origins).ok_or(wrong)?;
-    let with_origin = extras.iter_mut().flatten().filter_map(|extra| Arc::make_mut(extra).origin.as_mut());
-    for (origin, event) in with_origin.zip(origins) {
-        origin.event = event;
+    // Events without facts of their own share those of their kind.
+    for (extra, event) in extras.iter_mut().flatten().filter(|extra| extra.origin.is_some()).zip(origins) {
+        Arc::make_mut(extra).origin = extra.origin.map(|origin| Origin { event, ..origin });
     }
-    for id in extras.iter_mut().flatten().filter_map(|extra| Arc::make_mut(extra).message_id.as_mut()) {
-        *id = take_postcard(bytes).ok_or(wrong)?;
+    for extra in extras.iter_mut().flatten().filter(|extra| extra.message_id.is_some()) {
+        Arc::make_mut(extra).message_id = Some(take_postcard(bytes).ok_or(wrong)?);
     }
     Ok(extras)
 }
