@@ -7,8 +7,6 @@ import itertools
 import os
 import threading
 
-import pytest
-
 from harness import Cluster, Refused, eventually, proves
 from harness.broker import BINARY
 from harness.cluster import FAILOVER_S
@@ -80,13 +78,13 @@ def test_members_are_upgraded_one_by_one_under_load(make_broker, machines):
 
 
 def test_a_message_that_takes_seconds_to_reach_the_members_deposes_no_leader(make_cluster, machines):
-    if machines.missing:
-        pytest.skip(machines.missing)
     c = make_cluster()
     leader = c.leader()
     leader.queues("q")
-    leader.machine.slow_down("16mbit")
+    if not machines.missing:
+        leader.machine.slow_down("16mbit")
     leader.connect().sender("q").send(b"x" * 3_000_000, durable=True)
     assert "leads no more" not in leader.tail()
     assert not any("the leader is silent" in member.tail(3) for member in c.followers())
-    proves("MEM-12")
+    if not machines.missing:
+        proves("MEM-12")
