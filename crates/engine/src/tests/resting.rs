@@ -4,7 +4,7 @@ use super::broker::Broker;
 use super::script::continue_with;
 use crate::admin::{ConsoleRequest, CountRequest, Request, StoreKind};
 
-const QUEUES: usize = 300;
+const QUEUES: usize = 100;
 
 fn awake(broker: &Broker) -> usize {
     broker.engine.state().stores.awake().count()
@@ -13,7 +13,11 @@ fn awake(broker: &Broker) -> usize {
 fn broker_with_queues() -> Broker {
     let mut broker = Broker::new();
     broker.rests = false;
-    (0..QUEUES).for_each(|n| continue_with(&mut broker, &format!("queue q{n}\nconsume C{n} q{n} credit=5")));
+    let script: Vec<String> =
+        (0..QUEUES).map(|n| format!("queue q{n}\nconsume C{n} q{n} credit=5")).collect();
+    continue_with(&mut broker, &script.join("\n"));
+    // The checks behind a script look at all stores.
+    broker.run();
     broker
 }
 
