@@ -152,6 +152,14 @@ pub enum PeerMisbehaved {
     /// More transfers than the incoming window allows (part 2, section 2.5.6).
     #[error("more transfers than the incoming window allows")]
     WindowViolated,
+    /// A flow frame that counts fewer transfers than have arrived (part 2, section 2.5.6).
+    #[error("next-outgoing-id is {found}, but the transfers so far have brought it to {expected}")]
+    NextOutgoingIdRewound {
+        /// The number in the frame.
+        found: u32,
+        /// The least that it may be.
+        expected: u32,
+    },
     /// A frame on a handle without a link (part 2, section 2.8.17).
     #[error("handle {handle} has no link")]
     HandleNotAttached {
@@ -225,6 +233,7 @@ impl PeerMisbehaved {
     pub const fn scope(&self) -> Scope {
         match self {
             Self::WindowViolated
+            | Self::NextOutgoingIdRewound { .. }
             | Self::HandleNotAttached { .. }
             | Self::NoHandleLeft
             | Self::LinkNameTooLong { .. }
@@ -265,6 +274,7 @@ impl PeerMisbehaved {
             Self::HandleNotAttached { .. } => UNATTACHED_HANDLE,
             Self::SaslPlainMalformed
             | Self::MaxFrameSizeTooSmall
+            | Self::NextOutgoingIdRewound { .. }
             | Self::LinkNameTooLong { .. }
             | Self::DeliveryIdMissing
             | Self::DeliveryTagMissing

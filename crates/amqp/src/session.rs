@@ -167,11 +167,16 @@ impl Session {
     }
 
     /// Takes over the session's part of the peer's flow frame (part 2, section 2.5.6).
-    fn take_flow(&mut self, flow: &Flow) {
+    fn take_flow(&mut self, flow: &Flow) -> Result<(), PeerMisbehaved> {
+        let (found, expected) = (flow.next_outgoing_id, self.next_incoming.get());
+        if Serial::new(found).since(self.next_incoming) < 0 {
+            return Err(PeerMisbehaved::NextOutgoingIdRewound { found, expected });
+        }
         let seen = flow.next_incoming_id.map_or(self.first_outgoing, Serial::new);
         let window = i64::from(seen.since(self.next_outgoing)) + i64::from(flow.incoming_window);
         self.remote_window = u32::try_from(window.max(0)).unwrap_or(u32::MAX);
-        self.next_incoming = Serial::new(flow.next_outgoing_id);
+        self.next_incoming = Serial::new(found);
+        Ok(())
     }
 }
 
@@ -283,7 +288,7 @@ impl Connection {
 
     pub(crate) fn on_flow(&mut self, id: SessionId, flow: Flow) -> Result<(), Fault> {
         let Some(session) = self.session_mut(id) else { return Ok(()) };
-        session.take_flow(&flow);
+        session.take_flow(&flow)?;
         match flow.handle {
             // go-amqp may send a link's flow behind its detach; what it says of the session holds.
             Some(handle) if session.was_attached(handle) => {}

@@ -308,6 +308,18 @@ fn dispositions_for_nothing_are_passed_over() {
 }
 
 #[test]
+fn a_flow_must_not_count_fewer_transfers_than_came() {
+    let (mut script, _) = receiver(2);
+    script.send_payload(0, &transfer(0, 0), b"x");
+    script.event();
+    let flow = |next_outgoing_id| Flow { next_outgoing_id, incoming_window: 10, ..Flow::default() };
+    script.send(0, &flow(1));
+    script.no_event();
+    script.send(0, &flow(0));
+    expect_session_failed(&mut script, "amqp:invalid-field");
+}
+
+#[test]
 fn credit_is_enforced() {
     let (mut script, link) = receiver(2);
     for id in 0..2 {
@@ -349,7 +361,7 @@ fn deliveries_on_their_way_when_credit_is_taken_back_are_welcome() {
 fn skipped_credit_cannot_be_used() {
     let (mut script, link) = receiver(5);
     script.send_payload(0, &transfer(0, 0), b"x");
-    script.send(0, &Flow { drain: true, ..credit(0, 4, 0) });
+    script.send(0, &Flow { drain: true, next_outgoing_id: 1, ..credit(0, 4, 0) });
     assert!(matches!(script.event(), Event::Transfer { .. }));
     // Three of five were let go, one was used, one is left.
     assert!(matches!(script.event(), Event::SenderFlow { limit: 2, drained: false, .. }));

@@ -2,7 +2,7 @@
 
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::error::condition;
-use postroad_amqp_codec::performative::{Attach, DeliveryTag, Disposition, Performative, Role};
+use postroad_amqp_codec::performative::{Attach, DeliveryTag, Disposition, Flow, Performative, Role};
 use postroad_amqp_codec::state::{DeliveryState, Outcome};
 use postroad_amqp_codec::terminus::{Coordinator, Target, TargetKind};
 
@@ -263,7 +263,7 @@ fn discharge_does_not_overtake_outcomes() {
         let handle = 1 + u32::from(coordinator);
         script.send(0, &Attach { handle, role: Role::Receiver, ..attach(Role::Sender, &name) });
         script.event();
-        script.send(0, &credit(handle, 0, 10));
+        script.send(0, &Flow { next_outgoing_id: 1, ..credit(handle, 0, 10) });
         script.event();
         let state = DeliveryState::Transactional { txn_id: "tx".into(), outcome: Some(Outcome::Accepted) };
         script.engine.settle_incoming(receiver, 0, 0, Some(state), false).unwrap();

@@ -242,7 +242,8 @@ impl Witness {
         if self.sent.is_multiple_of(500) {
             // Credit and window for the next ones.
             let next_incoming_id = Some(self.sent);
-            self.peer.put(0, &Flow { next_incoming_id, ..flow(1, self.sent, 1_000) });
+            self.peer
+                .put(0, &Flow { next_incoming_id, next_outgoing_id: self.sent, ..flow(1, self.sent, 1_000) });
         }
         self.peer.send(0, self.sent, &body);
         let (mut accepted, mut came) = (false, false);

@@ -19,6 +19,8 @@ pub(crate) const HEADER: &[u8] = b"AMQP\0\x01\0\0";
 pub(crate) struct Peer {
     pub(crate) socket: TcpStream,
     input: BytesMut,
+    /// Messages that `send` has sent in the first session.
+    transfers: u32,
 }
 
 impl Peer {
@@ -28,7 +30,7 @@ impl Peer {
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         socket.set_write_timeout(Some(PATIENCE)).unwrap();
         socket.set_nodelay(true).unwrap();
-        Self { socket, input: BytesMut::new() }
+        Self { socket, input: BytesMut::new(), transfers: 0 }
     }
 
     pub(crate) fn open(address: SocketAddr) -> Self {
@@ -72,7 +74,7 @@ impl Peer {
     /// Attaches to receive, with credit.
     pub(crate) fn attach_receiver(&mut self, handle: u32, address: &str, credit: u32) -> Attach {
         let attach = self.attach(&receiver(handle, address));
-        self.put(0, &flow(handle, 0, credit));
+        self.put(0, &Flow { next_outgoing_id: self.transfers, ..flow(handle, 0, credit) });
         attach
     }
 
@@ -98,6 +100,7 @@ impl Peer {
 
     pub(crate) fn send_raw(&mut self, handle: u32, id: u32, payload: &[u8]) {
         self.put_payload(0, &transfer(handle, id), payload);
+        self.transfers += 1;
     }
 
     pub(crate) fn accept(&mut self, id: u32) {
