@@ -46,6 +46,15 @@ def test_a_delayed_message_comes_when_it_is_due_and_not_before(q):
     proves("QU-8")
 
 
+def test_the_property_of_activemq_delays_a_message(q):
+    client = q.connect()
+    sender = client.sender("q", capability="queue")
+    sender.send("later", properties={"AMQ_SCHEDULED_DELAY": HOUR_MS})
+    sender.send("now")
+    assert client.receiver("q", credit=10).accept(1) == ["now"]
+    assert [body for _, body in scheduled(q, "q")] == ["later"]
+
+
 def test_a_delayed_event_has_the_id_of_its_time(broker):
     broker.channels("c")
     client = broker.connect("cid")

@@ -91,7 +91,7 @@ const fn kind(value: ValueRef<'_>) -> Option<Kind> {
 }
 
 /// A time or a length of time; `null` is as good as no annotation.
-fn milliseconds(key: &str, value: ValueRef<'_>) -> Result<Option<u64>, Refusal> {
+pub(crate) fn milliseconds(key: &str, value: ValueRef<'_>) -> Result<Option<u64>, Refusal> {
     let read = match value {
         ValueRef::Null => return Ok(None),
         ValueRef::Int(ms) | ValueRef::Timestamp(ms) => u64::try_from(ms).ok(),
@@ -99,7 +99,7 @@ fn milliseconds(key: &str, value: ValueRef<'_>) -> Result<Option<u64>, Refusal> 
         _ => None,
     };
     let refused = || {
-        let text = format!("the annotation {key} must be a whole number of milliseconds, 0 or more");
+        let text = format!("{key} must be a whole number of milliseconds, 0 or more");
         Refusal::new(Code::BadMessage, key, text)
     };
     read.map(Some).ok_or_else(refused)

@@ -13,8 +13,10 @@ use postroad_amqp_codec::message::{
 };
 use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 
-/// The beginning of the names of [`REPEATS`].
+/// The beginning of the names of [`REPEATS`] and [`DELAY`].
 const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
+/// The property with which ActiveMQ's clients ask for a later delivery, in milliseconds (QU-8).
+const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 /// Properties with which ActiveMQ's clients ask for a repeated delivery, which there is none of here (QU-10).
 const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
@@ -340,7 +342,7 @@ pub struct Incoming {
     pub to_kind: Option<Kind>,
     /// Properties: the message-id as text.
     pub message_id: Option<String>,
-    /// Annotations: when it is to be delivered at the earliest (QU-8).
+    /// Annotations or properties: when it is to be delivered at the earliest (QU-8).
     pub delay: Option<Delay>,
     /// Annotations or properties: it is to be kept for those who subscribe later (RP-2).
     pub retain: bool,
@@ -410,7 +412,7 @@ impl Incoming {
             );
             return Err(Refusal::new(Code::MsgTooBig, "message", text));
         }
-        let (may_retain, asks_for_reports) = check_maps(sent, sections, trusted)?;
+        let Asks { may_retain, asks_for_reports, has_delay } = check_maps(sent, sections, trusted)?;
         let header = match sections.header {
             Some(span) => Header::read(sent, span).map_err(bad_message)?,
             None => Header::default(),
@@ -424,6 +426,8 @@ impl Incoming {
             Some(span) => Some(PropertiesRef::parse(span.of(sent)).map_err(bad_message)?),
             None => None,
         };
+        // At a neighbour the message has waited already.
+        let delay = if has_delay && !trusted { delay.or(delay_of(&message)?) } else { delay };
         let expiry = properties.as_ref().and_then(PropertiesRef::absolute_expiry_time);
         let message_id = properties.as_ref().and_then(PropertiesRef::message_id);
         let retain = noted.retain || (may_retain && RETAINS.into_iter().any(|name| is_set(&message, name)));
@@ -461,27 +465,46 @@ fn is_set(message: &Message, name: &str) -> bool {
     )
 }
 
-/// Checks what consumers will read of the message besides its body. Whether it has one of [`RETAINS`], and
-/// whether its properties ask for reports.
-fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<(bool, bool), Refusal> {
+/// The delay that [`DELAY`] asks for. JMS reads a text of digits as a number, too.
+#[cold]
+fn delay_of(message: &Message) -> Result<Option<Delay>, Refusal> {
+    let value = match message.application_property(DELAY).unwrap_or(ValueRef::Null) {
+        ValueRef::Text(text) => text.parse().map_or(ValueRef::Text(text), ValueRef::Uint),
+        value => value,
+    };
+    Ok(annotations::milliseconds(DELAY, value)?.filter(|ms| *ms > 0).map(Delay::For))
+}
+
+/// Application properties of a message that the broker has to read.
+#[derive(Default)]
+struct Asks {
+    /// One of [`RETAINS`].
+    may_retain: bool,
+    asks_for_reports: bool,
+    has_delay: bool,
+}
+
+/// Checks what consumers will read of the message besides its body.
+fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<Asks, Refusal> {
     // The link reads the delivery annotations of a neighbour itself, and they end there.
     let delivery = sections.delivery_annotations.filter(|_| !from_neighbour);
     let annotations = [delivery, sections.message_annotations, sections.footer];
     for section in annotations.into_iter().flatten() {
         check_annotations(sent, section).map_err(bad_message)?;
     }
-    let Some(section) = sections.application_properties else { return Ok((false, false)) };
-    let (mut repeats, mut may_retain, mut asks_for_reports) = (None, false, false);
+    let Some(section) = sections.application_properties else { return Ok(Asks::default()) };
+    let (mut repeats, mut asks) = (None, Asks::default());
     check_application_properties(sent, section, |key| {
         if key.starts_with(SCHEDULE_PREFIX.as_bytes()) {
             repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
+            asks.has_delay |= key == DELAY.as_bytes();
         }
-        may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
-        asks_for_reports |=
+        asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
+        asks.asks_for_reports |=
             key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
     })
     .map_err(bad_message)?;
-    let Some(name) = repeats else { return Ok((may_retain, asks_for_reports)) };
+    let Some(name) = repeats else { return Ok(asks) };
     let text = format!(
         "the property {name} asks for repeated deliveries, which this broker does not make: send the message each time"
     );
@@ -693,6 +716,24 @@ mod tests {
         }
         let described = b"\x00\x53\x74\xc1\x09\x02\xa1\x01k\x00\xa3\x01d\x41\x00\x53\x77\x40";
         assert!(Incoming::parse(described).is_ok());
+    }
+
+    #[test]
+    fn the_delay_of_activemq_is_a_property() {
+        let sent = |value: Value| {
+            let mut sent = annotated(&[]);
+            sent.application_properties.get_or_insert_default().insert(DELAY, value);
+            encode(&sent)
+        };
+        let delay = |value| Incoming::parse(&sent(value)).map(|incoming| incoming.delay).map_err(|r| r.code);
+        for value in [Value::Long(500), Value::Int(500), Value::String("500".into())] {
+            assert_eq!(delay(value), Ok(Some(Delay::For(500))));
+        }
+        assert_eq!(delay(Value::Long(0)), Ok(None));
+        for value in [Value::Long(-1), Value::String("soon".into())] {
+            assert_eq!(delay(value), Err(Code::BadMessage));
+        }
+        assert_eq!(Incoming::from_neighbour(&sent(Value::Long(500)), None).unwrap().0.delay, None);
     }
 
     #[test]

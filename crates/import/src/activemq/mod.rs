@@ -53,7 +53,7 @@ const BROKER: &[Known] = &[
     (
         &["schedulerSupport", "schedulerDirectory"],
         Fate::Changed,
-        "delayed delivery is always there; programs ask for it with JMS's setDeliveryDelay, not with AMQ_SCHEDULED_DELAY",
+        "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY; repeated deliveries are refused",
     ),
     (
         &["schedulePeriodForDestinationPurge"],
