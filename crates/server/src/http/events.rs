@@ -52,24 +52,25 @@ impl BrowseParams {
         request: impl Fn(Selection, Page) -> Request,
     ) -> ApiResult<Large> {
         let max = self.limit()?;
-        let place = app.info.answers.place().await?;
+        let mut shown = app.info.answers.page().await?;
         let selection = Selection { from: self.from, to: self.to, filter: self.filter };
-        let (mut events, mut bytes, mut next) = (Vec::new(), 0, self.after);
+        let (mut bytes, mut next) = (0, self.after);
         for _ in 0..MAX_ROUNDS {
-            let page = Page { after: next.take(), limit: max - events.len() };
+            let page = Page { after: next.take(), limit: max - shown.items() };
             let Response::Events { items, next: further } =
                 app.admin.request(request(selection.clone(), page)).await?
             else {
                 return Err(ApiError::odd_answer());
             };
             bytes += items.iter().map(EventView::bytes).sum::<usize>();
-            events.extend(items.iter().map(shapes::event));
+            items.iter().for_each(|item| shown.push(&shapes::event(item)));
             next = further;
-            if next.is_none() || events.len() >= max || bytes >= paging::ANSWER_BYTES {
+            if next.is_none() || shown.items() >= max || bytes.max(shown.bytes()) >= paging::ANSWER_BYTES {
                 break;
             }
         }
-        Ok(place.with(shapes::page(events, next)))
+        shown.next = next;
+        Ok(shown)
     }
 }
 

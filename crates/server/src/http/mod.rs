@@ -69,7 +69,7 @@ use crate::stats::Statistics;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::{Method, Uri};
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::routing::{get, post};
 use errors::ApiError;
 use postroad_config::SecurityMode;
@@ -153,6 +153,7 @@ pub fn router(handle: AdminHandle, info: ServerInfo) -> Router {
         .route("/metrics", get(metrics::metrics))
         .with_state(app.clone())
         .merge(routes::router(&app))
+        .layer(map_response_with_state(app.info.answers.clone(), answers::limit_unread))
         .layer(from_fn_with_state(app.clone(), guard::guard));
     let single = app
         .info
