@@ -239,7 +239,10 @@ impl Adapter {
         // An idle connection keeps nothing of a message with many annotations.
         self.scratch.clear();
         self.scratch.shrink_to(256);
-        self.outgoing.polled(self.amqp.waiting_bytes());
+        // Transfers to a neighbour count as their bytes alone.
+        let deliveries = if self.peer.is_none() { self.amqp.waiting_deliveries() } else { 0 };
+        self.outgoing
+            .polled(self.amqp.waiting_bytes() + (deliveries * postroad_engine::Delivery::OVERHEAD) as u64);
     }
 
     /// Whether so many answers to the client are not written that nothing more should be read from it.

@@ -204,7 +204,7 @@ impl Adapter {
 
     /// A message for a client.
     pub(crate) fn deliver(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
-        self.outgoing.take(delivery.message.len());
+        self.outgoing.take(delivery.weight());
         let no = delivery.link;
         let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else { return };
         let id = link.id;

@@ -183,11 +183,11 @@ impl Adapter {
     }
 
     pub(crate) fn on_delivery(&mut self, delivery: Box<Delivery>, commands: &mut Vec<Command>) {
-        self.outgoing.take(delivery.message.len());
+        self.outgoing.take(delivery.weight());
         if self.delivering.held.is_empty() && self.deliver(&delivery, commands) {
             return;
         }
-        self.delivering.held_bytes += delivery.message.len() as u64;
+        self.delivering.held_bytes += delivery.weight() as u64;
         self.delivering.held.push_back(delivery);
     }
 
@@ -296,7 +296,7 @@ impl Adapter {
             if !self.deliver(&delivery, commands) {
                 return self.delivering.held.push_front(delivery);
             }
-            self.delivering.held_bytes -= delivery.message.len() as u64;
+            self.delivering.held_bytes -= delivery.weight() as u64;
         }
     }
 }

@@ -71,6 +71,8 @@ pub struct Adapter {
     waiting: VecDeque<Frame>,
     /// Frames for the client, each as one chunk, or as head, body and end. Over WebSocket each is one message.
     pub(crate) out: Vec<Bytes>,
+    /// Bytes behind those. Small frames lie side by side, so that one write takes many.
+    pub(crate) tail: BytesMut,
     /// Bytes of them that are no messages.
     answers: usize,
     pub(crate) sending: Sending,
@@ -101,6 +103,7 @@ impl Adapter {
             is_nameless: false,
             searched: 0,
             out: Vec::new(),
+            tail: BytesMut::new(),
             sending: Sending::default(),
             subscriptions: Subscriptions::default(),
             destinations: Destinations::default(),
@@ -237,17 +240,15 @@ impl Adapter {
 
     /// Adds a frame to the output; its length.
     pub(crate) fn write(&mut self, frame: &Frame) -> usize {
-        let mut bytes = BytesMut::new();
+        let before = self.tail.len();
         if frame.body.len() >= SHARE_FROM {
-            frame.encode_head(self.version, &mut bytes);
-            let length = bytes.len() + frame.body.len();
-            self.out.extend([bytes.freeze(), frame.body.clone(), Bytes::from_static(Frame::END)]);
+            frame.encode_head(self.version, &mut self.tail);
+            let length = self.tail.len() - before + frame.body.len();
+            self.out.extend([self.tail.split().freeze(), frame.body.clone(), Bytes::from_static(Frame::END)]);
             return length;
         }
-        frame.encode(self.version, &mut bytes);
-        let length = bytes.len();
-        self.out.push(bytes.freeze());
-        length
+        frame.encode(self.version, &mut self.tail);
+        self.tail.len() - before
     }
 
     /// Adds a frame that brings no message.
@@ -300,6 +301,7 @@ impl Adapter {
         }
         self.answers = 0;
         std::mem::take(&mut self.out).into_iter().for_each(|frame| out.push(frame));
+        out.push(std::mem::take(&mut self.tail).freeze());
         self.outgoing.polled(0);
     }
 
@@ -323,7 +325,11 @@ impl Adapter {
     /// Whether the connection is over: write what is left of the output, and close the socket.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        matches!(self.stage, Stage::Over) && self.out.is_empty()
+        matches!(self.stage, Stage::Over) && self.has_no_output()
+    }
+
+    pub(crate) fn has_no_output(&self) -> bool {
+        self.out.is_empty() && self.tail.is_empty()
     }
 
     /// Tells the operator that the client took nothing of what waits for it for too long, `bytes` at least, so that its

@@ -167,7 +167,7 @@ impl Adapter {
         }
         if self.beats.pace.is_some_and(|pace| self.beats.said.saturating_add(pace) <= now_ms) {
             self.beats.said = now_ms;
-            if matches!(self.stage, Stage::Open) && self.out.is_empty() {
+            if matches!(self.stage, Stage::Open) && self.has_no_output() {
                 self.out.push(Bytes::from_static(b"\n"));
             }
         }

@@ -11,7 +11,7 @@ use postroad_stomp::{Frame, Version};
 
 impl Adapter {
     pub(crate) fn on_delivery(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
-        self.outgoing.take(delivery.message.len());
+        self.outgoing.take(delivery.weight());
         let Some(subscription) = self.subscriptions.all.get_mut(&delivery.link) else { return };
         if subscription.consumer.is_none() && !delivery.settled {
             // The subscription ends, and the message goes back.

@@ -104,6 +104,10 @@ impl<T> Slots<T> {
         if slot.generation == id.generation { slot.item.as_mut() } else { None }
     }
 
+    pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
+        self.slots.iter().filter_map(|slot| slot.item.as_ref())
+    }
+
     /// Takes the item out; its slot will be used again under another id.
     pub(crate) fn remove(&mut self, id: Id) -> Option<T> {
         let slot = self.slots.get_mut(id.position())?;

@@ -123,6 +123,17 @@ pub struct Delivery {
     pub annotations: Annotations,
 }
 
+impl Delivery {
+    /// Bytes that a delivery takes on its way besides its message: this value, and then the head of its frame.
+    pub const OVERHEAD: usize = 256;
+
+    /// Bytes that it counts as until it is written ([`Command::Written`](crate::Command::Written)).
+    #[must_use]
+    pub const fn weight(&self) -> usize {
+        self.message.len() + Self::OVERHEAD
+    }
+}
+
 /// A message for a neighbour broker.
 #[derive(Clone, Debug)]
 pub struct Transfer {

@@ -71,19 +71,71 @@ impl Engine {
                 "messages count as not matching where a selector is too long for the size of their properties"
             );
         }
+        // Commands have searched the index of filters in their own time.
+        self.state().topics.filters.take_steps();
+        self.run_tasks(budget);
+        if !self.storage().work.costly.is_empty() {
+            self.run_costly_tasks(budget);
+        }
+        self.storage().work.has_tasks()
+    }
+
+    /// Runs tasks in their order. While costly work waits, those of clients may look at little: clients can have thousands of
+    /// tasks, and a task that comes behind them must not wait a turn for each.
+    fn run_tasks(&mut self, budget: usize) {
         for _ in 0..budget {
+            let Storage { state, work } = self.storage();
+            if state.bodies.is_turn_over() {
+                return;
+            }
+            let Some(task) = work.tasks.pop_front() else { return };
+            work.round = work.round.saturating_sub(1);
+            let is_of_client = || match task {
+                Task::FanOut(store) => state.topics.log != Some(store),
+                _ => matches!(task, Task::Dispatch(_) | Task::Feed(_) | Task::Browse(_)),
+            };
+            let is_quick = !work.costly.is_empty() && is_of_client();
+            self.do_piece(task, is_quick);
+        }
+    }
+
+    /// Goes on with costly work, if each of the other tasks had its turn since the last time.
+    fn run_costly_tasks(&mut self, budget: usize) {
+        let Storage { state, work } = self.storage();
+        if work.round > 0 && !work.tasks.is_empty() {
+            return;
+        }
+        state.bodies.begin_turn();
+        for _ in 0..budget {
+            let Some(task) = self.storage().work.costly.pop_front() else { break };
+            self.do_piece(task, false);
             if self.state().bodies.is_turn_over() {
                 break;
             }
-            let Some(task) = self.storage().work.tasks.pop_front() else { return false };
-            self.storage().work.queued.remove(&task);
-            if self.run_task(task) {
-                self.storage().work.schedule(task);
-            }
-            self.broker.had_its_turn(task);
-            self.storage().work.commit();
         }
-        !self.storage().work.tasks.is_empty()
+        self.storage().work.round = self.storage().work.tasks.len();
+    }
+
+    fn do_piece(&mut self, task: Task, is_quick: bool) {
+        self.storage().work.queued.remove(&task);
+        self.state().bodies.set_quick(is_quick);
+        let more = self.run_task(task);
+        let Storage { state, work } = self.storage();
+        // All publications on topics share one task, so that never waits with the costly ones.
+        let is_shared = matches!(task, Task::FanOut(store) if state.topics.log == Some(store));
+        let is_costly =
+            state.bodies.have_looked_enough() && !is_shared && (more || work.queued.contains(&task));
+        if is_costly {
+            work.put_off(task);
+        } else if more {
+            work.schedule(task);
+        }
+        state.bodies.set_quick(false);
+        // Messages that were read for a task stay in memory until it could look at them.
+        if !(is_quick && is_costly) {
+            self.broker.had_its_turn(task);
+        }
+        self.storage().work.commit();
     }
 
     /// Moves what the last turns produced into `out`, which must be empty.
@@ -119,7 +171,7 @@ impl Engine {
     /// The monotonic time at which `run` is to be called next, if nothing else happens before.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        if !self.broker.storage.work.tasks.is_empty() {
+        if self.broker.storage.work.has_tasks() {
             return Some(self.state().now.mono);
         }
         let wall = self.broker.storage.work.wall_timers.first().map(|&(at, _)| {

@@ -21,6 +21,7 @@ mod broker;
 mod channel;
 mod client;
 mod command;
+mod costly;
 mod effect;
 mod engine;
 mod join;

@@ -128,6 +128,11 @@ pub(crate) struct Work {
     pub(crate) replaying: bool,
     entropy: Entropy,
     pub(crate) tasks: VecDeque<Task>,
+    /// Tasks that have used up what a turn may look at. They go on once in each round of the others.
+    pub(crate) costly: VecDeque<Task>,
+    /// Tasks that are left of that round.
+    pub(crate) round: usize,
+    /// The tasks of both kinds.
     pub(crate) queued: BTreeSet<Task>,
     pub(crate) wall_timers: BTreeSet<(WallMs, Task)>,
     pub(crate) mono_timers: BTreeSet<(u64, Task)>,
@@ -151,6 +156,8 @@ impl Work {
             replaying: false,
             entropy: Entropy::new(seed),
             tasks: VecDeque::new(),
+            costly: VecDeque::new(),
+            round: 0,
             queued: BTreeSet::new(),
             wall_timers: BTreeSet::new(),
             mono_timers: BTreeSet::new(),
@@ -170,6 +177,21 @@ impl Work {
         if !is_latest && !self.replaying && self.queued.insert(task) {
             self.tasks.push_back(task);
         }
+    }
+
+    /// Puts a task behind the costly ones, also if it has just scheduled itself.
+    pub(crate) fn put_off(&mut self, task: Task) {
+        if !self.queued.insert(task)
+            && let Some(at) = self.tasks.iter().rposition(|other| *other == task)
+        {
+            self.tasks.remove(at);
+        }
+        self.costly.push_back(task);
+    }
+
+    /// Whether a task waits.
+    pub(crate) fn has_tasks(&self) -> bool {
+        !self.queued.is_empty()
     }
 
     /// Schedules a task for a monotonic time in milliseconds.

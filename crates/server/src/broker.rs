@@ -164,6 +164,7 @@ impl Broker {
             certificates: certificates.clone(),
             engine: to_engine.clone(),
             turns: Turns::default(),
+            pace: crate::pace::Pace::default(),
             link_files: Arc::new(LinkFiles::of(config)),
             transport: gate.as_ref().map(|gate| gate.transport().clone()),
             clock,

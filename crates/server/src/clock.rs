@@ -29,6 +29,12 @@ impl Clock {
         millis(self.start.elapsed())
     }
 
+    /// The same, exactly.
+    #[must_use]
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.start.elapsed()
+    }
+
     /// The instant of a monotonic time, for timers.
     #[must_use]
     pub(crate) fn instant(&self, mono: u64) -> tokio::time::Instant {
@@ -43,6 +49,7 @@ impl Default for Clock {
     }
 }
 
-fn millis(time: Duration) -> u64 {
+/// A time in whole milliseconds.
+pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

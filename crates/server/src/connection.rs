@@ -8,6 +8,7 @@ use crate::engine_loop::Input;
 use crate::login::{Caller, LoginError, Logins, Users, Via};
 use crate::mailbox::{Inbox, mailbox};
 use crate::newcomers::{GiveWay, Newcomer};
+use crate::pace::{self, Pace};
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use bytes::{Buf, BytesMut};
@@ -20,6 +21,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Sleep;
 
@@ -27,6 +29,8 @@ use tokio::time::Sleep;
 const READS_PER_TURN: usize = 4;
 /// Chunks written in one call.
 const WRITE_SLICES: usize = 64;
+/// Bytes after which a connection lets others write.
+const WRITTEN_AT_ONCE: usize = 2 << 20;
 /// Milliseconds that a client may take nothing of what waits for it, where no idle time-out says less.
 const PATIENCE_MS: u64 = 60_000;
 /// The same once the connection is over.
@@ -45,6 +49,8 @@ pub(crate) struct Shared {
     pub engine: mpsc::UnboundedSender<Input>,
     /// The order in which busy connections are read.
     pub turns: Turns,
+    /// The line of connections that have much to write.
+    pub pace: Pace,
     /// Secrets of accepted invitations.
     pub link_files: Arc<crate::link_files::LinkFiles>,
     /// Knows the other members, if this is one of a cluster.
@@ -124,6 +130,7 @@ pub(crate) async fn serve(
     }
     let engine = shared.engine.clone();
     let mut connection = Connection {
+        conn,
         stream,
         adapter,
         shared,
@@ -149,10 +156,14 @@ pub(crate) async fn serve(
     connection.send_commands();
     // The engine loop forgets the connection and returns what it held; should it be gone, there is nothing to return to.
     let _ = engine.send(Input::Unregister { conn });
+    drop(connection.stream);
+    // Commands may still wait for the engine. The connection keeps its place so long, which bounds their memory.
+    while connection.inbox.recv().await.is_some() {}
     connection.adapter.unanswered()
 }
 
 struct Connection<S> {
+    conn: ConnId,
     stream: S,
     adapter: Adapter,
     shared: Shared,
@@ -264,6 +275,9 @@ impl<S: Stream> Connection<S> {
             match self.wait(stopping).await {
                 Woken::Readable(ready) => {
                     ready?;
+                    if self.inbox.is_braked() {
+                        continue;
+                    }
                     if is_busy {
                         turn = self.shared.turns.take().await;
                     }
@@ -285,6 +299,10 @@ impl<S: Stream> Connection<S> {
                     ready?;
                     // All that waited in the stream is out: the client reads.
                     self.blocked = None;
+                    self.write_in_line(Vec::new()).await?;
+                }
+                Woken::Effects(Some(effects)) if pace::is_bulk(&effects) => {
+                    self.write_in_line(effects).await?
                 }
                 Woken::Effects(Some(effects)) => self.take_effects(effects),
                 Woken::Effects(None) => return Ok(()),
@@ -315,7 +333,7 @@ impl<S: Stream> Connection<S> {
     async fn wait(&mut self, stopping: bool) -> Woken {
         let impatient = self.blocked.map(|since| since.saturating_add(self.patience()));
         let deadline = [self.adapter.next_deadline(), impatient].into_iter().flatten().min();
-        let (clock, reads) = (self.shared.clock, self.reads());
+        let (clock, reads) = (self.shared.clock, self.reads() && !self.inbox.is_braked());
         let writes = !self.output.is_empty() || self.stream.has_unsent();
         let (stream, timer) = (&mut self.stream, &mut self.timer);
         let timer = async {
@@ -379,17 +397,18 @@ impl<S: Stream> Connection<S> {
 
     /// Writes as much as the socket takes.
     fn write(&mut self) -> io::Result<()> {
-        let mut progress = false;
-        while !self.output.is_empty() {
+        let mut progress = 0;
+        while !self.output.is_empty() && progress < WRITTEN_AT_ONCE {
             let mut slices = [IoSlice::new(&[]); WRITE_SLICES];
             let filled = self.output.chunks_vectored(&mut slices);
             match self.stream.try_write(&slices[..filled]) {
                 Poll::Ready(written) => {
-                    self.output.advance(written?);
-                    progress = true;
+                    let written = written?;
+                    self.output.advance(written);
+                    progress += written;
                 }
                 Poll::Pending => {
-                    if progress || self.blocked.is_none() {
+                    if progress > 0 || self.blocked.is_none() {
                         self.blocked = Some(self.shared.clock.mono());
                     }
                     return Ok(());
@@ -407,7 +426,28 @@ impl<S: Stream> Connection<S> {
         Ok(())
     }
 
-    fn take_effects(&mut self, effects: Vec<Effect>) {
+    /// Translates and writes much, a slice of time whenever it is this connection's turn.
+    async fn write_in_line(&mut self, effects: Vec<Effect>) -> io::Result<()> {
+        let mut effects = effects.into_iter();
+        loop {
+            self.shared.pace.admit().await;
+            let began = Instant::now();
+            self.take_effects(effects.by_ref().take(pace::FEW));
+            while effects.len() > 0 && began.elapsed() < pace::SLICE {
+                self.take_effects(effects.by_ref().take(pace::FEW));
+            }
+            if self.output.is_empty() {
+                self.adapter.output(&mut self.output, &mut self.commands);
+            }
+            self.write()?;
+            self.shared.pace.spend(began.elapsed());
+            if effects.len() == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    fn take_effects(&mut self, effects: impl IntoIterator<Item = Effect>) {
         for effect in effects {
             self.adapter.effect(effect, &mut self.commands);
         }
@@ -461,7 +501,8 @@ impl<S: Stream> Connection<S> {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
             // An engine loop that is gone ends the connection by dropping its effects' sender.
-            let _ = self.shared.engine.send(Input::Commands(std::mem::take(&mut self.commands)));
+            let (commands, brake) = (std::mem::take(&mut self.commands), self.inbox.brake());
+            let _ = self.shared.engine.send(Input::Commands { conn: self.conn, commands, brake });
         }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) async fn answer_dials(
             if let Err(reason) = call(&dial, &connections, &shared).await {
                 let command = Command::CallFailed { call: dial.call, reason };
                 // An engine loop that is gone needs no answer.
-                let _ = shared.engine.send(Input::Commands(vec![command]));
+                let _ = shared.engine.send(Input::Command(Box::new(command)));
             }
         });
     }

@@ -1,20 +1,21 @@
 //! The engine loop: one task that drives engine and journal. Commands come in batches, effects go out once what
 //! they promise is durable.
 
-use crate::clock::Clock;
+use crate::clock::{self, Clock};
 use crate::cluster::LeaderTasks;
 use crate::http::AdminCall;
+use crate::intake::{self, Intake, Worker};
 use crate::loader::Loader;
-use crate::mailbox::EffectSender;
+use crate::mailbox::{Brake, EffectSender};
 use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
-use postroad_engine::{Command, ConnId, Loaded, RemoteRequest};
+use postroad_engine::{Command, ConnId, Loaded, Now, RemoteRequest};
 use postroad_journal::{Event, Writer};
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 /// Pieces of waiting work done between two looks at the inbox.
@@ -37,7 +38,16 @@ pub(crate) enum Input {
         effects: EffectSender,
     },
     /// Commands of one connection, in order.
-    Commands(Vec<Command>),
+    Commands {
+        /// Its number.
+        conn: ConnId,
+        /// What it asks.
+        commands: Vec<Command>,
+        /// Stops its reading while they wait.
+        brake: Brake,
+    },
+    /// A command that comes from no connection.
+    Command(Box<Command>),
     /// A connection is over.
     Unregister {
         /// Its number.
@@ -101,6 +111,7 @@ pub(crate) struct EngineLoop {
     helpers: Helpers,
     clock: Clock,
     inbox: mpsc::UnboundedReceiver<Input>,
+    intake: Intake,
     admin: mpsc::Receiver<AdminCall>,
     journal_events: mpsc::UnboundedReceiver<Event>,
     calls: BTreeMap<u64, oneshot::Sender<Result<Response, Refusal>>>,
@@ -111,6 +122,31 @@ pub(crate) struct EngineLoop {
     shutdown: Shutdown,
     /// The other members, if this is one of a cluster.
     leader: Option<LeaderTasks>,
+}
+
+/// The engine during one turn.
+struct InTurn<'a> {
+    engine: &'a mut DurableEngine<EffectSender>,
+    now: Now,
+    clock: Clock,
+}
+
+impl Worker for InTurn<'_> {
+    fn now(&self) -> Duration {
+        self.clock.elapsed()
+    }
+
+    fn is_costly(&self, command: &Command) -> bool {
+        self.engine.engine().is_costly(command)
+    }
+
+    fn handle(&mut self, command: Command) {
+        self.engine.handle(self.now, command);
+    }
+
+    fn unregister(&mut self, conn: ConnId) {
+        self.engine.unregister(self.now, conn);
+    }
 }
 
 /// How far the orderly stop is. Times are monotonic milliseconds.
@@ -141,6 +177,7 @@ impl EngineLoop {
             helpers,
             clock,
             inbox,
+            intake: Intake::default(),
             admin,
             journal_events,
             calls: BTreeMap::new(),
@@ -255,7 +292,8 @@ impl EngineLoop {
     /// Waits until something happens.
     async fn wait(&mut self, inputs: &mut Vec<Input>) -> Result<(), EngineLoopError> {
         let tick = self.leader.as_ref().map(LeaderTasks::deadline);
-        let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick];
+        let commands = self.intake.next_deadline().map(clock::millis);
+        let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick, commands];
         let deadline = deadlines.into_iter().flatten().min();
         let deadline = deadline.map(|mono| self.clock.instant(mono));
         let timer = async {
@@ -272,7 +310,9 @@ impl EngineLoop {
                 }
             }
             _ = self.inbox.recv_many(inputs, INBOX) => {}
-            Some(call) = self.admin.recv() => self.admin_call(call),
+            Some(call) = self.admin.recv() => {
+                self.admin_call(call);
+            }
             message = LeaderTasks::next(&mut self.leader) => {
                 if let Some(leader) = &mut self.leader {
                     leader.take(&mut self.engine, self.clock, message)?;
@@ -292,8 +332,11 @@ impl EngineLoop {
         for _ in 0..self.inbox.len() {
             inputs.extend(self.inbox.try_recv().ok());
         }
-        while let Ok(call) = self.admin.try_recv() {
-            self.admin_call(call);
+        let mut spent = Duration::ZERO;
+        while spent < intake::TURN
+            && let Ok(call) = self.admin.try_recv()
+        {
+            spent += self.admin_call(call);
         }
         if let Some(leader) = &mut self.leader {
             leader.take_all(&mut self.engine, self.clock)?;
@@ -301,34 +344,39 @@ impl EngineLoop {
         Ok(())
     }
 
-    /// One turn: everything that came in, a bounded piece of waiting work, one batch for the disk.
+    /// One turn: the commands that there is time for, a bounded piece of waiting work, one batch for the disk.
     fn turn(&mut self, inputs: &mut Vec<Input>) -> Result<bool, EngineLoopError> {
         let now = self.clock.now();
+        let mut turn = InTurn { engine: &mut self.engine, now, clock: self.clock };
+        self.intake.begin(turn.now());
         for input in inputs.drain(..) {
             match input {
-                Input::Register { conn, effects } => self.engine.register(conn, effects),
-                Input::Unregister { conn } => self.engine.unregister(now, conn),
-                Input::Commands(commands) => {
-                    for command in commands {
-                        self.engine.handle(now, command);
-                    }
+                Input::Register { conn, effects } => turn.engine.register(conn, effects),
+                Input::Unregister { conn } => self.intake.end(&mut turn, conn),
+                Input::Commands { conn, commands, brake } => {
+                    self.intake.take(&mut turn, conn, commands, brake)
                 }
-                Input::Loaded(loaded) => self.engine.loaded(now, loaded),
+                Input::Command(command) => turn.handle(*command),
+                Input::Loaded(loaded) => turn.engine.loaded(now, loaded),
                 Input::Stop => self.shutdown = Shutdown::Closing { since: now.mono },
             }
         }
-        let more = self.engine.run(now, TASKS_PER_TURN);
+        let commands_wait = self.intake.catch_up(&mut turn);
+        let more = self.engine.run(now, TASKS_PER_TURN) || commands_wait;
         self.engine.flush()?;
         self.pass_on()?;
         Ok(more)
     }
 
-    fn admin_call(&mut self, (request, answer): AdminCall) {
+    /// Carries out an operator's request; how long that took.
+    fn admin_call(&mut self, (request, answer): AdminCall) -> Duration {
         let began = Instant::now();
         let reply = self.engine.ask(self.clock.now(), request);
-        self.helpers.observer.timings.request.record(began.elapsed());
+        let took = began.elapsed();
+        self.helpers.observer.timings.request.record(took);
         self.calls.insert(reply, answer);
         self.was_asked = true;
+        took
     }
 
     /// Gives the disk what is to be written, and everybody else what they may know.

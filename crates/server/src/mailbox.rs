@@ -10,6 +10,10 @@ struct Mailbox {
     effects: Vec<Effect>,
     reader: Option<Waker>,
     is_closed: bool,
+    /// Commands of the connection wait for the engine.
+    is_braked: bool,
+    /// That has ended since the connection last looked.
+    is_released: bool,
 }
 
 /// The end of the engine loop. Dropping it ends the connection.
@@ -19,6 +23,10 @@ pub(crate) struct EffectSender(Arc<Mutex<Mailbox>>);
 /// The end of the connection.
 #[derive(Debug)]
 pub(crate) struct Inbox(Arc<Mutex<Mailbox>>);
+
+/// Keeps a connection from reading. It travels with the connection's commands.
+#[derive(Debug)]
+pub(crate) struct Brake(Arc<Mutex<Mailbox>>);
 
 /// Both ends of an empty mailbox.
 pub(crate) fn mailbox() -> (EffectSender, Inbox) {
@@ -34,7 +42,7 @@ fn lock(mailbox: &Mutex<Mailbox>) -> MutexGuard<'_, Mailbox> {
 impl EffectSender {
     /// Adds effects behind those that wait.
     pub(crate) fn send(&self, effects: Vec<Effect>) {
-        self.change(|mailbox| {
+        change(&self.0, |mailbox| {
             if mailbox.effects.is_empty() {
                 mailbox.effects = effects;
             } else {
@@ -42,30 +50,47 @@ impl EffectSender {
             }
         });
     }
+}
 
-    fn change(&self, change: impl FnOnce(&mut Mailbox)) {
-        let mut mailbox = lock(&self.0);
-        change(&mut mailbox);
-        let reader = mailbox.reader.take();
-        drop(mailbox);
-        if let Some(reader) = reader {
-            reader.wake();
-        }
+fn change(mailbox: &Mutex<Mailbox>, change: impl FnOnce(&mut Mailbox)) {
+    let mut mailbox = lock(mailbox);
+    change(&mut mailbox);
+    let reader = mailbox.reader.take();
+    drop(mailbox);
+    if let Some(reader) = reader {
+        reader.wake();
+    }
+}
+
+impl Brake {
+    /// Stops the reading, or lets it go on.
+    pub(crate) fn set(&self, is_braked: bool) {
+        change(&self.0, |mailbox| (mailbox.is_braked, mailbox.is_released) = (is_braked, !is_braked));
     }
 }
 
 impl Drop for EffectSender {
     fn drop(&mut self) {
-        self.change(|mailbox| mailbox.is_closed = true);
+        change(&self.0, |mailbox| mailbox.is_closed = true);
     }
 }
 
 impl Inbox {
-    /// All effects that wait, as soon as there are some; `None` when no more can come.
+    /// The brake of this connection.
+    pub(crate) fn brake(&self) -> Brake {
+        Brake(Arc::clone(&self.0))
+    }
+
+    /// Whether the connection is not to read.
+    pub(crate) fn is_braked(&self) -> bool {
+        lock(&self.0).is_braked
+    }
+
+    /// All effects that wait, as soon as there are some or the brake is released; `None` when no more can come.
     pub(crate) fn recv(&self) -> impl Future<Output = Option<Vec<Effect>>> {
         poll_fn(|context| {
             let mut mailbox = lock(&self.0);
-            if !mailbox.effects.is_empty() {
+            if std::mem::take(&mut mailbox.is_released) || !mailbox.effects.is_empty() {
                 return Poll::Ready(Some(std::mem::take(&mut mailbox.effects)));
             }
             if mailbox.is_closed {

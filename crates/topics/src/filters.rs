@@ -1,9 +1,11 @@
 //! The index of many filters over one stream of topics.
 
+use crate::shapes::Shapes;
 use crate::{ANY, ONE};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 /// Many filters, each with the keys of those who have it.
@@ -22,6 +24,9 @@ pub struct Filters<K> {
     nodes: Vec<Node<K>>,
     free_nodes: Vec<u32>,
     len: usize,
+    shapes: Shapes,
+    /// Nodes that topics have visited since this was last asked.
+    steps: Cell<u64>,
 }
 
 /// Its order is never seen.
@@ -118,6 +123,10 @@ impl<K> Node<K> {
     const fn new(is_any: bool) -> Self {
         Self { one: NONE, any: NONE, is_any, children: 0, keys: Keys::None }
     }
+
+    const fn is_leaf(&self) -> bool {
+        self.one == NONE && self.any == NONE && self.children == 0
+    }
 }
 
 impl<K: Ord + Copy> Default for Filters<K> {
@@ -138,6 +147,8 @@ impl<K: Ord + Copy> Filters<K> {
             nodes: vec![Node::new(false)],
             free_nodes: Vec::new(),
             len: 0,
+            shapes: Shapes::default(),
+            steps: Cell::new(0),
         }
     }
 
@@ -160,11 +171,33 @@ impl<K: Ord + Copy> Filters<K> {
         self.len == 0
     }
 
+    /// About the most steps that one topic can take in the index. It grows with the number of different places in which
+    /// filters have their wildcards, not with the number of filters.
+    #[must_use]
+    pub const fn most_steps(&self) -> u64 {
+        self.shapes.steps()
+    }
+
+    /// How much a filter would add to [`Self::most_steps`]; 0 also for one that is too shallow to matter.
+    #[must_use]
+    pub fn steps_added_by(&self, filter: &str) -> u64 {
+        if crate::has_wildcards(filter) { self.shapes.added_by(filter) } else { 0 }
+    }
+
+    /// The steps that topics have taken since the last call.
+    pub fn take_steps(&self) -> u64 {
+        self.steps.take()
+    }
+
     /// Adds the pair of `filter` and `key`; false if it was there already.
     pub fn insert(&mut self, filter: &str, key: K) -> bool {
         let added = if crate::has_wildcards(filter) {
             let node = self.make_node(filter);
-            self.nodes[node as usize].keys.insert(key)
+            let keys = &mut self.nodes[node as usize].keys;
+            if keys.is_empty() {
+                self.shapes.insert(filter);
+            }
+            keys.insert(key)
         } else {
             match self.exact.get_mut(filter) {
                 Some(keys) => keys.insert(key),
@@ -249,8 +282,16 @@ impl<K: Ord + Copy> Filters<K> {
         for level in topic.split('/') {
             let level = self.levels.get(level).map(|level| level.number);
             next.clear();
+            self.steps.set(self.steps.get() + at.len() as u64);
             for &number in &at {
                 let node = &self.nodes[number as usize];
+                if node.is_any && node.is_leaf() {
+                    // It matches whatever follows, so it need not be carried along.
+                    if !visit(&node.keys) {
+                        return;
+                    }
+                    continue;
+                }
                 if node.is_any {
                     next.push(number);
                 }
@@ -355,10 +396,13 @@ impl<K: Ord + Copy> Filters<K> {
         if !self.nodes[at as usize].keys.remove(key) {
             return false;
         }
+        if self.nodes[at as usize].keys.is_empty() {
+            self.shapes.remove(filter);
+        }
         // Nodes that lead to nothing any more go.
         while let Some((parent, level)) = way.pop() {
             let node = &self.nodes[at as usize];
-            if !node.keys.is_empty() || node.one != NONE || node.any != NONE || node.children > 0 {
+            if !node.keys.is_empty() || !node.is_leaf() {
                 break;
             }
             self.free_nodes.push(at);

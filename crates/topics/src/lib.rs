@@ -10,12 +10,14 @@
 
 mod filters;
 mod map;
+mod shapes;
 mod streams;
 #[cfg(test)]
 mod tests;
 
 pub use filters::Filters;
 pub use map::FilterMap;
+pub use shapes::effort;
 pub use streams::{STREAM, Streams};
 
 /// One level, whatever it is.
@@ -43,6 +45,7 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     loop {
         match (wanted.next(), levels.clone().next()) {
             (None, None) => return true,
+            (Some(ANY), _) if wanted.clone().next().is_none() => return true,
             (Some(ANY), _) => latest = Some((wanted.clone(), levels.clone())),
             (Some(level), Some(found)) if level == ONE || level == found => drop(levels.next()),
             _ => {

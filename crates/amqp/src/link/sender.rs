@@ -345,6 +345,17 @@ impl Connection {
         }
     }
 
+    /// The deliveries that [`Self::waiting_bytes`] belong to.
+    #[must_use]
+    pub fn waiting_deliveries(&self) -> usize {
+        if self.waiting_bytes == 0 {
+            return 0;
+        }
+        let queued =
+            |link: &super::Link| if let LinkEnd::Sender(sender) = &link.end { sender.queue.len() } else { 0 };
+        self.links.values().map(queued).sum()
+    }
+
     /// A sending link: whether a delivery would go out at once, having credit and an open window.
     #[must_use]
     pub fn can_send(&self, link: LinkId) -> bool {

@@ -213,7 +213,7 @@ impl Bench {
                 match effect {
                     Effect::Deliver(delivery) => {
                         had[(delivery.link.0 - first_link) as usize] += 1;
-                        bytes += delivery.message.len() as u64;
+                        bytes += delivery.weight() as u64;
                     }
                     Effect::Published { first, last, .. } => confirmed += last - first + 1,
                     _ => {}

@@ -134,10 +134,12 @@ impl Broker {
             wanting.clear();
             slow.clear();
             let view = bodies.get(entry.event.body).map(|message| View { message, event: &entry.event });
+            let cost = view.map_or(0, |view| view.cost(filtered.weight(&view, view.weight_for(CHEAP))));
+            if bodies.puts_off(|| cost) {
+                return true;
+            }
             match view {
-                Some(view) if bodies.may_cost(view.cost(filtered.weight(&view, view.weight_for(CHEAP)))) => {
-                    filtered.matches(&view, &mut wanting);
-                }
+                Some(view) if bodies.may_cost(cost) => filtered.matches(&view, &mut wanting),
                 // Each looks for itself, in a piece of work of its own.
                 Some(_) => filtered.keys(&mut slow),
                 None => filtered.keys(&mut wanting),
@@ -165,6 +167,7 @@ impl Broker {
             self.storage.state.topics.filters.matches(topic, &mut wanting);
         }
         self.storage.state.note_offer(key, id);
+        self.storage.state.note_steps();
         for reader in wanting {
             let at_tail = |reader: &Reader| reader.position == Position::Tail;
             // Those behind find it by themselves.
@@ -573,6 +576,9 @@ impl State {
         if reader.filter_of(id).is_some() && self.is_unread(reader.store, id) {
             return Next::Unread(id);
         }
+        if self.bodies.puts_off_selector(reader.filter_of(id), &self.stores[reader.store].log, id) {
+            return Next::Looked;
+        }
         let wanted = !self.is_expired(reader.store, id)
             && !reader.done.contains(id)
             && !reader.pending().contains_key(&id)
@@ -615,7 +621,7 @@ enum Next {
     Gone(EventId),
     /// An event that came back and waits for its redelivery delay, until this monotonic time in milliseconds.
     Wait(u64),
-    /// An event that it does not want; the reader is past it.
+    /// An event that it does not want, and the reader is past it; or one that costs too much for this task.
     Looked,
     /// An event whose message must be read before it can be told whether it wants it.
     Unread(EventId),

@@ -126,7 +126,7 @@ impl State {
         let moved = entry.event.extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
         let marked = if entry.on_disk { marked } else { Step(0) };
         consumer.after = entry.after.max(work.step_under_way()).max(consumer.after).max(marked).max(added);
-        consumer.uncounted += message.len() as u64;
+        consumer.uncounted += (message.len() + Delivery::OVERHEAD) as u64;
         let delivery = Box::new(Delivery {
             conn: consumer.conn,
             link: consumer.link,

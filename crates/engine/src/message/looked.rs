@@ -1,7 +1,9 @@
 //! Costs of a turn: what selectors look at, and what is sent. Clients decide about both, and must not hold up others.
 
 use crate::message::bodies::Bodies;
+use crate::store::event_log::EventLog;
 use crate::view::View;
+use postroad_model::id::EventId;
 use postroad_selector::Selector;
 use std::cell::Cell;
 
@@ -12,6 +14,12 @@ const TURN: u64 = 1 << 20;
 /// Selectors of one channel that together cost less are not weighed one by one.
 pub(crate) const CHEAP: u64 = TURN / 16;
 
+/// Limit for a task while costly work waits. A task that needs more joins that work.
+const QUICK: u64 = 4 << 10;
+/// The cost of one step in the index of filters, and of one copy of an event.
+const STEP: u64 = 8;
+const COPY: u64 = 64;
+
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
 
@@ -20,6 +28,8 @@ const DELIVERIES: u64 = 8_192;
 pub(crate) struct Looked {
     /// Bytes that selectors have looked at.
     in_turn: Cell<u64>,
+    /// The task under way may go on until `in_turn` has reached this; `None`: until the turn has cost enough.
+    quick_until: Cell<Option<u64>>,
     /// Messages that were sent to consumers.
     sent: Cell<u64>,
     /// Evaluations that were left out since this was last said.
@@ -46,6 +56,30 @@ impl Bodies {
         may
     }
 
+    /// Whether the task under way must leave an evaluation of this cost to a later turn. Then it has looked enough.
+    pub(crate) fn puts_off(&self, cost: impl FnOnce() -> u64) -> bool {
+        let Looked { quick_until, in_turn, .. } = &self.looked;
+        let puts_off = quick_until.get().is_some_and(|until| in_turn.get().saturating_add(cost()) > until);
+        if puts_off {
+            quick_until.set(Some(0));
+        }
+        puts_off
+    }
+
+    /// The same for a selector and an event.
+    pub(crate) fn puts_off_selector(&self, filter: Option<&Selector>, log: &EventLog, id: EventId) -> bool {
+        let cost = |filter: &Selector| {
+            let event = &log.get(id)?.event;
+            Some(View { message: self.get(event.body)?, event }.cost(filter.weight()))
+        };
+        filter.is_some_and(|filter| self.puts_off(|| cost(filter).unwrap_or(0)))
+    }
+
+    /// Notes steps in the index of filters.
+    pub(crate) fn note_steps(&self, steps: u64) {
+        self.looked.in_turn.set(self.looked.in_turn.get() + steps * STEP);
+    }
+
     /// Notes that a message was sent to a consumer.
     pub(crate) fn note_delivery(&self) {
         self.looked.sent.set(self.looked.sent.get() + 1);
@@ -54,6 +88,7 @@ impl Bodies {
     /// Notes that an event was put into the queue of a subscription. That costs about as much as a delivery.
     pub(crate) fn note_copy(&self) {
         self.note_delivery();
+        self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
     }
 
     /// Whether others are to have their turn.
@@ -63,7 +98,12 @@ impl Bodies {
 
     /// Whether the turn has cost enough. A piece of work asks after each message, so that it gets on in every turn.
     pub(crate) fn have_looked_enough(&self) -> bool {
-        self.looked.in_turn.get() >= TURN
+        self.looked.in_turn.get() >= self.looked.quick_until.get().unwrap_or(TURN)
+    }
+
+    /// The next task may look at little only, or at as much as the turn has left.
+    pub(crate) fn set_quick(&self, is_quick: bool) {
+        self.looked.quick_until.set(is_quick.then(|| self.looked.in_turn.get() + QUICK));
     }
 
     /// Others had their turn, and a new one begins.

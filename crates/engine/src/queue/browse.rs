@@ -50,6 +50,10 @@ impl Broker {
             {
                 return false;
             }
+            let (state, filter) = (&self.storage.state, self.clients.consumers[key].filter.as_ref());
+            if found.is_some_and(|id| state.bodies.puts_off_selector(filter, &state.stores[store].log, id)) {
+                return true;
+            }
             let wanted = found
                 .filter(|&id| self.consumer_wants(key, store, id) && !self.storage.state.is_lost(store, id));
             if wanted.is_some() && !self.has_window(key) {
@@ -97,7 +101,7 @@ impl Broker {
             settled,
             annotations,
         };
-        let bytes = delivery.message.len();
+        let bytes = delivery.weight();
         let after = entry.after.max(before).max(added);
         if let Some(consumer) = self.clients.consumers.get_mut(key) {
             consumer.after = after;

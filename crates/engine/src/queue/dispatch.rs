@@ -405,6 +405,10 @@ fn candidate(
             if (state.filter.is_some() || groups.is_some()) && is_away(store, bodies, id) {
                 return Err(id);
             }
+            if bodies.puts_off_selector(state.filter.as_ref(), &store.log, id) {
+                *tries = 0;
+                return Ok(None);
+            }
             let wanted = wants(store, bodies, state, id) && !offer.is_for_another(id, consumer, consumers);
             if bodies.have_looked_enough() {
                 *tries = 0;

@@ -141,8 +141,7 @@ impl SessionKeeper<'_> {
     fn add_retained(&mut self, key: SessionKey, queue: StoreKey, filter: &str) -> Option<(EventId, EventId)> {
         let user = self.session(key)?.user.clone();
         let storage = &mut self.broker.storage;
-        let mut ids: Vec<EventId> = storage.state.retained(filter).collect();
-        ids.sort_unstable();
+        let ids: Vec<EventId> = storage.state.retained(filter).collect();
         let log = storage.state.topics.retained_log()?;
         let mut added = None;
         for id in ids {
@@ -170,7 +169,9 @@ impl State {
     pub(crate) fn session_wants(&self, key: ReaderKey, object: ObjectKey, event: &StoredEvent) -> bool {
         let Some(extra) = event.extra.as_deref() else { return false };
         let topic = extra.topic.as_deref().unwrap_or_default();
-        if !self.topics.filters.has(topic, &key) {
+        let has_filter = self.topics.filters.has(topic, &key);
+        self.note_steps();
+        if !has_filter {
             return false;
         }
         let Some(Owner::Client(client)) = self.objects.get(&object).map(|object| &object.owner) else {

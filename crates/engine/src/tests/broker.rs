@@ -129,6 +129,8 @@ pub(super) struct Broker {
     pub loads: Vec<Wanted>,
     /// Messages that were read back so far.
     pub reads: usize,
+    /// Deliveries by connection whose overhead is still to be told as written. Tests tell the bytes of messages themselves.
+    unwritten: BTreeMap<ConnId, u64>,
 }
 
 impl Broker {
@@ -176,6 +178,7 @@ impl Broker {
             slow: false,
             loads: Vec::new(),
             reads: 0,
+            unwritten: BTreeMap::new(),
         };
         broker.start(false);
         broker
@@ -282,7 +285,11 @@ impl Broker {
                 assert!(pieces < HUNG, "the engine never comes to rest");
             }
             self.collect();
-            if !self.engine.broker.storage.work.tasks.is_empty() {
+            for (conn, deliveries) in std::mem::take(&mut self.unwritten) {
+                let bytes = deliveries * crate::Delivery::OVERHEAD as u64;
+                self.engine.handle(self.now, Command::Written { conn, bytes });
+            }
+            if self.engine.broker.storage.work.has_tasks() {
                 // It has waited for the sync.
                 continue;
             }
@@ -444,7 +451,10 @@ impl Broker {
             Effect::LinkRefused { conn, link, refusal } | Effect::DetachLink { conn, link, refusal } => {
                 self.end_link(conn, link, refusal);
             }
-            Effect::Deliver(delivery) => self.deliver(&delivery),
+            Effect::Deliver(delivery) => {
+                *self.unwritten.entry(delivery.conn).or_default() += 1;
+                self.deliver(&delivery);
+            }
             Effect::Declared { conn, link, txn, .. } => {
                 if let Some(known) = self.txns.values_mut().find(|txn| (txn.conn, txn.link) == (conn, link)) {
                     known.number = Some(txn);

@@ -43,6 +43,7 @@ mod temporaries;
 mod topics;
 mod transaction_histories;
 mod transactions;
+mod turns;
 mod users;
 mod wild;
 

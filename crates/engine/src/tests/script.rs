@@ -279,7 +279,7 @@ fn publish(broker: &mut Broker, rest: &[&str], at: &str) -> Done {
 }
 
 /// `7`, `1..3`, `4{color=R,prio=9}`.
-fn drafts(word: &str) -> Vec<Draft> {
+pub(super) fn drafts(word: &str) -> Vec<Draft> {
     let (text, facts) = word.split_once('{').unwrap_or((word, "}"));
     let mut draft = Draft::default();
     for fact in facts.trim_end_matches('}').split(',').filter(|fact| !fact.is_empty()) {

@@ -60,8 +60,7 @@ impl Broker {
     pub(crate) fn deliver_retained(&mut self, key: ObjectKey) -> usize {
         let state = &mut self.storage.state;
         let reader = state.objects[&key].reader;
-        let mut ids: Vec<EventId> = state.retained_for(state.subscription_of(reader).1).collect();
-        ids.sort_unstable();
+        let ids: Vec<EventId> = state.retained_for(state.subscription_of(reader).1).collect();
         state.readers[reader].retained.extend(&ids);
         self.storage.work.schedule(Task::Feed(reader));
         ids.len()

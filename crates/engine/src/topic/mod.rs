@@ -128,6 +128,11 @@ impl Topics {
 }
 
 impl State {
+    /// Counts the latest searches in the index of filters as work of this turn.
+    pub(crate) fn note_steps(&self) {
+        self.bodies.note_steps(self.topics.filters.take_steps());
+    }
+
     /// The name by which people know where an event is: of `$topics` that is its topic.
     pub(crate) fn known_as(&self, store: &Store, event: &postroad_record::StoredEvent) -> Arc<str> {
         let store = self.source_of(store);

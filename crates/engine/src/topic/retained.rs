@@ -18,9 +18,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// Retained topics that the subscriptions of one connection may look at within so many milliseconds; a copy counts as ten.
-const LOOKS: usize = 2_000_000;
+const LOOKS: usize = 1_000_000;
 const LOOKS_MS: u64 = 10_000;
 const COPY: usize = 10;
+/// Retained topics from which on a search among them is long.
+const MANY: usize = 256;
 
 impl Broker {
     /// Counts the search of a new subscription for retained publications, during which all other clients wait.
@@ -43,7 +45,16 @@ impl Broker {
                 "this connection has searched too many retained publications: subscribe again in 10 seconds";
             return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
         }
-        *spent += state.topics.candidates(filter).count() + COPY * state.retained(filter).count();
+        let (candidates, effort) = (state.topics.candidates(filter).count(), postroad_topics::effort(filter));
+        if effort > 1 && candidates * effort > LOOKS / 2 {
+            let text = format!(
+                "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
+                 of its first levels",
+                effort - 1
+            );
+            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+        }
+        *spent += candidates * effort + COPY * state.topics.matching(filter).count();
         Ok(())
     }
 
@@ -91,11 +102,10 @@ impl Storage {
     /// Puts the retained publications that a filter matches into the queue of a new subscription, in the step that makes it.
     pub(crate) fn fill_with_retained(&mut self, queue: StoreKey, topics: &TopicReader) {
         let Some(log) = self.state.topics.retained else { return };
-        let (mut ids, persistent): (Vec<EventId>, _) = (
+        let (ids, persistent): (Vec<EventId>, _) = (
             self.state.retained_for(topics).collect(),
             self.state.store(queue).is_some_and(|queue| !queue.in_memory),
         );
-        ids.sort_unstable();
         for id in ids {
             let Some(entry) = self.state.store(log).and_then(|log| log.log.get(id)) else { continue };
             let (event, on_disk, after) = (entry.event.clone(), entry.on_disk, entry.after);
@@ -105,12 +115,13 @@ impl Storage {
 }
 
 impl State {
-    /// The retained publications that a filter matches and whose time is not over.
+    /// The retained publications that a filter matches and whose time is not over, the oldest first.
     pub(crate) fn retained(&self, filter: &str) -> impl Iterator<Item = EventId> {
         let log = self.topics.retained.and_then(|key| self.store(key));
-        let kept = self.topics.candidates(filter);
-        let matching = kept.filter(move |(topic, _)| postroad_topics::matches(filter, topic));
-        matching.map(|(_, id)| *id).filter(move |id| {
+        let mut ids: Vec<EventId> = self.topics.matching(filter).collect();
+        // The pages of the index are read one after the other.
+        ids.sort_unstable();
+        ids.into_iter().filter(move |id| {
             let entry = log.and_then(|log| Some((log.log.get(*id)?, log)));
             entry.is_some_and(|(entry, log)| {
                 let leaves = log.leaves_at(&entry.event);
@@ -151,6 +162,17 @@ impl Topics {
         self.kept
             .range::<str, _>((Bound::Included(stem), end))
             .take_while(move |(topic, _)| topic.starts_with(stem))
+    }
+
+    fn matching(&self, filter: &str) -> impl Iterator<Item = EventId> {
+        self.candidates(filter)
+            .filter(move |(topic, _)| postroad_topics::matches(filter, topic))
+            .map(|(_, id)| *id)
+    }
+
+    /// Whether a new subscription with this filter has to look at many retained publications.
+    pub(crate) fn has_long_search(&self, filter: &str) -> bool {
+        self.kept.len() > MANY && self.candidates(filter).nth(MANY).is_some()
     }
 
     /// An event was stored: the latest of its topic counts.

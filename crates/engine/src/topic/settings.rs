@@ -81,10 +81,18 @@ impl State {
     pub(crate) fn topics_to_subscribe(&self, filter: &str) -> Result<TopicPlace, Refusal> {
         /// Each `#` costs a look at every level of every publication.
         const MOST: usize = 4;
+        /// Steps that one publication may have to take in the index of filters: about a millisecond.
+        const MOST_STEPS: u64 = 65_536;
         if filter.split('/').filter(|level| *level == ANY).count() > MOST {
             let text =
                 format!("a filter may have # at {MOST} levels at most: one stands for any number of levels");
             return Err(Refusal::new(Code::BadTopic, shorten(filter), text));
+        }
+        let (filters, added) = (&self.topics.filters, self.topics.filters.steps_added_by(filter));
+        if added > 0 && filters.most_steps() + added > MOST_STEPS {
+            let text = "the filters of all subscriptions have their wildcards in too many different places, which slows down \
+                        every publication: use fewer levels, and # only at the end";
+            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
         }
         if let Some((Switch::Disabled, object)) =
             self.topic_setting(before_wildcards(filter), |settings| settings.subscribe)

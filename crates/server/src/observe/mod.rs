@@ -63,7 +63,9 @@ impl Observer {
         let Some(tracer) = &mut self.tracer else { return };
         for input in inputs {
             match input {
-                Input::Commands(commands) => commands.iter().for_each(|command| tracer.command(command)),
+                Input::Commands { commands, .. } => {
+                    commands.iter().for_each(|command| tracer.command(command))
+                }
                 Input::Unregister { conn } => tracer.disconnected(*conn),
                 _ => {}
             }

@@ -1,0 +1,113 @@
+//! Work that one client causes does not stand before the work of another one. These tests count turns, not time.
+
+use super::broker::Broker;
+use super::script::{attempted, check, continue_with, drafts};
+use crate::command::{Command, ConnId, ConsumerSource, ConsumerSpec, LinkNo, ProducerTarget};
+use postroad_model::address::Address;
+use postroad_model::refusal::Code;
+
+/// Tasks of one turn, as the server has it.
+const TASKS: usize = 64;
+const CROWD: usize = 20;
+const INNOCENT: &str = "queue other\npublish other 1\nconsume innocent other credit=0";
+
+/// A selector that reads the whole text three hundred times, and is false.
+fn costly(number: usize) -> String {
+    format!("{} OR b = {number}", ["a LIKE '%_b%'"; 300].join(" OR "))
+}
+
+/// Gives credit to these consumers, and then to one of another queue. The turns until that one has its message.
+fn turns_behind(broker: &mut Broker, crowd: impl Iterator<Item = String>) -> usize {
+    for name in crowd.chain(["innocent".to_owned()]) {
+        let consumer = broker.consumers[&name].consumer.unwrap();
+        broker.engine.handle(broker.now, Command::Credit { consumer, limit: 10, drain: false });
+    }
+    let innocent = broker.consumers["innocent"].consumer.unwrap();
+    let is_served = |_: &usize| {
+        broker.engine.run(broker.now, TASKS);
+        broker.engine.broker.clients.consumers[innocent].sent > 0
+    };
+    (1..10_000).find(is_served).unwrap()
+}
+
+#[test]
+fn costly_selectors_on_many_queues_and_browsers_wait_for_a_plain_consumer() {
+    for browse in ["", "browse"] {
+        let (mut broker, text) = (check(INNOCENT), "a".repeat(3_500));
+        for n in 0..CROWD {
+            let consume = format!("consume C{n} q{n} credit=0 {browse} selector=\"{}\"", costly(n));
+            continue_with(&mut broker, &format!("queue q{n}\n{consume}"));
+        }
+        (0..CROWD)
+            .for_each(|n| continue_with(&mut broker, &format!("publish q{n} 1{{a={text}}} 2{{b={n}}}")));
+        let turns = turns_behind(&mut broker, (0..CROWD).map(|n| format!("C{n}")));
+        assert!(turns <= 5, "{turns} turns");
+        broker.run();
+        if browse.is_empty() {
+            (0..CROWD).for_each(|n| continue_with(&mut broker, &format!("got C{n} = 2")));
+        }
+    }
+}
+
+#[test]
+fn costly_selectors_of_many_subscribers_wait_for_a_plain_consumer() {
+    for (define, source, target) in [("queue q", "topic://t/#", "topic://t/x"), ("channel c", "c", "c")] {
+        let (mut broker, text) = (check(&format!("{INNOCENT}\n{define}")), "a".repeat(3_500));
+        for n in 0..CROWD {
+            continue_with(
+                &mut broker,
+                &format!("consume C{n} {source} conn=C{n} selector=\"{}\"", costly(n)),
+            );
+        }
+        continue_with(&mut broker, &format!("publish {target} 1{{b=7}}\ngot C7 = 1"));
+        let target = ProducerTarget::Address(Address::parse(target, None).unwrap());
+        let producer = broker.producer("pub", target).unwrap();
+        let producer = broker.producers[&producer].key.unwrap();
+        let message = Box::new(drafts(&format!("2{{a={text},b=7}}"))[0].incoming());
+        broker.handle(Command::Publish { producer, tag: 1, message, settled: true, txn: None });
+        broker.engine.run(broker.now, TASKS);
+        let turns = turns_behind(&mut broker, std::iter::empty());
+        assert!(turns <= 5, "{turns} turns");
+        broker.run();
+        continue_with(&mut broker, "got C7 = 2\ngot C8 =");
+    }
+}
+
+#[test]
+fn tiny_messages_on_their_way_count_as_more_than_their_bytes() {
+    let mut broker = check("queue q\npublish q 1..5000{mem}\nconsume A q presettled credit=0");
+    let consumer = broker.consumers["A"].consumer.unwrap();
+    broker.engine.handle(broker.now, Command::Credit { consumer, limit: 10_000, drain: false });
+    while broker.engine.run(broker.now, TASKS) {}
+    assert!((3_000..4_200).contains(&broker.engine.broker.clients.consumers[consumer].sent));
+}
+
+#[test]
+fn filters_of_ever_new_shapes_are_refused() {
+    let mut broker = Broker::new();
+    let filter =
+        |bits: usize| (0..128).map(|at| ["a", "+"][bits >> (at % 16) & 1]).collect::<Vec<_>>().join("/");
+    let refused = (1..1_000).find_map(|n| {
+        Some((n, attempted(&mut broker, &format!("consume C{n} topic://{}", filter(n))).err()?.code))
+    });
+    assert_eq!(refused, Some((513, Code::LimitReached)));
+    // A known shape and a shallow filter are still taken, and a new shape when another one has gone.
+    continue_with(&mut broker, &format!("consume A topic://{}", filter(1).replace('a', "b")));
+    continue_with(&mut broker, "consume B topic://x/+/y/#\ndetach C2\ndetach C3");
+    continue_with(&mut broker, &format!("consume C topic://{}", filter(513)));
+}
+
+#[test]
+fn only_a_subscription_that_searches_many_retained_publications_is_costly() {
+    let mut broker = Broker::new();
+    (0..300).for_each(|n| continue_with(&mut broker, &format!("publish topic://r/{n} {n}{{retain}}")));
+    let is_costly = |address: &str| {
+        let spec =
+            Box::new(ConsumerSpec::new(ConsumerSource::Address(Address::parse(address, None).unwrap())));
+        broker.engine.is_costly(&Command::OpenConsumer { conn: ConnId(1), link: LinkNo(1), spec })
+    };
+    assert_eq!(
+        ["topic://r/#", "topic://r/7", "topic://s/#", "q"].map(is_costly),
+        [true, false, false, false]
+    );
+}

@@ -1,0 +1,254 @@
+//! The order in which the engine takes the commands of connections.
+//!
+//! Usually that is the order in which they came. A connection whose commands take too long has to wait with the rest of them. It is not
+//! read meanwhile, and those who wait take turns. The measure is the clock, so this holds for every kind of command.
+
+use crate::mailbox::Brake;
+use postroad_engine::{Command, ConnId};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// Time for the commands that have just come; and the same again for those that wait.
+pub(crate) const TURN: Duration = Duration::from_millis(5);
+/// Time for one connection.
+const SLICE: Duration = Duration::from_millis(2);
+/// The same when the time of the turn is spent.
+const SHORT_SLICE: Duration = Duration::from_micros(200);
+/// A costly command that takes so long is followed by a rest of half its time.
+const LONG: Duration = Duration::from_millis(20);
+/// Ordinary commands between two looks at the clock.
+const STRIDE: usize = 16;
+/// Commands that may wait. With more of them memory goes before time, and the turn takes longer.
+const MOST_WAITING: usize = 100_000;
+
+/// The engine and the clock, as the intake needs them.
+pub(crate) trait Worker {
+    /// Monotonic time.
+    fn now(&self) -> Duration;
+    /// Whether a command may take far longer than its size says.
+    fn is_costly(&self, command: &Command) -> bool;
+    /// Carries out a command.
+    fn handle(&mut self, command: Command);
+    /// Forgets a connection that is over.
+    fn unregister(&mut self, conn: ConnId);
+}
+
+/// Commands of one connection that wait.
+#[derive(Debug)]
+struct Waiting {
+    commands: VecDeque<Command>,
+    /// The connection has ended behind them.
+    is_over: bool,
+    brake: Brake,
+}
+
+/// The commands that wait, by connection.
+#[derive(Debug, Default)]
+pub(crate) struct Intake {
+    waiting: BTreeMap<ConnId, Waiting>,
+    /// Those connections, the next one first.
+    line: VecDeque<ConnId>,
+    commands: usize,
+    /// When the time of this turn is spent.
+    late_from: Duration,
+    /// Until then no costly command begins: others need a few turns in a row to finish what they do.
+    rests_until: Duration,
+    /// The latest look at the clock.
+    now: Duration,
+    /// Commands since then.
+    untimed: usize,
+}
+
+impl Intake {
+    /// A turn begins.
+    pub(crate) fn begin(&mut self, now: Duration) {
+        (self.now, self.untimed) = (now, 0);
+        self.late_from = if now < self.rests_until { now } else { now + TURN };
+    }
+
+    /// When the commands that wait go on, if there are some.
+    pub(crate) fn next_deadline(&self) -> Option<Duration> {
+        (!self.line.is_empty()).then_some(self.rests_until)
+    }
+
+    /// Commands of a connection have come.
+    pub(crate) fn take(&mut self, worker: &mut impl Worker, conn: ConnId, batch: Vec<Command>, brake: Brake) {
+        if let Some(waiting) = self.waiting.get_mut(&conn) {
+            self.commands += batch.len();
+            waiting.commands.extend(batch);
+            return;
+        }
+        let mut commands = VecDeque::from(batch);
+        self.work(worker, &mut commands, self.now >= self.late_from);
+        if !commands.is_empty() {
+            brake.set(true);
+            self.commands += commands.len();
+            self.waiting.insert(conn, Waiting { commands, is_over: false, brake });
+            self.line.push_back(conn);
+        }
+    }
+
+    /// A connection is over. The engine learns that behind its last command.
+    pub(crate) fn end(&mut self, worker: &mut impl Worker, conn: ConnId) {
+        match self.waiting.get_mut(&conn) {
+            Some(waiting) => waiting.is_over = true,
+            None => {
+                worker.unregister(conn);
+                self.now = worker.now();
+            }
+        }
+    }
+
+    /// Ends a turn with a part of the commands that wait; whether the next turn is to follow at once.
+    pub(crate) fn catch_up(&mut self, worker: &mut impl Worker) -> bool {
+        let until = self.now + TURN;
+        while ((self.rests_until..until).contains(&self.now) || self.commands > MOST_WAITING)
+            && let Some(conn) = self.line.pop_front()
+            && let Some(mut waiting) = self.waiting.remove(&conn)
+        {
+            self.commands -= waiting.commands.len();
+            self.work(worker, &mut waiting.commands, false);
+            self.commands += waiting.commands.len();
+            self.now = worker.now();
+            if !waiting.commands.is_empty() {
+                self.waiting.insert(conn, waiting);
+                self.line.push_back(conn);
+            } else if waiting.is_over {
+                worker.unregister(conn);
+            } else {
+                waiting.brake.set(false);
+            }
+        }
+        self.next_deadline().is_some_and(|at| at <= self.now)
+    }
+
+    /// Carries out commands for one slice of time. Late in a turn, the slice is short and ends before a costly command.
+    fn work(&mut self, worker: &mut impl Worker, commands: &mut VecDeque<Command>, is_late: bool) {
+        let until = self.now + if is_late { SHORT_SLICE } else { SLICE };
+        while let Some(command) = commands.pop_front() {
+            let is_costly = worker.is_costly(&command);
+            if is_costly && is_late {
+                return commands.push_front(command);
+            }
+            worker.handle(command);
+            self.untimed += 1;
+            if is_costly || self.untimed == STRIDE {
+                let before = std::mem::replace(&mut self.now, worker.now());
+                let took = self.now.saturating_sub(before);
+                if is_costly && took >= LONG {
+                    self.rests_until = self.now + took / 2;
+                }
+                self.untimed = 0;
+                if self.now >= until {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mailbox::{Inbox, mailbox};
+
+    /// Microseconds from which on the engine of these tests calls a command costly.
+    const COSTLY: u64 = 1_000;
+
+    /// An engine whose commands say how many microseconds they take.
+    #[derive(Default)]
+    struct Bench {
+        now: Duration,
+        /// For each command its connection and time; for the end of a connection no time.
+        done: Vec<(u64, Option<u64>)>,
+    }
+
+    impl Worker for Bench {
+        fn now(&self) -> Duration {
+            self.now
+        }
+
+        fn is_costly(&self, command: &Command) -> bool {
+            matches!(command, Command::Written { bytes: COSTLY.., .. })
+        }
+
+        fn handle(&mut self, command: Command) {
+            let Command::Written { conn, bytes: micros } = command else { unreachable!() };
+            self.now += Duration::from_micros(micros);
+            self.done.push((conn.0, Some(micros)));
+        }
+
+        fn unregister(&mut self, conn: ConnId) {
+            self.done.push((conn.0, None));
+        }
+    }
+
+    fn send(intake: &mut Intake, bench: &mut Bench, conn: u64, micros: &[u64]) -> Inbox {
+        let (conn, (_, inbox)) = (ConnId(conn), mailbox());
+        let batch = micros.iter().map(|&bytes| Command::Written { conn, bytes }).collect();
+        intake.take(bench, conn, batch, inbox.brake());
+        inbox
+    }
+
+    /// Ends this turn and does all further ones; the time of the longest.
+    fn finish(intake: &mut Intake, bench: &mut Bench) -> Duration {
+        let (mut longest, mut began) = (Duration::ZERO, Duration::ZERO);
+        loop {
+            intake.catch_up(bench);
+            longest = longest.max(bench.now.saturating_sub(began));
+            let Some(next) = intake.next_deadline() else { return longest };
+            began = bench.now.max(next);
+            bench.now = began;
+            intake.begin(began);
+        }
+    }
+
+    fn first_turn() -> (Intake, Bench) {
+        let mut intake = Intake::default();
+        intake.begin(Duration::ZERO);
+        (intake, Bench::default())
+    }
+
+    #[test]
+    fn a_slow_connection_waits_with_the_rest_and_keeps_its_order() {
+        let (mut intake, mut bench) = first_turn();
+        let slow = send(&mut intake, &mut bench, 1, &[100; 3_000]);
+        let other = send(&mut intake, &mut bench, 2, &[1, 2]);
+        assert_eq!(bench.done.len(), 2 * STRIDE + 2);
+        assert!(slow.is_braked() && !other.is_braked());
+        send(&mut intake, &mut bench, 1, &[7]);
+        assert!(finish(&mut intake, &mut bench) < 2 * TURN);
+        assert_eq!((bench.done.len(), bench.done.last()), (3_003, Some(&(1, Some(7)))));
+        assert!(!slow.is_braked());
+    }
+
+    #[test]
+    fn the_end_of_a_connection_comes_behind_its_commands() {
+        let (mut intake, mut bench) = first_turn();
+        send(&mut intake, &mut bench, 1, &[3_000, 5]);
+        intake.end(&mut bench, ConnId(1));
+        intake.end(&mut bench, ConnId(2));
+        finish(&mut intake, &mut bench);
+        assert_eq!(bench.done, [(1, Some(3_000)), (2, None), (1, Some(5)), (1, None)]);
+    }
+
+    #[test]
+    fn many_connections_with_one_costly_command_each_let_a_cheap_one_pass() {
+        let (mut intake, mut bench) = first_turn();
+        (1..=100).for_each(|conn| drop(send(&mut intake, &mut bench, conn, &[20_000])));
+        send(&mut intake, &mut bench, 101, &[1]);
+        assert_eq!(bench.done, [(1, Some(20_000)), (101, Some(1))]);
+        assert_eq!(intake.next_deadline(), Some(Duration::from_millis(30)));
+        assert!(finish(&mut intake, &mut bench) < Duration::from_millis(21));
+        assert_eq!(bench.done.len(), 101);
+    }
+
+    #[test]
+    fn the_commands_that_wait_are_bounded() {
+        let (mut intake, mut bench) = first_turn();
+        (1..=60).for_each(|conn| drop(send(&mut intake, &mut bench, conn, &[100; 2_000])));
+        assert!(intake.commands > MOST_WAITING);
+        assert!(intake.catch_up(&mut bench));
+        assert!(intake.commands <= MOST_WAITING);
+    }
+}

@@ -1,0 +1,86 @@
+//! Time for bulk writing, which the connections of a thread share.
+//!
+//! The runtime runs its tasks in the order in which they were woken. If a thousand subscribers each have much to write, a client with one
+//! message would wait for all of them. So bulk work stands in a line of its own, and stops after a slice of time until all other tasks have run.
+
+use postroad_engine::Effect;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// Time of bulk work between two rounds of the other tasks.
+pub(crate) const SLICE: Duration = Duration::from_millis(4);
+/// Effects that are no bulk work.
+pub(crate) const FEW: usize = 16;
+/// The same in bytes of messages.
+const FEW_BYTES: usize = 16 * 1024;
+
+/// Whether it takes long to translate and write these effects.
+pub(crate) fn is_bulk(effects: &[Effect]) -> bool {
+    effects.len() > FEW || effects.iter().map(bytes_of).sum::<usize>() > FEW_BYTES
+}
+
+fn bytes_of(effect: &Effect) -> usize {
+    if let Effect::Deliver(delivery) = effect { delivery.message.len() } else { 0 }
+}
+
+/// The line for bulk work. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pace(Arc<Line>);
+
+#[derive(Debug, Default)]
+struct Line {
+    /// Held by the first in the line; the others get it in the order in which they came.
+    first: Mutex<()>,
+    /// Nanoseconds of the slice that are spent.
+    spent: AtomicU64,
+}
+
+impl Pace {
+    /// Waits until bulk work may be done. While the slice lasts and nobody waits, that is at once.
+    pub(crate) async fn admit(&self) {
+        let _first = self.0.first.lock().await;
+        if Duration::from_nanos(self.0.spent.load(Ordering::Relaxed)) >= SLICE {
+            tokio::task::yield_now().await;
+            self.0.spent.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Notes bulk work that was done.
+    pub(crate) fn spend(&self, time: Duration) {
+        let nanos = u64::try_from(time.min(SLICE).as_nanos()).unwrap_or_default();
+        self.0.spent.fetch_add(nanos, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::RefCell;
+    use std::rc::Rc;
+    use tokio::task::{LocalSet, spawn_local};
+
+    #[test]
+    fn a_small_task_waits_for_one_slice_and_bulk_work_keeps_its_order() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        LocalSet::new().block_on(&runtime, async {
+            let (pace, done) = (Pace::default(), Rc::new(RefCell::new(Vec::new())));
+            let writer = |number: usize| {
+                let (pace, done) = (pace.clone(), Rc::clone(&done));
+                spawn_local(async move {
+                    pace.admit().await;
+                    done.borrow_mut().push(number);
+                    pace.spend(SLICE / 4);
+                })
+            };
+            let writers: Vec<_> = (0..1_000).map(writer).collect();
+            let seen = Rc::clone(&done);
+            assert_eq!(spawn_local(async move { seen.borrow().len() }).await.unwrap(), 4);
+            for writer in writers {
+                writer.await.unwrap();
+            }
+            assert!(done.borrow().iter().copied().eq(0..1_000));
+        });
+    }
+}
