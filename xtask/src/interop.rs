@@ -24,7 +24,7 @@ pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) 
         let all = SUITES.join(", ");
         return Err(format!("there is no interop suite `{unknown}`; there are {all}, and `artemis` alone"));
     }
-    let suites = Suites::prepare(workspace)?;
+    let suites = Suites::prepare(workspace, false)?;
     for name in SUITES {
         if !names.is_empty() && !names.iter().any(|wanted| wanted == name) {
             continue;
@@ -38,6 +38,12 @@ pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) 
         }
     }
     Ok(())
+}
+
+/// Attacks an optimised broker: with the attacks that have one of these words in their names, or with all.
+pub(crate) fn attacks(workspace: &Workspace, words: &[String], report: &mut Report) -> Result<(), String> {
+    let mut pytest = Suites::prepare(workspace, true)?.pytest("attacks")?;
+    report.suite("attacks", Runner::Pytest, pytest.args(["-k", &words.join(" or ")]))
 }
 
 /// The tests of the JMS specification against Artemis, to compare. Where it fails is said in docs/jms.md.
@@ -62,13 +68,15 @@ struct Suites {
 }
 
 impl Suites {
-    fn prepare(workspace: &Workspace) -> Result<Self, String> {
+    fn prepare(workspace: &Workspace, release: bool) -> Result<Self, String> {
         // With the dependencies as the tests of the workspace have built them.
         let build = ["build", "--workspace", "--bin", "postroad", "--locked", "--quiet"];
-        run::must(Command::new("cargo").args(build).current_dir(workspace.root()))?;
+        let profile = release.then_some("--release");
+        run::must(Command::new("cargo").args(build).args(profile).current_dir(workspace.root()))?;
         let output = workspace.output().join("interop");
         std::fs::create_dir_all(&output).map_err(|e| format!("{}: {e}", output.display()))?;
-        let broker = workspace.cargo_target().join("debug").join("postroad");
+        let broker =
+            workspace.cargo_target().join(if release { "release" } else { "debug" }).join("postroad");
         Ok(Self { sources: workspace.root().join("interop"), output, broker })
     }
 
@@ -81,6 +89,11 @@ impl Suites {
 
     /// The acceptance suite: pytest and Qpid Proton, in a virtual environment of their own.
     fn python(&self, report: &mut Report) -> Result<(), String> {
+        report.suite("interop python", Runner::Pytest, &mut self.pytest("python")?)
+    }
+
+    /// The command that runs the tests of a folder. What they need is installed first.
+    fn pytest(&self, folder: &str) -> Result<Command, String> {
         let environment = self.output.join("python");
         let python = environment.join("bin").join("python");
         if !python.exists() {
@@ -90,8 +103,9 @@ impl Suites {
             ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", "requirements.txt"];
         run::must(self.command(&python, "python").args(install))?;
         let test = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "console_output_style=count"];
-        let mut pytest = self.command(&python, "python");
-        report.suite("interop python", Runner::Pytest, pytest.args(test).env("PYTHONDONTWRITEBYTECODE", "1"))
+        let mut pytest = self.command(&python, folder);
+        pytest.args(test).env("PYTHONDONTWRITEBYTECODE", "1");
+        Ok(pytest)
     }
 
     /// rhea under Node's own test runner.

@@ -33,6 +33,7 @@ usage: cargo xtask COMMAND
   deny              licences, bans and sources of all dependencies (installs cargo-deny when it is missing)
   interop [SUITE]…  the built broker under real clients: python, node, console, go, java; all of them by default.
                     `artemis`: the JMS tests against Apache ActiveMQ Artemis, to compare
+  attacks [NAME]…   hostile clients against a release build: how long others wait, and how much memory it takes
   fuzz TARGET [--seconds N]
                     one target of fuzz/ for a minute, or N seconds (needs a nightly toolchain)
   soak kill [--rounds N] [--seed N] [--backlog N] [--release]
@@ -52,8 +53,8 @@ usage: cargo xtask COMMAND
                     this build and another `postroad` in turns, 5 rounds; fails where this one is a tenth slower
   instructions [--bless]
                     instructions of the hot paths against crates/bench/instructions.toml (needs valgrind)
-  ci [--long]       verify, deny, instructions, interop and short soaks. With `--long` also the soaks and the
-                    simulator at full length, in a release build: about an hour
+  ci [--long]       verify, deny, instructions, interop and short soaks. With `--long` also the attacks, and the soaks
+                    and the simulator at full length, in a release build: about an hour
 ";
 
 fn main() -> ExitCode {
@@ -95,7 +96,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
     let long = command == "ci" && rest == ["--long"];
     if !rest.is_empty()
         && !long
-        && !matches!(command, "bench" | "instructions" | "interop" | "fuzz" | "sim" | "soak")
+        && !matches!(command, "attacks" | "bench" | "instructions" | "interop" | "fuzz" | "sim" | "soak")
     {
         return Err(Failure::Usage(format!("`{command}` does not take `{}`", rest.join(" "))));
     }
@@ -114,6 +115,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
     match command {
         "verify" => rust::verify(&workspace, &mut report)?,
         "tidy" => report.step("tidy", tidy::run(&workspace)?),
+        "attacks" => interop::attacks(&workspace, rest, &mut report)?,
         "deny" => rust::deny(&workspace, &mut report)?,
         "fuzz" => fuzz::run(&workspace, rest, &mut report)?,
         "instructions" => instructions::run(&workspace, rest, &mut report)?,
@@ -126,6 +128,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
             interop::run(&workspace, &[], &mut report)?;
             soak::ci(&workspace, &mut report)?;
             if long {
+                interop::attacks(&workspace, &[], &mut report)?;
                 soak::long(&workspace, &mut report)?;
                 sim::long(&mut report)?;
             }
