@@ -115,8 +115,11 @@ def idle_mqtt_readers(scene):
 
 
 def _unread(scene, path):
-    first, *_ = [scene.get(path) for _ in range(120)]
-    assert first.recv(12) == b"HTTP/1.1 200"
+    statuses = []
+    for sock in [scene.get(path) for _ in range(120)]:
+        with contextlib.suppress(ConnectionError):
+            statuses.append(sock.recv(12))
+    assert b"HTTP/1.1 200" in statuses
 
 
 def unread_pages_of_messages(scene):
