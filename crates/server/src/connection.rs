@@ -8,6 +8,7 @@ use crate::engine_loop::Input;
 use crate::login::{Caller, LoginError, Logins, Users, Via};
 use crate::mailbox::{Inbox, mailbox};
 use crate::newcomers::{GiveWay, Newcomer};
+use crate::pace::{self, Pace};
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use bytes::{Buf, BytesMut};
@@ -20,6 +21,7 @@ use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Sleep;
 
@@ -27,6 +29,8 @@ use tokio::time::Sleep;
 const READS_PER_TURN: usize = 4;
 /// Chunks written in one call.
 const WRITE_SLICES: usize = 64;
+/// Bytes after which a connection lets others write.
+const WRITTEN_AT_ONCE: usize = 2 << 20;
 /// Milliseconds that a client may take nothing of what waits for it, where no idle time-out says less.
 const PATIENCE_MS: u64 = 60_000;
 /// The same once the connection is over.
@@ -45,6 +49,8 @@ pub(crate) struct Shared {
     pub engine: mpsc::UnboundedSender<Input>,
     /// The order in which busy connections are read.
     pub turns: Turns,
+    /// The line of connections that have much to write.
+    pub pace: Pace,
     /// Secrets of accepted invitations.
     pub link_files: Arc<crate::link_files::LinkFiles>,
     /// Knows the other members, if this is one of a cluster.
@@ -240,6 +246,8 @@ impl<S: Stream> Connection<S> {
         self.send_commands();
         // The engine loop forgets the connection and returns what it held; should it be gone, there is nothing to return to.
         let _ = self.shared.engine.send(Input::Unregister { conn: self.conn });
+        // Commands may still wait for the engine. The connection keeps its place so long, which bounds their memory.
+        while poll_fn(|context| self.inbox.poll_recv(context)).await.is_some() {}
     }
 
     async fn run(&mut self) -> io::Result<()> {
@@ -264,6 +272,9 @@ impl<S: Stream> Connection<S> {
             match woken.await {
                 Woken::Readable(ready) => {
                     ready?;
+                    if self.inbox.is_braked() {
+                        continue;
+                    }
                     if is_busy {
                         turn = Box::pin(self.shared.turns.take()).await;
                     }
@@ -285,6 +296,10 @@ impl<S: Stream> Connection<S> {
                     ready?;
                     // All that waited in the stream is out: the client reads.
                     self.blocked = None;
+                    Box::pin(self.write_in_line(Vec::new())).await?;
+                }
+                Woken::Effects(Some(effects)) if pace::is_bulk(&effects) => {
+                    Box::pin(self.write_in_line(effects)).await?;
                 }
                 Woken::Effects(Some(effects)) => self.take_effects(effects),
                 Woken::Effects(None) => return Ok(()),
@@ -329,7 +344,8 @@ impl<S: Stream> Connection<S> {
         if let Poll::Ready(woken) = self.poll_timer(context) {
             return Poll::Ready(woken);
         }
-        let (reads, writes) = (self.reads(), !self.output.is_empty() || self.stream.has_unsent());
+        let (reads, writes) =
+            (self.reads() && !self.inbox.is_braked(), !self.output.is_empty() || self.stream.has_unsent());
         poll_stream(&mut self.stream, reads, writes, context)
     }
 
@@ -385,17 +401,18 @@ impl<S: Stream> Connection<S> {
 
     /// Writes as much as the socket takes.
     fn write(&mut self) -> io::Result<()> {
-        let mut progress = false;
-        while !self.output.is_empty() {
+        let mut progress = 0;
+        while !self.output.is_empty() && progress < WRITTEN_AT_ONCE {
             let mut slices = [IoSlice::new(&[]); WRITE_SLICES];
             let filled = self.output.chunks_vectored(&mut slices);
             match self.stream.try_write(&slices[..filled]) {
                 Poll::Ready(written) => {
-                    self.output.advance(written?);
-                    progress = true;
+                    let written = written?;
+                    self.output.advance(written);
+                    progress += written;
                 }
                 Poll::Pending => {
-                    if progress || self.blocked.is_none() {
+                    if progress > 0 || self.blocked.is_none() {
                         self.blocked = Some(self.shared.clock.mono());
                     }
                     return Ok(());
@@ -414,7 +431,32 @@ impl<S: Stream> Connection<S> {
         Ok(())
     }
 
-    fn take_effects(&mut self, effects: Vec<Effect>) {
+    /// Translates and writes much, a slice of time whenever it is this connection's turn.
+    async fn write_in_line(&mut self, effects: Vec<Effect>) -> io::Result<()> {
+        let mut effects = effects.into_iter();
+        loop {
+            self.shared.pace.admit().await;
+            let began = Instant::now();
+            loop {
+                // Each piece goes to the socket while its bytes are in the processor's cache.
+                let piece = pace::piece(effects.as_slice());
+                self.take_effects(effects.by_ref().take(piece));
+                if self.output.is_empty() {
+                    self.adapter.output(&mut self.output, &mut self.commands);
+                }
+                self.write()?;
+                if effects.len() == 0 || began.elapsed() >= pace::SLICE {
+                    break;
+                }
+            }
+            self.shared.pace.spend(began.elapsed());
+            if effects.len() == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    fn take_effects(&mut self, effects: impl IntoIterator<Item = Effect>) {
         for effect in effects {
             self.adapter.effect(effect, &mut self.commands);
         }
@@ -466,7 +508,8 @@ impl<S: Stream> Connection<S> {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
             // An engine loop that is gone ends the connection by dropping its effects' sender.
-            let _ = self.shared.engine.send(Input::Commands(std::mem::take(&mut self.commands)));
+            let (commands, brake) = (std::mem::take(&mut self.commands), self.inbox.brake());
+            let _ = self.shared.engine.send(Input::Commands { conn: self.conn, commands, brake });
         }
     }
 }

@@ -50,10 +50,9 @@ impl Engine {
 impl State {
     /// The stores that have events on disk, ascending, and how many.
     fn counts(&self) -> Vec<(StoreKey, u64)> {
-        let durable = self.all_stores().filter(|store| !store.in_memory);
+        let durable = self.stores.awake().filter(|store| !store.in_memory);
         let mut counts: Vec<_> = durable.map(|store| (store.key, store.log.len_on_disk())).collect();
         counts.retain(|(_, count)| *count > 0);
-        counts.sort_unstable();
         counts
     }
 

@@ -7,6 +7,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
+use postroad_model::definition::Definition;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::MadeBy;
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,15 +118,21 @@ fn is_quiet(store: &Store, now: u64) -> bool {
         && store.message_ids.durable(now, store.publisher_dedupe_window()).next().is_none()
 }
 
-/// The names of the queues that joins, subscriptions and other stores put messages into.
+/// The names of the queues that joins, subscriptions, aliases and other stores put messages into.
 fn named_queues(state: &State) -> BTreeSet<String> {
     let joins = state.joins.values().filter_map(|join| state.store(state.find_destination(&join.settings)?));
     let subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
     let subscriptions = subscriptions.filter(|topics| !topics.to.is_empty());
     let expiry =
         state.queues.values().filter_map(|key| state.stores.peek(*key)?.expiry_queue().map(str::to_owned));
+    let aliases = state.definitions.values().filter_map(|defined| match &defined.definition {
+        Definition::Alias(alias) => Some(alias.target.clone()),
+        Definition::Remote(remote) => Some(remote.queue.clone()),
+        _ => None,
+    });
     (joins.map(|store| store.name.to_string()))
         .chain(subscriptions.filter_map(|topics| topics.to.split('@').next().map(str::to_owned)))
+        .chain(aliases)
         .chain(expiry)
         .chain(state.dead_event_stores.keys().cloned())
         .collect()

@@ -2,6 +2,7 @@
 
 use super::broker::Broker;
 use super::script::{check, check_with, continue_with};
+use postroad_model::definition::{AliasSettings, Definition};
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
 
@@ -538,20 +539,22 @@ fn a_queue_that_first_use_made_goes_after_an_hour_without_messages_and_clients()
     };
     let visit =
         |broker: &mut Broker, queue: &str| continue_with(broker, &format!("consume V {queue}\nclose V"));
-    for queue in ["left", "visited", "joined"] {
+    for queue in ["left", "visited", "joined", "named"] {
         visit(&mut broker, queue);
     }
+    let alias = AliasSettings { target: "named".into(), ..AliasSettings::default() };
+    super::links::define(&mut broker, "OTHER", Definition::Alias(alias));
     continue_with(&mut broker, "queue defined\npublish full 1\nconsume A read\nchannel c\njoin c->joined");
     broker.wait(59 * MINUTE);
     visit(&mut broker, "visited");
-    assert_eq!(queues(&broker), "DLQ defined full joined left read visited");
+    assert_eq!(queues(&broker), "DLQ defined full joined left named read visited");
     broker.wait(59 * MINUTE);
-    assert_eq!(queues(&broker), "DLQ defined full joined read visited");
+    assert_eq!(queues(&broker), "DLQ defined full joined named read visited");
     // The time begins anew with a start.
     broker.crash();
     broker.wait(59 * MINUTE);
-    assert_eq!(queues(&broker), "DLQ defined full joined read visited");
+    assert_eq!(queues(&broker), "DLQ defined full joined named read visited");
     broker.wait(17 * MINUTE);
-    assert_eq!(queues(&broker), "DLQ defined full joined");
+    assert_eq!(queues(&broker), "DLQ defined full joined named");
     proves("STOMP-12");
 }
