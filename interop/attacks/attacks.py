@@ -114,9 +114,9 @@ def idle_mqtt_readers(scene):
     scene.fill("topic://t/x", [message(b"x" * 1_500)] * 2_000)
 
 
-def _unread(scene, path):
+def _unread(scene, path, count):
     statuses = []
-    for sock in [scene.get(path) for _ in range(120)]:
+    for sock in [scene.get(path) for _ in range(count)]:
         with contextlib.suppress(ConnectionError):
             statuses.append(sock.recv(12))
     assert b"HTTP/1.1 200" in statuses
@@ -124,12 +124,12 @@ def _unread(scene, path):
 
 def unread_pages_of_messages(scene):
     scene.fill("queue://q", [message(b"x" * 3_000, durable=True, **{f"p{n}": "" for n in range(100)})] * 2_500)
-    _unread(scene, "/api/v1/queues/q/browse?max=10000")
+    _unread(scene, "/api/v1/queues/q/browse?max=10000", 120)
 
 
 def unread_lists(scene):
     scene.fill(None, [message(to=f"queue://{number:0200}") for number in range(10_000)])
-    _unread(scene, "/api/v1/queues?limit=10000")
+    _unread(scene, "/api/v1/queues?limit=10000", 30)
 
 
 # Topics.

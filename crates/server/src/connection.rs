@@ -302,7 +302,7 @@ impl<S: Stream> Connection<S> {
                     self.write_in_line(Vec::new()).await?;
                 }
                 Woken::Effects(Some(effects)) if pace::is_bulk(&effects) => {
-                    self.write_in_line(effects).await?
+                    self.write_in_line(effects).await?;
                 }
                 Woken::Effects(Some(effects)) => self.take_effects(effects),
                 Woken::Effects(None) => return Ok(()),

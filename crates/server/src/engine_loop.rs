@@ -354,7 +354,7 @@ impl EngineLoop {
                 Input::Register { conn, effects } => turn.engine.register(conn, effects),
                 Input::Unregister { conn } => self.intake.end(&mut turn, conn),
                 Input::Commands { conn, commands, brake } => {
-                    self.intake.take(&mut turn, conn, commands, brake)
+                    self.intake.take(&mut turn, conn, commands, brake);
                 }
                 Input::Command(command) => turn.handle(*command),
                 Input::Loaded(loaded) => turn.engine.loaded(now, loaded),

@@ -64,7 +64,7 @@ impl Observer {
         for input in inputs {
             match input {
                 Input::Commands { commands, .. } => {
-                    commands.iter().for_each(|command| tracer.command(command))
+                    commands.iter().for_each(|command| tracer.command(command));
                 }
                 Input::Unregister { conn } => tracer.disconnected(*conn),
                 _ => {}
