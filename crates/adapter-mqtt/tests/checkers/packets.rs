@@ -106,7 +106,7 @@ fn searches_among_retained_messages_have_a_limit() {
         let Some(Packet::SubAck(answer)) = world.received(hall).pop() else { panic!("no SUBACK") };
         answer.reasons[0]
     };
-    assert_eq!((0..2_000).position(|_| answer(&mut world) == 0x97), Some(1_000));
+    assert_eq!((0..2_000).position(|_| answer(&mut world) == 0x97), Some(500));
     world.now += 10_000;
     assert_eq!(answer(&mut world), 0);
 }
