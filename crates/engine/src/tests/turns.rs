@@ -111,3 +111,11 @@ fn only_a_subscription_that_searches_many_retained_publications_is_costly() {
         [true, false, false, false]
     );
 }
+
+#[test]
+fn a_search_that_compares_too_many_levels_is_refused() {
+    let (mut broker, deep) = (Broker::new(), "a/".repeat(120));
+    (0..150).for_each(|n| continue_with(&mut broker, &format!("publish topic://{deep}{n} {n}{{retain}}")));
+    continue_with(&mut broker, &format!("consume A topic://#/{}b => LIMIT_REACHED", "a/".repeat(60)));
+    continue_with(&mut broker, "consume B topic://#/a/7\ngot B = 7");
+}

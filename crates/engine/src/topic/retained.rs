@@ -46,7 +46,10 @@ impl Broker {
             return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
         }
         let (candidates, effort) = (state.topics.candidates(filter).count(), postroad_topics::effort(filter));
-        if effort > 1 && candidates * effort > LOOKS / 2 {
+        // Each level behind a `#` is tried at each level of a topic.
+        let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
+        let all_levels = || state.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
+        if effort > 1 && all_levels() * effort > LOOKS {
             let text = format!(
                 "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
                  of its first levels",
