@@ -219,3 +219,13 @@ def test_a_websocket_without_a_subprotocol_speaks_stomp(broker, path):
         assert b" 101 " in answer and b"sec-websocket-protocol" not in answer.lower()
         line.sendall(b"\x81\x8a" + bytes(4) + b"CONNECT\n\n\0")
         assert b"CONNECTED" in line.recv(4_096)
+
+
+def test_a_queue_that_first_use_made_goes_when_nobody_uses_it(make_broker):
+    broker = make_broker('[auto_create]\nenabled = true\ndelete_after = "1s"')
+    client = broker.connect()
+    client.receiver("queue://updates-user1")
+    assert "updates-user1" in broker.cli("queue", "list").stdout
+    client.close()
+    eventually(lambda: "updates-user1" in broker.cli("queue", "list").stdout, False)
+    proves("STOMP-12")
