@@ -257,9 +257,6 @@ impl<S: Stream> Connection<S> {
         let mut is_busy = false;
         loop {
             let (mut crowded, mut turn) = (false, None);
-            if self.output.is_empty() {
-                self.adapter.output(&mut self.output, &mut self.commands);
-            }
             self.write()?;
             self.send_commands();
             if self.output.is_empty() && !self.stream.has_unsent() && self.adapter.is_closed() {
@@ -399,8 +396,11 @@ impl<S: Stream> Connection<S> {
         }
     }
 
-    /// Writes as much as the socket takes.
+    /// Writes as much of the adapter's output as the socket takes.
     fn write(&mut self) -> io::Result<()> {
+        if self.output.is_empty() {
+            self.adapter.output(&mut self.output, &mut self.commands);
+        }
         let mut progress = 0;
         while !self.output.is_empty() && progress < WRITTEN_AT_ONCE {
             let mut slices = [IoSlice::new(&[]); WRITE_SLICES];
@@ -441,9 +441,6 @@ impl<S: Stream> Connection<S> {
                 // Each piece goes to the socket while its bytes are in the processor's cache.
                 let piece = pace::piece(effects.as_slice());
                 self.take_effects(effects.by_ref().take(piece));
-                if self.output.is_empty() {
-                    self.adapter.output(&mut self.output, &mut self.commands);
-                }
                 self.write()?;
                 if effects.len() == 0 || began.elapsed() >= pace::SLICE {
                     break;

@@ -321,7 +321,7 @@ mod tests {
         let transit = Transit { path: vec![BrokerId([7; 16])], destination: Some(to), ..Transit::default() };
         let origin = Origin { store: StoreUid([every(11); 16]), event: u64::from(number) << 20 };
         Carried {
-            origin: (number % 50 != 0).then_some(origin),
+            origin: (!number.is_multiple_of(50)).then_some(origin),
             hops_left: Some(every(13)),
             path: vec![StoreUid([3; 16]); every(17).into()],
             archived: Some(every(19) == 1),

@@ -164,7 +164,7 @@ impl Tracer {
                 drop(self.peers.insert(*conn, neighbour.hello.name.as_str().into()));
             }
             Command::Publish { producer, tag, message, settled, .. } => {
-                self.came(*producer, *tag, message, *settled)
+                self.came(*producer, *tag, message, *settled);
             }
             Command::Arrive { producer, messages } => {
                 messages.iter().for_each(|one| self.came(*producer, one.tag, &one.message, false));
