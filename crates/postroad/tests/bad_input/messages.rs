@@ -25,7 +25,7 @@ fn rejected(messages: &[Vec<u8>], condition: &str, said: &str) {
     }
     peer.send(0, id, "good");
     peer.expect_accepted(id);
-    peer.put_payload(0, &Transfer { settled: Some(true), ..transfer(0, id + 1) }, &messages[0]);
+    peer.send_settled(0, id + 1, &messages[0]);
     let error = peer.expect_detach(0, condition);
     assert_eq!(reason(&error), "BAD_MESSAGE");
     // Only the good one was stored.

@@ -103,6 +103,11 @@ impl Peer {
         self.transfers += 1;
     }
 
+    pub(crate) fn send_settled(&mut self, handle: u32, id: u32, payload: &[u8]) {
+        self.put_payload(0, &Transfer { settled: Some(true), ..transfer(handle, id) }, payload);
+        self.transfers += 1;
+    }
+
     pub(crate) fn accept(&mut self, id: u32) {
         let state = Some(DeliveryState::Accepted);
         let accepted =
