@@ -224,8 +224,11 @@ def test_a_websocket_without_a_subprotocol_speaks_stomp(broker, path):
 def test_a_queue_that_first_use_made_goes_when_nobody_uses_it(make_broker):
     broker = make_broker('[auto_create]\nenabled = true\ndelete_after = "1s"')
     client = broker.connect()
+    client.receiver("queue://filled")
+    broker.cli("subscription", "create", "news", "--topic", "news", "--to", "queue://filled")
     client.receiver("queue://updates-user1")
     assert "updates-user1" in broker.cli("queue", "list").stdout
     client.close()
     eventually(lambda: "updates-user1" in broker.cli("queue", "list").stdout, False)
+    assert "filled" in broker.cli("queue", "list").stdout
     proves("STOMP-12")

@@ -7,6 +7,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::work::Task;
+use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Definition;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::MadeBy;
@@ -131,7 +132,9 @@ fn named_queues(state: &State) -> BTreeSet<String> {
         _ => None,
     });
     (joins.map(|store| store.name.to_string()))
-        .chain(subscriptions.filter_map(|topics| topics.to.split('@').next().map(str::to_owned)))
+        .chain(
+            subscriptions.filter_map(|topics| Some(Address::parse(&topics.to, Some(Kind::Queue)).ok()?.name)),
+        )
         .chain(aliases)
         .chain(expiry)
         .chain(state.dead_event_stores.keys().cloned())
