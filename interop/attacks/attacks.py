@@ -156,6 +156,15 @@ def most_retained_copies_at_once(scene):
     assert scene.mqtt(reads=False).ask_for("r/#", "r/+", "+/+", "+/#", "#").granted() > 0
 
 
+def more_searches_than_may_wait(scene):
+    _retain(scene, 20_000, "r/{}/x")
+    devices = [scene.mqtt(reads=False) for _ in range(60)]
+    for device in devices:
+        with contextlib.suppress(ConnectionError):
+            device.ask_for("r/+/n", times=2_000)
+    assert scene.mqtt().ask_for("r/+/n").granted() == 1
+
+
 def searches_among_deep_retained_topics(scene):
     _retain(scene, 30_000, "a/" * 120 + "{}")
     for wanted in ("#/" + "a/" * 60 + "b/#", "#/a/a/a/a/a/a/a/a/b/#", "+/" * 120 + "b"):

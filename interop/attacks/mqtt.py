@@ -40,9 +40,9 @@ class Device:
             if kind == wanted:
                 return body
 
-    def ask_for(self, *filters):
+    def ask_for(self, *filters, times=1):
         """Subscribe with QoS 0, without waiting for the answer."""
-        self.socket.sendall(_packet(0x82, b"\x00\x01" + b"".join(_text(each) + b"\x00" for each in filters)))
+        self.socket.sendall(_packet(0x82, b"\x00\x01" + b"".join(_text(each) + b"\x00" for each in filters)) * times)
         return self
 
     def granted(self):

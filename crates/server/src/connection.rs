@@ -22,7 +22,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::Sleep;
 
 /// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
@@ -314,6 +314,7 @@ impl<S: Stream> Connection<S> {
                 }
             }
             self.begin_login();
+            let says_goodbye = !self.commands.is_empty() && self.adapter.is_closed();
             self.send_commands();
             if crowded {
                 // The engine loop and the other connections have their turn first. A producer that is read for as long as it sends
@@ -321,7 +322,18 @@ impl<S: Stream> Connection<S> {
                 tokio::task::yield_now().await;
             }
             drop(turn);
+            if says_goodbye {
+                self.await_commands().await;
+            }
         }
+    }
+
+    /// Holds the last answer back until the engine has carried out all commands: who has it may rely on what it did before.
+    async fn await_commands(&mut self) {
+        let (done, is_done) = oneshot::channel();
+        // An engine loop that is gone drops the sender as well.
+        let _ = self.shared.engine.send(Input::Await { conn: self.conn, done });
+        let _ = is_done.await;
     }
 
     /// The next event. The stream comes last, because only it can be ready again and again without a turn of the engine.

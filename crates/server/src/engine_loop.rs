@@ -46,6 +46,13 @@ pub(crate) enum Input {
         /// Stops its reading while they wait.
         brake: Brake,
     },
+    /// A connection waits until its commands are carried out.
+    Await {
+        /// Its number.
+        conn: ConnId,
+        /// Is dropped then.
+        done: oneshot::Sender<()>,
+    },
     /// A command that comes from no connection.
     Command(Box<Command>),
     /// A connection is over.
@@ -365,6 +372,7 @@ impl EngineLoop {
                     self.intake.take(&mut turn, conn, commands, brake);
                     turn.engine.append_early()?;
                 }
+                Input::Await { conn, done } => self.intake.tell_when_done(conn, done),
                 Input::Command(command) => turn.handle(*command),
                 Input::Loaded(loaded) => turn.engine.loaded(now, loaded),
                 Input::Stop => self.shutdown = Shutdown::Closing { since: now.mono },

@@ -1,14 +1,15 @@
 //! The order in which the engine takes the commands of connections.
 //!
-//! Usually that is the order in which they came. A connection whose commands take too long has to wait with the rest of them. It is not
-//! read meanwhile, and those who wait take turns. The measure is the clock, so this holds for every kind of command.
+//! Usually that is the order in which they came. A connection whose commands take too long has to wait with the rest of them. It is read
+//! only a little further meanwhile, and those who wait take turns. The measure is the clock, so this holds for every kind of command.
 //!
 //! A client that comes back relies on what it did before, so its new connection waits behind the commands of its old one.
 
 use crate::mailbox::Brake;
 use postroad_engine::{Command, ConnId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// Time for the commands that have just come; and the same again for those that wait.
 pub(crate) const TURN: Duration = Duration::from_millis(5);
@@ -20,8 +21,12 @@ const SHORT_SLICE: Duration = Duration::from_micros(200);
 const LONG: Duration = Duration::from_millis(20);
 /// Ordinary commands between two looks at the clock.
 const STRIDE: usize = 16;
-/// Commands that may wait. With more of them memory goes before time, and the turn takes longer.
+/// Commands that may wait. With more of them the turn goes on for the ordinary ones, and connections with many costly ones are ended.
 const MOST_WAITING: usize = 100_000;
+/// So many commands are few: a connection is not ended for them.
+const FEW: usize = 256;
+/// Reads of a connection with few commands that may wait. A device's goodbye is thus known before its next connection.
+const MOST_READS: usize = 3;
 
 /// The engine and the clock, as the intake needs them.
 pub(crate) trait Worker {
@@ -47,6 +52,20 @@ struct Waiting {
     client: Option<String>,
     /// The next connection of the same client. It joins the line when this one leaves it.
     next: Option<ConnId>,
+    /// How many times commands came.
+    reads: usize,
+    /// Dropped behind the last command.
+    done: Option<oneshot::Sender<()>>,
+}
+
+impl Waiting {
+    fn add(&mut self, batch: impl IntoIterator<Item = Command>) {
+        self.commands.extend(batch);
+        self.reads += 1;
+        if self.reads >= MOST_READS || self.commands.len() > FEW {
+            self.brake.set(true);
+        }
+    }
 }
 
 /// The commands that wait, by connection.
@@ -57,6 +76,8 @@ pub(crate) struct Intake {
     line: VecDeque<ConnId>,
     /// The latest connection that waits, by client id.
     latest: BTreeMap<String, ConnId>,
+    /// Connections that were ended for their commands, until they have noticed.
+    ended: BTreeSet<ConnId>,
     commands: usize,
     /// When the time of this turn is spent.
     late_from: Duration,
@@ -82,10 +103,12 @@ impl Intake {
 
     /// Commands of a connection have come.
     pub(crate) fn take(&mut self, worker: &mut impl Worker, conn: ConnId, batch: Vec<Command>, brake: Brake) {
+        if self.ended.contains(&conn) {
+            return;
+        }
         if let Some(waiting) = self.waiting.get_mut(&conn) {
             self.commands += batch.len();
-            waiting.commands.extend(batch);
-            return;
+            return waiting.add(batch);
         }
         let opens_as = match batch.first() {
             Some(Command::Connect { client, .. }) => Some(client.id.clone()),
@@ -103,18 +126,28 @@ impl Intake {
             Some(earlier) => earlier.next = Some(conn),
             None => self.line.push_back(conn),
         }
-        brake.set(true);
         self.commands += commands.len();
         let client =
             opens_as.or_else(|| worker.client_of(conn).map(str::to_owned)).filter(|id| !id.is_empty());
         self.latest.extend(client.clone().map(|client| (client, conn)));
-        self.waiting.insert(conn, Waiting { commands, is_over: false, brake, client, next: None });
+        let mut waiting =
+            Waiting { commands, is_over: false, brake, client, next: None, reads: 0, done: None };
+        waiting.add([]);
+        self.waiting.insert(conn, waiting);
+    }
+
+    /// Drops `done` as soon as no command of a connection waits.
+    pub(crate) fn tell_when_done(&mut self, conn: ConnId, done: oneshot::Sender<()>) {
+        if let Some(waiting) = self.waiting.get_mut(&conn) {
+            waiting.done = Some(done);
+        }
     }
 
     /// A connection is over. The engine learns that behind its last command.
     pub(crate) fn end(&mut self, worker: &mut impl Worker, conn: ConnId) {
         match self.waiting.get_mut(&conn) {
             Some(waiting) => waiting.is_over = true,
+            None if self.ended.remove(&conn) => {}
             None => {
                 worker.unregister(conn);
                 self.now = worker.now();
@@ -125,30 +158,53 @@ impl Intake {
     /// Ends a turn with a part of the commands that wait; whether the next turn is to follow at once.
     pub(crate) fn catch_up(&mut self, worker: &mut impl Worker) -> bool {
         let until = self.now + TURN;
-        while ((self.rests_until..until).contains(&self.now) || self.commands > MOST_WAITING)
-            && let Some(conn) = self.line.pop_front()
-            && let Some(mut waiting) = self.waiting.remove(&conn)
-        {
-            self.commands -= waiting.commands.len();
-            self.work(worker, &mut waiting.commands, false);
-            self.commands += waiting.commands.len();
-            self.now = worker.now();
-            if !waiting.commands.is_empty() {
-                self.waiting.insert(conn, waiting);
-                self.line.push_back(conn);
-                continue;
-            }
-            self.line.extend(waiting.next);
-            if let Some(client) = waiting.client.filter(|client| self.latest.get(client) == Some(&conn)) {
-                self.latest.remove(&client);
-            }
-            if waiting.is_over {
-                worker.unregister(conn);
-            } else {
-                waiting.brake.set(false);
-            }
+        while (self.rests_until..until).contains(&self.now) && !self.line.is_empty() {
+            self.serve_next(worker, false);
+        }
+        let mut stuck = 0;
+        while self.commands > MOST_WAITING && stuck < self.line.len() {
+            let before = self.commands;
+            self.serve_next(worker, true);
+            stuck = if self.commands < before { 0 } else { stuck + 1 };
         }
         self.next_deadline().is_some_and(|at| at <= self.now)
+    }
+
+    /// Gives the first in the line its slice. When too many commands wait, there is no time for costly ones.
+    fn serve_next(&mut self, worker: &mut impl Worker, is_full: bool) {
+        let Some((conn, mut waiting)) =
+            self.line.pop_front().and_then(|conn| self.waiting.remove_entry(&conn))
+        else {
+            return;
+        };
+        let before = waiting.commands.len();
+        self.work(worker, &mut waiting.commands, is_full);
+        if is_full && waiting.commands.len() == before && before > FEW {
+            let client = waiting.client.as_deref().unwrap_or_default();
+            tracing::warn!(
+                client,
+                requests = before,
+                "too many costly requests wait: a connection is ended, and its requests stay unanswered"
+            );
+            waiting.commands.clear();
+            self.ended.extend((!waiting.is_over).then_some(conn));
+            waiting.is_over = true;
+        }
+        self.commands -= before - waiting.commands.len();
+        self.now = worker.now();
+        if !waiting.commands.is_empty() {
+            self.waiting.insert(conn, waiting);
+            return self.line.push_back(conn);
+        }
+        self.line.extend(waiting.next);
+        if let Some(client) = waiting.client.filter(|client| self.latest.get(client) == Some(&conn)) {
+            self.latest.remove(&client);
+        }
+        if waiting.is_over {
+            worker.unregister(conn);
+        } else {
+            waiting.brake.set(false);
+        }
     }
 
     /// Carries out commands for one slice of time. Late in a turn, the slice is short and ends before a costly command.
@@ -303,5 +359,40 @@ mod tests {
         assert!(intake.commands > MOST_WAITING);
         assert!(intake.catch_up(&mut bench));
         assert!(intake.commands <= MOST_WAITING);
+        assert!(intake.ended.is_empty());
+    }
+
+    #[test]
+    fn too_many_costly_commands_end_connections_and_do_not_prolong_the_turn() {
+        let (mut intake, mut bench) = first_turn();
+        send(&mut intake, &mut bench, 100, &[COSTLY; FEW]);
+        (1..=52).for_each(|conn| drop(send(&mut intake, &mut bench, conn, &[COSTLY; 2_000])));
+        intake.catch_up(&mut bench);
+        assert!(bench.now < 3 * TURN && intake.commands <= MOST_WAITING);
+        let ended: Vec<ConnId> = intake.ended.iter().copied().collect();
+        assert_eq!(ended.len(), 3);
+        assert!(intake.waiting.contains_key(&ConnId(100)));
+        let done = bench.done.len();
+        for conn in ended {
+            assert!(bench.done.contains(&(conn.0, None)));
+            send(&mut intake, &mut bench, conn.0, &[1]);
+            intake.end(&mut bench, conn);
+        }
+        assert!(intake.ended.is_empty() && bench.done.len() == done);
+    }
+
+    #[test]
+    fn a_connection_with_few_commands_is_read_a_little_further_and_learns_when_they_are_done() {
+        let (mut intake, mut bench) = first_turn();
+        let inbox = send(&mut intake, &mut bench, 1, &[3_000, 5]);
+        send(&mut intake, &mut bench, 1, &[6]);
+        assert!(!inbox.is_braked());
+        send(&mut intake, &mut bench, 1, &[7]);
+        assert!(inbox.is_braked());
+        let (done, mut is_done) = oneshot::channel();
+        intake.tell_when_done(ConnId(1), done);
+        assert_eq!(is_done.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+        finish(&mut intake, &mut bench);
+        assert_eq!(is_done.try_recv(), Err(oneshot::error::TryRecvError::Closed));
     }
 }
