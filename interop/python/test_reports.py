@@ -146,9 +146,9 @@ def test_reports_cross_links(line):
     c.queues("PAY")
     a.api.must("PUT", "remotes", "PAYMENTS", body={"queue": "PAY", "broker": "C", "xmitq": "B"})
     client = a.connect()
-    send(client, "PAYMENTS", "x", "coa, cod", id="far")
     # The way back: C knows A by its neighbour B.
     c.api.must("PUT", "broker-aliases", "A", body={"broker": "A", "xmitq": "B"})
+    send(client, "PAYMENTS", "x", "coa, cod", id="far")
     assert c.connect().receiver("PAY").accept(1) == ["x"]
     arrived, delivered = reports(client, "R", 2)
     assert [feedback(report) for report in (arrived, delivered)] == [("COA", 259, "C"), ("COD", 260, "C")]
