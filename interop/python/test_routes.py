@@ -188,9 +188,13 @@ def test_the_nearest_consumer_is_served_first(mesh, consumed_at_e):
     queue, sender, receiver = consumed_at_e
     mesh.queue(queue, "D")
     at_d = mesh["D"].connect().receiver(queue)
+    # So many that no delay on a busy machine fills the link.
+    with mesh.altered("BE", prefetch=1_000):
+        mesh.await_routes("B", queue, E=-5, C=-6, A=-7)
+        one_at_a_time(sender, receiver, 300)
+        assert mesh.held("D", queue) == []
+        eventually(lambda: mesh.held("B", queue) + mesh.held("E", queue), [])
     mesh.await_routes("B", queue, E=-5, C=-6, A=-7)
-    one_at_a_time(sender, receiver, 300)
-    assert mesh.held("D", queue) == []
     with mesh.asleep("D", "F"):
         send(sender, numbers(1, 40))
         eventually(lambda: mesh.held("B", queue), numbers(31, 40))
