@@ -314,26 +314,27 @@ impl<S: Stream> Connection<S> {
                 }
             }
             self.begin_login();
-            let says_goodbye = !self.commands.is_empty() && self.adapter.is_closed();
-            self.send_commands();
-            if crowded {
-                // The engine loop and the other connections have their turn first. A producer that is read for as long as it sends
-                // would build up a backlog that the consumers are too late for.
-                tokio::task::yield_now().await;
-            }
-            drop(turn);
-            if says_goodbye {
-                self.await_commands().await;
-            }
+            self.hand_over(crowded, turn).await;
         }
     }
 
-    /// Holds the last answer back until the engine has carried out all commands: who has it may rely on what it did before.
-    async fn await_commands(&mut self) {
-        let (done, is_done) = oneshot::channel();
-        // An engine loop that is gone drops the sender as well.
-        let _ = self.shared.engine.send(Input::Await { conn: self.conn, done });
-        let _ = is_done.await;
+    /// Gives the commands to the engine, and the turn to the next connection.
+    async fn hand_over(&mut self, crowded: bool, turn: Option<OwnedSemaphorePermit>) {
+        let says_goodbye = !self.commands.is_empty() && self.adapter.is_closed();
+        self.send_commands();
+        if crowded {
+            // The engine loop and the other connections have their turn first. A producer that is read for as long as it sends
+            // would build up a backlog that the consumers are too late for.
+            tokio::task::yield_now().await;
+        }
+        drop(turn);
+        if says_goodbye {
+            // The last answer waits until the engine has carried out all commands: who has it may rely on what it did before.
+            let (done, is_done) = oneshot::channel();
+            // An engine loop that is gone drops the sender as well.
+            let _ = self.shared.engine.send(Input::Await { conn: self.conn, done });
+            let _ = is_done.await;
+        }
     }
 
     /// The next event. The stream comes last, because only it can be ready again and again without a turn of the engine.

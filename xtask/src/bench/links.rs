@@ -167,19 +167,32 @@ fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<(Way, Way, Vec<W
     link(bench, &a, b.port, "near")?;
     warm_up(&a, "bench@b", &b)?;
     let linked = cross(bench, &a, "bench@b", &b, messages)?;
-    operate(bench, &a, &["link", "delete", "near"])?;
+    unlink(bench, &a, "near")?;
     let mut long = Vec::new();
     for megabits in WIDTHS {
         let (line, port) = long_line(bench, far, b.port, megabits)?;
         link(bench, &a, port, "far")?;
         warm_up(&a, "bench@b", &b)?;
         long.push(cross(bench, &a, "bench@b", &b, messages)?);
-        operate(bench, &a, &["link", "delete", "far"])?;
+        unlink(bench, &a, "far")?;
         drop(line);
     }
     a.kill();
     b.kill();
     Ok((alone, linked, long))
+}
+
+/// Deletes a link, when the last confirmations have come back over it.
+fn unlink(bench: &Bench, at: &Running, name: &str) -> Result<(), String> {
+    let began = Instant::now();
+    loop {
+        let shown = operate(bench, at, &["link", "show", name, "--json"])?;
+        let shown: Value = serde_json::from_str(&shown).map_err(|e| format!("the link: {e}"))?;
+        if shown["given"] == 0 || began.elapsed() > PATIENCE {
+            return operate(bench, at, &["link", "delete", name]).map(drop);
+        }
+        std::thread::sleep(Duration::from_millis(25));
+    }
 }
 
 /// Sends messages to an address of one broker, and waits until consumers have taken them from the queue at the other.
@@ -244,7 +257,8 @@ fn long_line(
     let to = format!("127.0.0.1:{port}");
     command.args(["line", "--to", &to, "--delay-ms", &DELAY_MS.to_string()]);
     command.args(megabits.map(|megabits| format!("--megabits={megabits}")));
-    let line = Process::start("line", &mut command, folder)?;
+    // Its port is read from its log, so each line has a log of its own.
+    let line = Process::start(&format!("line-{}", megabits.unwrap_or(0)), &mut command, folder)?;
     let deadline = Instant::now() + Duration::from_secs(30);
     while Instant::now() < deadline {
         let words = line.last_words();
