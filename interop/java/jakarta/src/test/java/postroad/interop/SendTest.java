@@ -138,8 +138,10 @@ class SendTest extends Conformance {
             producer.send(session.createTextMessage("m" + at), completions);
         }
         session.commit();
-        assertEquals(50, completions.sent.size());
         assertEquals(50, texts(session().createConsumer(queue), 50).size());
+        // Qpid JMS calls the listener on a thread of its own, which its commit does not wait for.
+        completions.await();
+        assertEquals(50, completions.sent.size());
     }
 
     @Test
