@@ -41,7 +41,7 @@ pub(crate) enum Input {
     Commands {
         /// Its number.
         conn: ConnId,
-        /// What it asks.
+        /// Its commands.
         commands: Vec<Command>,
         /// Stops its reading while they wait.
         brake: Brake,

@@ -23,7 +23,7 @@ const LONG: Duration = Duration::from_millis(20);
 const STRIDE: usize = 16;
 /// Commands that may wait. With more of them the turn goes on for the ordinary ones, and connections with many costly ones are ended.
 const MOST_WAITING: usize = 100_000;
-/// So many commands are few: a connection is not ended for them.
+/// Waiting commands up to which a connection is read further, and is never ended.
 const FEW: usize = 256;
 /// Reads of a connection with few commands that may wait. A device's goodbye is thus known before its next connection.
 const MOST_READS: usize = 3;

@@ -18,7 +18,7 @@ use std::ops::{Deref, Index, IndexMut};
 
 /// Numbers from here on are looked up.
 const LOOKED_UP_FROM: usize = 1 << 22;
-/// So many stores that were made or woken last stay awake, though they have got no event.
+/// The number of stores, made or woken last, that stay awake without an event.
 const LATEST: usize = 64;
 /// Milliseconds between two rounds over the stores that are awake. One that got no event since the last round rests.
 const ROUND_MS: u64 = 10_000;
