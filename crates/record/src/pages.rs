@@ -5,6 +5,7 @@ use crate::columns::{put_column, put_number, take_column, take_number};
 use crate::{Extra, StoredEvent};
 use postroad_model::id::{BodyId, Origin};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Events or bodies in one page at most.
@@ -87,29 +88,47 @@ pub fn put_events<'a>(
 /// Extra facts of neighbours mostly differ in the event id of the origin and in the message-id: those have columns of
 /// their own, and what is left is written once for all that have it.
 fn put_extras<'a>(extras: impl Iterator<Item = Option<&'a Extra>> + Clone, out: &mut Vec<u8>) {
-    let mut kinds: Vec<Extra> = Vec::new();
-    let mut numbers = Vec::new();
-    for extra in extras.clone() {
-        let Some(extra) = extra else {
-            numbers.push(0);
-            continue;
-        };
-        // Most often it is the kind of the event before.
-        let at = kinds.iter().rposition(|kind| is_of_kind(extra, kind)).unwrap_or_else(|| {
-            kinds.push(kind_of(extra));
-            kinds.len() - 1
-        });
-        numbers.push(at as u64 + 1);
-    }
+    let mut kinds = Kinds::default();
+    let numbers: Vec<u64> =
+        extras.clone().map(|extra| extra.map_or(0, |extra| kinds.number_of(extra))).collect();
     put_column(numbers.into_iter(), out);
-    put_number(kinds.len() as u64, out);
-    for kind in &kinds {
-        put_postcard(kind, out);
-    }
+    put_number(kinds.numbers.len() as u64, out);
+    out.extend_from_slice(&kinds.bytes);
     let with = extras.flatten();
     put_column(with.clone().filter_map(|extra| extra.origin).map(|origin| origin.event), out);
     for id in with.filter_map(|extra| extra.message_id.as_ref()) {
         put_postcard(id, out);
+    }
+}
+
+/// Kinds that an event is compared with before its own kind is looked up.
+const RECENT: usize = 4;
+
+/// The kinds of one page, numbered from 1. Each event may have a kind of its own, for example by its topic.
+#[derive(Default)]
+struct Kinds<'a> {
+    /// Facts of the kinds that were looked up last, with their numbers.
+    recent: VecDeque<(&'a Extra, u64)>,
+    /// The number of each kind, by its bytes.
+    numbers: BTreeMap<Vec<u8>, u64>,
+    /// The bytes of all kinds, in the order of their numbers.
+    bytes: Vec<u8>,
+}
+
+impl<'a> Kinds<'a> {
+    fn number_of(&mut self, extra: &'a Extra) -> u64 {
+        if let Some((_, number)) = self.recent.iter().find(|(known, _)| is_same_kind(extra, known)) {
+            return *number;
+        }
+        let (start, next) = (self.bytes.len(), self.numbers.len() as u64 + 1);
+        put_postcard(&kind_of(extra), &mut self.bytes);
+        let number = *self.numbers.entry(self.bytes[start..].to_vec()).or_insert(next);
+        if number != next {
+            self.bytes.truncate(start);
+        }
+        self.recent.truncate(RECENT - 1);
+        self.recent.push_front((extra, number));
+        number
     }
 }
 
@@ -122,8 +141,8 @@ fn kind_of(extra: &Extra) -> Extra {
     }
 }
 
-/// Whether [`kind_of`] the facts is `kind`, without a copy of them.
-fn is_of_kind(extra: &Extra, kind: &Extra) -> bool {
+/// Whether [`kind_of`] both is the same, without a copy of them.
+fn is_same_kind(extra: &Extra, kind: &Extra) -> bool {
     let Extra {
         origin,
         origin_store,
@@ -141,12 +160,13 @@ fn is_of_kind(extra: &Extra, kind: &Extra) -> bool {
         report,
         feedback,
     } = extra;
-    origin.map(|origin| origin.store) == kind.origin.map(|origin| origin.store)
+    *topic == kind.topic
+        && origin.map(|origin| origin.store) == kind.origin.map(|origin| origin.store)
         && message_id.is_some() == kind.message_id.is_some()
         && (origin_store, hops_left, path) == (&kind.origin_store, &kind.hops_left, &kind.path)
         && (interest_hops, publisher, dead) == (&kind.interest_hops, &kind.publisher, &kind.dead)
         && (archived, archive_duplicate) == (&kind.archived, &kind.archive_duplicate)
-        && (transit, topic, is_local) == (&kind.transit, &kind.topic, &kind.is_local)
+        && (transit, is_local) == (&kind.transit, &kind.is_local)
         && (report, feedback) == (&kind.report, &kind.feedback)
 }
 

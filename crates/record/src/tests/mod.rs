@@ -175,3 +175,18 @@ proptest! {
         let _ = read_step(&bytes, &mut |_| {});
     }
 }
+
+#[test]
+fn a_page_has_each_topic_once_however_many_take_turns() {
+    let event = |id: u64| {
+        let extra =
+            crate::Extra { topic: Some(format!("topic/{}", id % 100).into()), ..crate::Extra::default() };
+        let (body, extra) = (BodyId(id), Some(extra.into()));
+        crate::StoredEvent { id, body, arrived: 1, expires: 0, priority: 4, durable: true, extra }
+    };
+    let (events, mut page): (Vec<_>, _) = ((0..500).map(event).collect(), Vec::new());
+    put_events(events.iter().map(|event| (event, 0, 0)), &mut page);
+    assert_eq!(page.windows(6).filter(|bytes| bytes == b"topic/").count(), 100);
+    let read = take_events(&mut &page[..]).unwrap();
+    assert_eq!(read.into_iter().map(|paged| paged.event).collect::<Vec<_>>(), events);
+}
