@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::LoginRequest;
 use postroad_model::refusal::Refusal;
-use postroad_stomp::{Frame, Version, decode};
+use postroad_stomp::{Decoder, Frame, Version};
 use postroad_wire::{Budget, Outgoing, Output, Share};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -64,8 +64,7 @@ pub struct Adapter {
     pub(crate) user: String,
     /// The broker chose the client id.
     pub(crate) is_nameless: bool,
-    /// Bytes of the input that hold no whole frame.
-    searched: usize,
+    decoder: Decoder,
     unfinished: Share,
     /// Frames that are not carried out yet.
     waiting: VecDeque<Frame>,
@@ -101,7 +100,7 @@ impl Adapter {
             waiting: VecDeque::new(),
             user: String::new(),
             is_nameless: false,
-            searched: 0,
+            decoder: Decoder::default(),
             out: Vec::new(),
             tail: BytesMut::new(),
             sending: Sending::default(),
@@ -121,25 +120,13 @@ impl Adapter {
         }
         while self.stage.takes_frames() {
             let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
-            // A frame ends with NUL. One that comes in many pieces is not read again for each.
-            if self.searched > 0
-                && bytes.len() < limit
-                && bytes.get(self.searched..).is_some_and(|new| !new.contains(&0))
-            {
-                self.searched = bytes.len();
-                break;
-            }
-            self.searched = 0;
-            match decode(bytes, self.version, limit) {
+            match self.decoder.decode(bytes, self.version, limit) {
                 Ok(Some(frame)) if self.stage.is_known() => {
                     self.waiting.push_back(frame);
                     self.proceed(commands);
                 }
                 Ok(Some(frame)) => self.on_connect(&frame, commands),
-                Ok(None) => {
-                    self.searched = bytes.len();
-                    break;
-                }
+                Ok(None) => break,
                 Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
             }
         }

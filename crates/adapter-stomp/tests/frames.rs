@@ -6,7 +6,7 @@ use bytes::{BufMut, BytesMut};
 use postroad_adapter_stomp::{Adapter, AdapterConfig};
 use postroad_engine::{Command, ConnId, Effect, Engine, Now, Step};
 use postroad_model::settings::BrokerSettings;
-use postroad_stomp::{Frame, Version, decode};
+use postroad_stomp::{Decoder, Frame, Version};
 use postroad_wire::{Budget, Output};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -84,7 +84,9 @@ impl World {
             Some(name) => format!("{} {name}", frame.command),
             None => frame.command.clone(),
         };
-        std::iter::from_fn(|| decode(&mut answers, Version::ALL[2], 1 << 20).unwrap()).map(shown).collect()
+        std::iter::from_fn(|| Decoder::default().decode(&mut answers, Version::ALL[2], 1 << 20).unwrap())
+            .map(shown)
+            .collect()
     }
 
     /// One turn of the engine; whether something happened.

@@ -2,6 +2,7 @@
 
 use crate::Version;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::ops::Range;
 
 /// Bytes that command and headers of a frame may have.
 const MAX_HEAD: usize = 64 << 10;
@@ -32,57 +33,77 @@ pub enum DecodeError {
     TooLarge(usize),
 }
 
-/// Takes the first frame out of what was read, with line ends before it; `None` if it is not there as a whole. `limit` is the largest
-/// frame in bytes.
-///
-/// # Errors
-/// [`DecodeError`]. What is left of the input means nothing then.
-pub fn decode(input: &mut BytesMut, version: Version, limit: usize) -> Result<Option<Frame>, DecodeError> {
-    let ends = input.iter().take_while(|byte| matches!(byte, b'\n' | b'\r')).count();
-    input.advance(ends);
-    let window = &input[..input.len().min(MAX_HEAD)];
-    let Some(head) = head_len(window) else {
-        return if input.len() >= MAX_HEAD.min(limit) {
-            Err(DecodeError::TooLarge(MAX_HEAD))
-        } else {
-            Ok(None)
-        };
-    };
-    let mut frame = read_head(&input[..head], version)?;
-    let length = frame.header(LENGTH).map(|text| text.trim().parse::<usize>());
-    let length = match length {
-        Some(Ok(length)) => length,
-        Some(Err(_)) => return Err(DecodeError::Malformed("its content-length is no number")),
-        None => match input[head..].iter().take(limit).position(|byte| *byte == 0) {
-            Some(length) => length,
-            None if input.len() - head >= limit => return Err(DecodeError::TooLarge(limit)),
-            None => return Ok(None),
-        },
-    };
-    if length > limit {
-        return Err(DecodeError::TooLarge(limit));
-    }
-    match input.get(head + length) {
-        None => return Ok(None),
-        Some(0) => {}
-        Some(_) => return Err(DecodeError::Malformed("no NUL follows its body")),
-    }
-    input.advance(head);
-    frame.body = input.split_to(length).freeze();
-    input.advance(1);
-    Ok(Some(frame))
+/// Reads the frames of one connection. It remembers how far it has searched an unfinished frame, so the cost of a frame does not depend
+/// on the number of pieces in which it comes.
+#[derive(Debug, Default)]
+pub struct Decoder {
+    /// Bytes of the input that were searched for the end of the head or of the body.
+    searched: usize,
+    /// Bytes up to the body, once the head is whole, and its content-length.
+    head: Option<(usize, Option<usize>)>,
 }
 
-/// Bytes up to the body: behind the first empty line.
-fn head_len(bytes: &[u8]) -> Option<usize> {
-    let mut line = 0;
-    for (at, _) in bytes.iter().enumerate().filter(|(_, byte)| **byte == b'\n') {
-        if matches!(&bytes[line..at], b"" | b"\r") {
-            return Some(at + 1);
+impl Decoder {
+    /// Takes the first frame out of what was read, with line ends before it; `None` if it is not there as a whole. `limit` is the
+    /// largest frame in bytes. Between two calls, bytes may only be added to the input.
+    ///
+    /// # Errors
+    /// [`DecodeError`]. What is left of the input means nothing then.
+    pub fn decode(
+        &mut self,
+        input: &mut BytesMut,
+        version: Version,
+        limit: usize,
+    ) -> Result<Option<Frame>, DecodeError> {
+        // The headers of an unfinished frame are read twice and not kept: they take far more memory than their bytes.
+        let mut read = None;
+        if self.head.is_none() {
+            let Some(head) = self.find_head(input, limit)? else { return Ok(None) };
+            let frame = read.insert(read_head(&input[..head], version)?);
+            let length = frame.header(LENGTH).map(|text| text.trim().parse::<usize>()).transpose();
+            let length = length.map_err(|_| DecodeError::Malformed("its content-length is no number"))?;
+            *self = Self { searched: head, head: Some((head, length)) };
         }
-        line = at + 1;
+        let Some(body) = self.find_body(input, limit)? else { return Ok(None) };
+        *self = Self::default();
+        let mut frame = read.map_or_else(|| read_head(&input[..body.start], version), Ok)?;
+        input.advance(body.start);
+        frame.body = input.split_to(body.len()).freeze();
+        input.advance(1);
+        Ok(Some(frame))
     }
-    None
+
+    /// Bytes up to the body: behind the first empty line.
+    fn find_head(&mut self, input: &mut BytesMut, limit: usize) -> Result<Option<usize>, DecodeError> {
+        let ends = input.iter().take_while(|byte| matches!(byte, b'\n' | b'\r')).count();
+        input.advance(ends);
+        let window = input.len().min(MAX_HEAD);
+        let ends_head = |at: &usize| matches!(input[..=*at], [.., b'\n', b'\n'] | [.., b'\n', b'\r', b'\n']);
+        match (std::mem::replace(&mut self.searched, window)..window).find(ends_head) {
+            None if input.len() >= MAX_HEAD.min(limit) => Err(DecodeError::TooLarge(MAX_HEAD)),
+            found => Ok(found.map(|at| at + 1)),
+        }
+    }
+
+    /// The place of the body, if it is there with its NUL.
+    fn find_body(&mut self, input: &[u8], limit: usize) -> Result<Option<Range<usize>>, DecodeError> {
+        let Some((head, length)) = self.head else { return Ok(None) };
+        let Some(length) = length else {
+            let window = input.len().min(head.saturating_add(limit));
+            return match (std::mem::replace(&mut self.searched, window)..window).find(|at| input[*at] == 0) {
+                None if window.saturating_sub(head) >= limit => Err(DecodeError::TooLarge(limit)),
+                found => Ok(found.map(|end| head..end)),
+            };
+        };
+        if length > limit {
+            return Err(DecodeError::TooLarge(limit));
+        }
+        match input.get(head + length) {
+            None => Ok(None),
+            Some(0) => Ok(Some(head..head + length)),
+            Some(_) => Err(DecodeError::Malformed("no NUL follows its body")),
+        }
+    }
 }
 
 fn read_head(bytes: &[u8], version: Version) -> Result<Frame, DecodeError> {

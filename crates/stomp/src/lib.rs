@@ -1,6 +1,6 @@
 //! STOMP 1.0, 1.1 and 1.2: frames to values, and back.
 //!
-//! **What it is.** A pure codec. [`decode`] takes a frame from the beginning of what was read, [`Frame::encode`] writes one. Between
+//! **What it is.** A pure codec. A [`Decoder`] takes a frame from the beginning of what was read, [`Frame::encode`] writes one. Between
 //! frames a peer may send line ends, which show that it is there.
 //!
 //! **What it knows.** Headers, escapes, and how a body ends. Sizes are checked before anything is allocated.
@@ -11,7 +11,7 @@ mod frame;
 #[cfg(test)]
 mod tests;
 
-pub use frame::{DecodeError, Frame, decode};
+pub use frame::{DecodeError, Decoder, Frame};
 
 /// The version that a connection speaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use proptest::test_runner::{Config, RngSeed};
 const LIMIT: usize = 1 << 16;
 
 fn read(bytes: &[u8], version: Version) -> Result<Option<Frame>, DecodeError> {
-    decode(&mut BytesMut::from(bytes), version, LIMIT)
+    Decoder::default().decode(&mut BytesMut::from(bytes), version, LIMIT)
 }
 
 fn config() -> Config {
@@ -30,6 +30,12 @@ proptest! {
         let whole = bytes.len() - 1;
         prop_assert_eq!(read(&bytes[..cut.index(whole)], Version::V12), Ok(None));
         let mut again = read(&bytes, Version::V12).unwrap().unwrap();
+        let (mut decoder, mut input, mut frames) = (Decoder::default(), BytesMut::new(), Vec::new());
+        for piece in bytes.repeat(2).chunks(cut.index(7) + 1) {
+            input.extend_from_slice(piece);
+            frames.extend(std::iter::from_fn(|| decoder.decode(&mut input, Version::V12, LIMIT).unwrap()));
+        }
+        prop_assert_eq!(frames, [again.clone(), again.clone()]);
         again.headers.retain(|(name, _)| name != "content-length");
         prop_assert_eq!(again, frame);
     }
@@ -54,6 +60,22 @@ fn frames_are_read_as_the_specification_draws_them() {
     let frame = read(b"SEND\ncontent-length:3\n\na\0b\0", Version::V10).unwrap().unwrap();
     assert_eq!(&frame.body[..], b"a\0b");
     assert_eq!(read(b"\n\n", Version::V12), Ok(None));
+}
+
+/// Bytes that were searched are changed into the end that was searched for. A decoder that looks at them again finds it.
+#[test]
+fn an_unfinished_frame_is_not_searched_again() {
+    for (begun, changed) in [
+        (&b"SEND\na:bcd"[..], &b"SEND\na:\n\n\0"[..]),
+        (b"SEND\n\nabc", b"SEND\n\na\0c"),
+        (b"SEND\ncontent-length:9\n\n\0\0", b"SEND\ncontent-length:1\n\n\0\0"),
+    ] {
+        let mut decoder = Decoder::default();
+        for bytes in [begun, changed] {
+            assert_eq!(decoder.decode(&mut BytesMut::from(bytes), Version::V12, LIMIT), Ok(None));
+        }
+        assert!(matches!(read(changed, Version::V12), Ok(Some(_))));
+    }
 }
 
 #[test]
