@@ -177,6 +177,31 @@ def test_a_client_that_never_reads_holds_up_nobody(make_broker):
         device.leave()
 
 
+@pytest.mark.parametrize("size", [500, 10_000])
+def test_a_ping_is_answered_before_the_backlog_of_a_slow_client(broker, size):
+    with socket.socket() as slow:
+        slow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8_192)
+        slow.settimeout(15)
+        slow.connect(("127.0.0.1", broker.mqtt_port))
+        slow.sendall(packet(0x10, text("MQTT") + b"\x04\x02\0\0" + text("slow")) + packet(0x82, b"\0\1" + text("a") + b"\0"))
+        assert len(read(slow, 9)) == 9
+        device, count = Device(broker.mqtt_port, "press"), 2_000_000 // size
+        device.connect()
+        device.subscribe("b")
+        for _ in range(count):
+            device.publish("a", bytes(size), qos=0, wait=False)
+        device.publish("b", "all are published", qos=0)
+        device.receive()
+        slow.sendall(packet(0xC0, b"") + packet(0x30, text("b") + b"the ping was read"))
+        device.receive()
+        # Each message has 6 bytes besides its payload.
+        got = read(slow, count * (size + 6) + 2)
+        before = got.index(b"\xd0\0")
+        assert before % (size + 6) == 0 and before < 300_000
+        assert len(got) == count * (size + 6) + 2
+        device.leave()
+
+
 def test_unfinished_packets_of_all_clients_have_a_limit(make_broker):
     broker = make_broker('[limits]\nmemory = "16MiB"')
     mqtt = packet(0x10, text("MQTT") + b"\x04\x02\0\0" + text("")) + b"\x30\x80\x80\xf0\x01"

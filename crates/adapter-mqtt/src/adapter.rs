@@ -30,7 +30,7 @@ pub struct Adapter {
     pub(crate) peer_address: String,
     pub(crate) version: Version,
     pub(crate) stage: Stage,
-    pub(crate) request: Option<LoginRequest>,
+    pub(crate) request: Option<Box<LoginRequest>>,
     /// The user that the client's certificate names.
     pub(crate) certified: Option<Box<str>>,
     /// The client id, once it has said it.
@@ -251,7 +251,7 @@ impl Adapter {
         }
     }
 
-    /// Appends everything that is ready for the client to `out`. Call it when everything from the last call is written, and
+    /// Appends the next piece of what is ready for the client to `out`. Call it when everything from the last call is written, and
     /// again then: the engine is told, and goes on sending.
     pub fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
         self.flush(commands);
@@ -264,8 +264,8 @@ impl Adapter {
         {
             commands.push(Command::Written { conn: self.conn, bytes });
         }
-        self.out.drain_into(out);
-        self.outgoing.polled(self.delivering.held_bytes());
+        self.out.give_piece(out);
+        self.outgoing.polled(self.delivering.held_bytes() + self.out.len() as u64);
     }
 
     /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.

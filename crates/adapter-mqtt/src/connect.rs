@@ -91,7 +91,7 @@ impl Adapter {
         let Ok(password) = String::from_utf8(password.into()) else {
             return self.turn_away(reason::BAD_LOGIN, "the password is no text");
         };
-        self.request = Some(LoginRequest { user, password: Password::new(password) });
+        self.request = Some(Box::new(LoginRequest { user, password: Password::new(password) }));
         self.stage = Stage::LoggingIn(Box::new(connect));
     }
 
@@ -102,7 +102,7 @@ impl Adapter {
 
     /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.
     pub fn poll_login(&mut self) -> Option<LoginRequest> {
-        self.request.take()
+        self.request.take().map(|request| *request)
     }
 
     /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing

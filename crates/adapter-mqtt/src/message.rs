@@ -143,7 +143,7 @@ pub(crate) fn checksum(topic: &str, payload: &[u8]) -> u32 {
 
 /// Whether a name can be a topic in a packet.
 pub(crate) fn is_topic(name: &str) -> bool {
-    !name.is_empty() && fits(name) && !name.contains(['+', '#'])
+    !name.is_empty() && fits(name) && !name.bytes().any(|byte| matches!(byte, b'+' | b'#'))
 }
 
 fn topic_of(to: Destination) -> String {

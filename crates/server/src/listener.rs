@@ -133,6 +133,7 @@ pub(crate) async fn accept(
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%peer, %error, "TCP_NODELAY can't be set");
         }
+        keep_backlog_out(&stream, protocol);
         // The time for the login runs from here, and a handshake takes part of it.
         let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
         shared.offer_members(&mut adapter, tls);
@@ -155,6 +156,19 @@ pub(crate) async fn accept(
             });
         }
     }
+}
+
+/// Keeps the backlog of a slow client of MQTT in its adapter, where a PINGRESP can go first. The system would take megabytes of it.
+/// Clients of the other protocols count any frame as a sign of life.
+pub(crate) fn keep_backlog_out(stream: &TcpStream, protocol: Protocol) {
+    #[cfg(target_os = "linux")]
+    if protocol == Protocol::Mqtt
+        && let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(32 * 1_024)
+    {
+        tracing::debug!(%error, "TCP_NOTSENT_LOWAT can't be set");
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = (stream, protocol);
 }
 
 /// The connection of a client whose handshake succeeds. Until then it is a newcomer as all others.

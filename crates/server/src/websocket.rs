@@ -2,7 +2,7 @@
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
 use crate::connection::{self, Shared};
-use crate::listener::Connections;
+use crate::listener::{Connections, keep_backlog_out};
 use crate::pieces::{PIECE, Pieces};
 use crate::stream::Stream;
 use crate::wire::{Detached, Wire};
@@ -65,6 +65,9 @@ pub(crate) async fn accept(
                 Ok(stream) => stream,
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
+            if let Some(socket) = stream.socket() {
+                keep_backlog_out(socket, protocol);
+            }
             let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
             arrival.certify(origin.certified, &mut adapter, &shared.logins);

@@ -28,6 +28,14 @@ impl Wire {
         if let Self::Tls(stream) = self { crate::tls::certified(stream) } else { None }
     }
 
+    /// Its socket.
+    pub(crate) fn socket(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Plain(socket) => Some(socket),
+            Self::Tls(tls) => tls.get_ref().0.0.as_ref(),
+        }
+    }
+
     /// Takes it from this thread's runtime.
     pub(crate) fn detach(self) -> io::Result<Detached> {
         match self {
