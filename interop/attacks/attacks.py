@@ -47,7 +47,9 @@ def _selectors(scene, source, count, **options):
     for first in range(0, count, 250):
         peer = scene.amqp()
         for number in range(first, first + 250):
-            peer.receiver(source(number), selector=_costly(number, terms=100), **options)
+            peer.ask_for(source(number), selector=_costly(number, terms=100), **options)
+        for _ in range(250):
+            peer.until(amqp.ATTACH)
 
 
 def selectors_on_one_queue(scene):
@@ -115,11 +117,12 @@ def idle_mqtt_readers(scene):
 
 
 def _unread(scene, path, count):
-    statuses = []
-    for sock in [scene.get(path) for _ in range(count)]:
+    statuses, sockets = [], [scene.get(path) for _ in range(count)]
+    for sock in sockets:
         with contextlib.suppress(ConnectionError):
             statuses.append(sock.recv(12))
     assert b"HTTP/1.1 200" in statuses
+    return sockets
 
 
 def unread_pages_of_messages(scene):
@@ -130,6 +133,15 @@ def unread_pages_of_messages(scene):
 def unread_lists(scene):
     scene.fill(None, [message(to=f"queue://{number:0200}") for number in range(10_000)])
     _unread(scene, "/api/v1/queues?limit=10000", 30)
+
+
+def unread_lists_of_every_kind(scene):
+    scene.fill(None, [message(to=f"queue://{number:0200}") for number in range(5_000)])
+    for number in range(5_000):
+        assert scene.mqtt().ask_for(f"{number:0200}").granted() == 1
+    for path in ("/api/v1/subscriptions?limit=10000", "/api/v1/clients?limit=10000", "/api/v1/stores?limit=10000", "/metrics"):
+        for sock in _unread(scene, path, 30):
+            sock.close()
 
 
 # Topics.

@@ -1,6 +1,8 @@
-//! Large answers. An answer stays in memory until its client has read it, so those that wait are limited in number and in bytes.
+//! Large answers. Their size is not known before they are built, so only a few are built at a time. An answer stays in memory until
+//! its client has read it, so those that wait are limited in number and in bytes.
 
 use super::errors::ApiError;
+use super::paging::ANSWER_BYTES;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
 use axum::http::{Method, header};
@@ -12,6 +14,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Pages of events at one time. Each grows over many turns of the engine.
 const AT_ONCE: usize = 8;
+/// Long lists that are built at one time.
+const BUILT_AT_ONCE: usize = 4;
+/// Clients that watch a table. Each has its own copy of it.
+const WATCHERS: usize = 8;
 /// Answers up to so many bytes are not large.
 const SMALL: usize = 64 << 10;
 /// Bytes of all large answers that are not read yet.
@@ -23,25 +29,49 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub struct Answers {
     places: Arc<Semaphore>,
+    builders: Arc<Semaphore>,
+    watchers: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
 }
 
 impl Default for Answers {
     fn default() -> Self {
-        Self { places: Arc::new(Semaphore::new(AT_ONCE)), bytes: Arc::new(Semaphore::new(UNREAD as usize)) }
+        let [places, builders, watchers, bytes] =
+            [AT_ONCE, BUILT_AT_ONCE, WATCHERS, UNREAD as usize].map(|count| Arc::new(Semaphore::new(count)));
+        Self { places, builders, watchers, bytes }
     }
 }
 
 impl Answers {
-    /// An empty page, as soon as there is a place for it.
+    /// An empty page of events, as soon as there is a place for it.
     ///
     /// # Errors
     /// `UNAVAILABLE` if none becomes free.
     pub(super) async fn page(&self) -> Result<Large, ApiError> {
-        let place = tokio::time::timeout(PATIENCE, Arc::clone(&self.places).acquire_owned()).await;
-        let place = place.map_err(|_| busy())?.map_err(|_| busy())?;
-        Ok(Large { json: br#"{"items":["#.to_vec(), items: 0, next: None, place })
+        Ok(Large { place: Some(wait_for(&self.places).await.ok_or_else(busy)?), ..Large::default() })
     }
+
+    /// Waits for a turn to build a long list. The turn lasts until the result is dropped.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if the turn does not come in time.
+    pub(super) async fn turn(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let turn = wait_for(&self.builders).await;
+        turn.ok_or_else(|| ApiError::unavailable("too many long lists are asked for: try again"))
+    }
+
+    /// A place for a client that watches a table.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if all are taken.
+    pub(super) fn watcher(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let place = Arc::clone(&self.watchers).try_acquire_owned();
+        place.map_err(|_| ApiError::unavailable(format!("{WATCHERS} clients watch already: end one of them")))
+    }
+}
+
+async fn wait_for(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+    tokio::time::timeout(PATIENCE, Arc::clone(places).acquire_owned()).await.ok()?.ok()
 }
 
 fn busy() -> ApiError {
@@ -72,7 +102,16 @@ pub(super) struct Large {
     items: usize,
     /// Where the next page begins.
     pub(super) next: Option<String>,
-    place: OwnedSemaphorePermit,
+    /// The items of all pages, if that is known.
+    pub(super) total: Option<usize>,
+    /// A page of events keeps its place until it is read.
+    place: Option<OwnedSemaphorePermit>,
+}
+
+impl Default for Large {
+    fn default() -> Self {
+        Self { json: br#"{"items":["#.to_vec(), items: 0, next: None, total: None, place: None }
+    }
 }
 
 impl Large {
@@ -88,9 +127,9 @@ impl Large {
         self.items
     }
 
-    /// Its bytes so far.
-    pub(super) const fn bytes(&self) -> usize {
-        self.json.len()
+    /// Whether it has so many bytes that further items belong on the next page.
+    pub(super) const fn is_full(&self) -> bool {
+        self.json.len() >= ANSWER_BYTES
     }
 }
 
@@ -108,12 +147,13 @@ impl AsRef<[u8]> for Sent {
 
 impl IntoResponse for Large {
     fn into_response(self) -> Response {
-        let Self { mut json, next, place, .. } = self;
-        let end = next.map_or_else(|| "]}".to_owned(), |next| format!(r#"],"next":{}}}"#, Value::from(next)));
-        json.extend_from_slice(end.as_bytes());
-        let body = match json.len() {
-            ..=SMALL => Bytes::from(json),
-            _ => Bytes::from_owner(Sent { bytes: json.into(), _room: place }),
+        let Self { mut json, next, total, place, .. } = self;
+        let next = next.map(|next| format!(r#","next":{}"#, Value::from(next))).unwrap_or_default();
+        let total = total.map(|total| format!(r#","total":{total}"#)).unwrap_or_default();
+        json.extend_from_slice(format!("]{next}{total}}}").as_bytes());
+        let body = match place.filter(|_| json.len() > SMALL) {
+            Some(place) => Bytes::from_owner(Sent { bytes: json.into(), _room: place }),
+            None => Bytes::from(json),
         };
         ([(header::CONTENT_TYPE, "application/json")], body).into_response()
     }

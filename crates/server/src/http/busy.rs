@@ -1,6 +1,7 @@
 //! `/api/v1/stores`: queues and channels with their present rates, and why messages wait. Read from the table of statistics.
 
 use super::App;
+use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
@@ -134,10 +135,7 @@ fn row(
 }
 
 /// Both kinds in one list.
-pub(super) async fn list(
-    State(app): State<App>,
-    Params(params): Params<ListParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
     let (reasons, lags) = (reasons(&table), lags(&table));
     let lines =

@@ -1,6 +1,7 @@
 //! `/api/v1/clients`: who is connected, what each client sends, takes and holds, and the end of a connection.
 
 use super::App;
+use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
@@ -88,10 +89,7 @@ fn uses(line: &ClientLine, store: &str) -> bool {
 }
 
 /// Clients with their present rates, from the table of statistics.
-pub(super) async fn list(
-    State(app): State<App>,
-    Params(params): Params<ListParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
     let clients = table.clients().filter(|line| params.store.as_ref().is_none_or(|store| uses(line, store)));
     let rows = clients.map(|line| row(&table, line));

@@ -1,10 +1,11 @@
 //! `/api/v1/aliases`, `remotes`, `broker-aliases`, `links`, `topics`, `streams` and `subscriptions`: definitions that hold no messages, all in one way.
 
 use super::App;
+use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::handle::Change;
-use super::paging::{PageParams, cut};
+use super::paging::PageParams;
 use super::settings::{drop_name, settings};
 use super::shapes;
 use axum::Json;
@@ -18,14 +19,10 @@ use serde_json::Value;
 pub(super) async fn list<S: Plain + Send>(
     State(app): State<App>,
     Params(page): Params<PageParams>,
-) -> ApiResult<Json<Value>> {
-    let limit = page.limit()?;
-    let request = Request::ListDefinitions { noun: S::NOUN, after: page.after, limit: limit + 1 };
-    let Response::Definitions { mut items } = app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
-    let next = cut(&mut items, limit, |item| item.name.clone());
-    Ok(shapes::page(items.iter().map(shapes::definition).collect(), next))
+) -> ApiResult<Large> {
+    let request = |after, limit| Request::ListDefinitions { noun: S::NOUN, after, limit };
+    let items = |response| if let Response::Definitions { items } = response { Some(items) } else { None };
+    page.in_pieces(&app, request, items, |item| item.name.clone(), shapes::definition).await
 }
 
 pub(super) async fn show<S: Plain + Send>(

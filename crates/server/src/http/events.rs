@@ -65,7 +65,7 @@ impl BrowseParams {
             bytes += items.iter().map(EventView::bytes).sum::<usize>();
             items.iter().for_each(|item| shown.push(&shapes::event(item)));
             next = further;
-            if next.is_none() || shown.items() >= max || bytes.max(shown.bytes()) >= paging::ANSWER_BYTES {
+            if next.is_none() || shown.items() >= max || shown.is_full() || bytes >= paging::ANSWER_BYTES {
                 break;
             }
         }

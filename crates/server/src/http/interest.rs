@@ -1,12 +1,12 @@
 //! `/api/v1/interest` and `/api/v1/channels/NAME/interest`.
 
 use super::App;
+use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::handle::{AdminError, AdminHandle};
-use super::paging::{PageParams, cut};
+use super::paging::PageParams;
 use super::settings::settings;
-use super::shapes;
 use axum::Json;
 use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -18,6 +18,7 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The settings of a channel that have to do with interest.
 const SWITCHES: [&str; 5] = ["can_send", "can_receive", "interest_filter", "relay", "relay_max_hops"];
@@ -26,12 +27,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Channels asked for at a time, so that no look holds up the engine.
 const CHANNELS_PER_LOOK: usize = 200;
 
-pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Json<Value>> {
-    let limit = page.limit()?;
-    let request = Request::Interest(InterestRequest::List { after: page.after, limit: limit + 1 });
-    let (mut items, _) = interest(app.admin.request(request).await?)?;
-    let next = cut(&mut items, limit, |view| view.channel.clone());
-    Ok(shapes::page(items.iter().map(|view| json!(view)).collect(), next))
+pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+    let request = |after, limit| Request::Interest(InterestRequest::List { after, limit });
+    let items = |response| Some(interest(response).ok()?.0);
+    page.in_pieces(&app, request, items, |view| view.channel.clone(), |view| json!(view)).await
 }
 
 fn interest(response: Response) -> ApiResult<(Vec<InterestView>, u64)> {
@@ -117,13 +116,15 @@ pub(super) async fn explain(
 pub(super) async fn watch(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
-) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let watch = Watch { admin: app.admin, changes: None, known: BTreeMap::new(), ready: VecDeque::new() };
-    Sse::new(unfold(watch, Watch::next)).keep_alive(KeepAlive::default())
+) -> ApiResult<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
+    let (known, ready) = (BTreeMap::new(), VecDeque::new());
+    let watch = Watch { _place: app.info.answers.watcher()?, admin: app.admin, changes: None, known, ready };
+    Ok(Sse::new(unfold(watch, Watch::next)).keep_alive(KeepAlive::default()))
 }
 
 /// Somebody who watches the table.
 struct Watch {
+    _place: OwnedSemaphorePermit,
     admin: AdminHandle,
     /// The count of changes at the last look.
     changes: Option<u64>,

@@ -1,10 +1,11 @@
 //! `/api/v1/joins`.
 
 use super::App;
+use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::handle::AdminError;
-use super::paging::{cut, limit};
+use super::paging::{first_page, limit};
 use super::preview::preview;
 use super::settings::{drop_name, settings, take_name};
 use super::shapes;
@@ -26,24 +27,20 @@ pub(super) struct ListParams {
     after: Option<String>,
 }
 
-pub(super) async fn list(
-    State(app): State<App>,
-    Params(params): Params<ListParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
     let Response::Joins { mut items } = app.admin.request(Request::ListJoins { store: params.store }).await?
     else {
         return Err(ApiError::odd_answer());
     };
     items.retain(|join| params.after.as_ref().is_none_or(|after| join.name > *after));
-    let next = cut(&mut items, limit, |join| join.name.clone());
     let table = app.info.statistics.table();
     let rated = |view: &JoinView| {
         let mut join = shapes::join(view);
         join["rate"] = table.join(&view.name).map_or(0.0, |line| line.forwarded.rate()).into();
         join
     };
-    Ok(shapes::page(items.iter().map(rated).collect(), next))
+    Ok(first_page(&items, limit, |join| join.name.clone(), rated))
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -1,13 +1,13 @@
 //! Lists of what changes all the time: `?match=&filter=&sort=&limit=&after=`, alike for all of them.
 
+use super::answers::Large;
 use super::errors::{ApiError, ApiResult};
-use super::paging;
-use axum::Json;
+use super::{paging, shapes};
 use postroad_model::name::{queue_pattern_matches, topic_pattern_matches};
 use postroad_model::refusal::Code;
 use postroad_selector::{Properties, Selector, Value as Property};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use std::cmp::Ordering;
 
 /// Items of a page unless the caller says otherwise.
@@ -58,40 +58,46 @@ impl ListParams {
         &self,
         items: impl Iterator<Item = T>,
         finish: impl Fn(&T, &mut Map<String, Value>),
-    ) -> ApiResult<Json<Value>> {
+    ) -> ApiResult<Large> {
         let limit = paging::limit(self.limit, DEFAULT_LIMIT)?;
         let filter = Selector::parse_optional(self.filter.as_deref().unwrap_or_default())
             .map_err(|error| ApiError::coded(Code::FilterSyntax, "filter", error.to_string()))?;
-        let rows = items.filter_map(|item| match serde_json::to_value(&item) {
-            Ok(Value::Object(members)) => Some((item, members)),
-            _ => None,
-        });
-        let mut rows: Vec<(T, Map<String, Value>)> = rows
-            .filter(|(_, members)| self.is_named(members))
-            .filter(|(_, members)| filter.as_ref().is_none_or(|filter| filter.matches(&Members(members))))
-            .collect();
-        if let Some(sort) = &self.sort {
-            let (member, falls) =
-                sort.strip_prefix('-').map_or((sort.as_str(), false), |member| (member, true));
-            if rows.first().is_some_and(|(_, members)| !members.contains_key(member)) {
+        let sort = self
+            .sort
+            .as_deref()
+            .map(|sort| sort.strip_prefix('-').map_or((sort, false), |member| (member, true)));
+        // Of the members of a row only the one to sort by is kept: all of them take ten times the memory of the item.
+        let mut rows: Vec<(T, Option<Value>)> = Vec::new();
+        for item in items {
+            let mut members = shapes::members(&item);
+            if self.is_named(&members)
+                && filter.as_ref().is_none_or(|filter| filter.matches(&Members(&members)))
+            {
+                rows.push((item, sort.and_then(|(member, _)| members.remove(member))));
+            }
+        }
+        if let Some((member, falls)) = sort {
+            if rows.first().is_some_and(|(_, key)| key.is_none()) {
                 return Err(ApiError::bad_value("query", "sort", format!("items have no member '{member}'")));
             }
             rows.sort_by(|(_, a), (_, b)| {
-                let order = compare(a.get(member), b.get(member));
+                let order = compare(a.as_ref(), b.as_ref());
                 if falls { order.reverse() } else { order }
             });
         }
-        let (total, after) = (rows.len(), self.after.unwrap_or_default());
-        let shown = rows.into_iter().skip(after).take(limit).map(|(item, mut members)| {
-            finish(&item, &mut members);
+        let numbered: Vec<(usize, &T)> = (1..)
+            .zip(&rows)
+            .map(|(number, (item, _))| (number, item))
+            .skip(self.after.unwrap_or_default())
+            .collect();
+        let shape = |(_, item): &(usize, &T)| {
+            let mut members = shapes::members(item);
+            finish(item, &mut members);
             Value::Object(members)
-        });
-        let shown: Vec<Value> = shown.collect();
-        let mut page = json!({ "total": total, "items": shown });
-        if after + limit < total {
-            page["next"] = (after + limit).to_string().into();
-        }
-        Ok(Json(page))
+        };
+        let mut page = paging::first_page(&numbered, limit, |(number, _)| number.to_string(), shape);
+        page.total = Some(rows.len());
+        Ok(page)
     }
 
     fn is_named(&self, members: &Map<String, Value>) -> bool {
@@ -119,6 +125,8 @@ fn compare(a: Option<&Value>, b: Option<&Value>) -> Ordering {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::response::IntoResponse;
+    use serde_json::json;
 
     #[derive(Serialize)]
     struct Item {
@@ -130,7 +138,10 @@ mod tests {
     fn names(params: &ListParams) -> Vec<String> {
         let items = [("orders.eu", 5, "jo"), ("orders.us", 0, "al"), ("stock", 9, "jo")];
         let items = items.into_iter().map(|(name, waits, user)| Item { name, waits, user });
-        let Json(page) = params.page(items, |_, _| ()).unwrap();
+        let body = params.page(items, |_, _| ()).unwrap().into_response().into_body();
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let text = runtime.block_on(axum::body::to_bytes(body, usize::MAX)).unwrap();
+        let page: Value = serde_json::from_slice(&text).unwrap();
         page["items"]
             .as_array()
             .unwrap()

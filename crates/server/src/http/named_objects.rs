@@ -6,7 +6,7 @@ use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::events::{self, BrowseParams};
-use super::paging::{PageParams, cut, limit};
+use super::paging::{PageParams, first_page, limit};
 use super::settings::{drop_name, settings, take_name};
 use super::shapes;
 use axum::Json;
@@ -65,12 +65,11 @@ pub(super) async fn list(
     State(app): State<App>,
     Names(channel): Names<String>,
     Params(page): Params<PageParams>,
-) -> ApiResult<Json<Value>> {
+) -> ApiResult<Large> {
     let limit = page.limit()?;
     let mut items = objects(&app, Some(channel)).await?;
     items.retain(|object| page.after.as_ref().is_none_or(|after| object.id > *after));
-    let next = cut(&mut items, limit, |object| object.id.clone());
-    Ok(shapes::page(items.iter().map(shapes::object).collect(), next))
+    Ok(first_page(&items, limit, |object| object.id.clone(), shapes::object))
 }
 
 async fn objects(app: &App, channel: Option<String>) -> ApiResult<Vec<ObjectView>> {
@@ -93,29 +92,24 @@ pub(super) struct ObjectParams {
 pub(super) async fn list_all(
     State(app): State<App>,
     Params(params): Params<ObjectParams>,
-) -> ApiResult<Json<Value>> {
+) -> ApiResult<Large> {
     listed(&app, params, |_| true).await
 }
 
 pub(super) async fn list_subscriptions(
     State(app): State<App>,
     Params(params): Params<ObjectParams>,
-) -> ApiResult<Json<Value>> {
+) -> ApiResult<Large> {
     listed(&app, params, |object| object.owner != "native" || object.settings.topics.is_some()).await
 }
 
-async fn listed(
-    app: &App,
-    params: ObjectParams,
-    wanted: impl Fn(&ObjectView) -> bool,
-) -> ApiResult<Json<Value>> {
+async fn listed(app: &App, params: ObjectParams, wanted: impl Fn(&ObjectView) -> bool) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
     let mut items = objects(app, params.channel).await?;
     items.retain(|object| wanted(object) && params.owner.as_ref().is_none_or(|owner| object.owner == *owner));
     items.sort_by_cached_key(cursor);
     items.retain(|object| params.after.as_ref().is_none_or(|after| cursor(object) > *after));
-    let next = cut(&mut items, limit, cursor);
-    Ok(shapes::page(items.iter().map(shapes::object).collect(), next))
+    Ok(first_page(&items, limit, cursor, shapes::object))
 }
 
 /// The place of an object in the list of all. The separator sorts before whatever a channel's name may hold.

@@ -1,10 +1,10 @@
 //! `/api/v1/explain` and `/api/v1/network`: where an address leads, and what is known of the other brokers.
 
 use super::App;
+use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
-use super::paging::{PageParams, cut};
-use super::shapes;
+use super::paging::{PageParams, first_page};
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{DemandView, NetworkRequest, Request, Response};
@@ -64,10 +64,7 @@ pub(super) async fn topology(
 }
 
 /// Which brokers have consumers, and for what.
-pub(super) async fn demand(
-    State(app): State<App>,
-    Params(page): Params<PageParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn demand(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
     let Response::Demand { mut items } = app.admin.request(Request::Network(NetworkRequest::Demand)).await?
     else {
@@ -75,9 +72,7 @@ pub(super) async fn demand(
     };
     items.sort_by_cached_key(cursor);
     items.retain(|item| page.after.as_ref().is_none_or(|after| cursor(item) > *after));
-    let next = cut(&mut items, limit, cursor);
-    let items = items.iter().map(|item| serde_json::to_value(item).unwrap_or_default());
-    Ok(shapes::page(items.collect(), next))
+    Ok(first_page(&items, limit, cursor, |item| serde_json::to_value(item).unwrap_or_default()))
 }
 
 /// `?passed=A,B`.

@@ -1,13 +1,19 @@
 //! Pages of collections: `?limit=` and `?after=`, a cursor that earlier pages gave as `next`.
 
+use super::App;
+use super::answers::Large;
 use super::errors::{ApiError, ApiResult};
+use postroad_api::{Request, Response};
 use serde::Deserialize;
+use serde_json::Value;
 
 /// Items of a page unless the caller says otherwise.
 const DEFAULT_LIMIT: usize = 500;
 /// Items of a page at most.
 const MAX_LIMIT: usize = 10_000;
-/// Bytes of events after which an answer ends, as they lie in memory or as JSON.
+/// Items that the engine is asked for at a time. Clients have their turn between two pieces.
+const PIECE: usize = DEFAULT_LIMIT;
+/// Bytes after which a page ends: as JSON, or of events as they lie in memory.
 pub(super) const ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
 /// Which page of a collection.
@@ -26,6 +32,32 @@ impl PageParams {
     pub(super) fn limit(&self) -> ApiResult<usize> {
         limit(self.limit, DEFAULT_LIMIT)
     }
+
+    /// Builds the page from pieces. `request` asks for so many items behind a cursor, and `items` finds them in the answer.
+    ///
+    /// # Errors
+    /// The engine's refusal, `BAD_VALUE`, or `UNAVAILABLE` if a page of several pieces gets no turn.
+    pub(super) async fn in_pieces<T>(
+        self,
+        app: &App,
+        request: impl Fn(Option<String>, usize) -> Request,
+        items: fn(Response) -> Option<Vec<T>>,
+        cursor: fn(&T) -> String,
+        shape: fn(&T) -> Value,
+    ) -> ApiResult<Large> {
+        let limit = self.limit()?;
+        let _turn = if limit > PIECE { Some(app.info.answers.turn().await?) } else { None };
+        let (mut page, mut after) = (Large::default(), self.after);
+        loop {
+            let wanted = PIECE.min(limit - page.items());
+            let piece = items(app.admin.request(request(after, wanted + 1)).await?);
+            add(&mut page, &piece.ok_or_else(ApiError::odd_answer)?, wanted, cursor, shape);
+            if page.next.is_none() || page.items() == limit || page.is_full() {
+                return Ok(page);
+            }
+            after = page.next.take();
+        }
+    }
 }
 
 /// A limit of the caller, or the one that holds without.
@@ -42,11 +74,49 @@ pub(super) fn limit(wanted: Option<usize>, default: usize) -> ApiResult<usize> {
     }
 }
 
-/// Cuts what was fetched (one item more than a page, if there are more) to a page; the cursor of the next one.
-pub(super) fn cut<T>(items: &mut Vec<T>, limit: usize, key: impl Fn(&T) -> String) -> Option<String> {
-    if items.len() <= limit {
-        return None;
+/// The first page of these items. They must be more than `limit` if a next page exists.
+pub(super) fn first_page<T>(
+    items: &[T],
+    limit: usize,
+    cursor: impl Fn(&T) -> String,
+    shape: impl Fn(&T) -> Value,
+) -> Large {
+    let mut page = Large::default();
+    add(&mut page, items, limit, cursor, shape);
+    page
+}
+
+/// Adds `limit` items to a page, or fewer if it becomes full. If items are left, the page gets the cursor of the next one.
+pub(super) fn add<T>(
+    page: &mut Large,
+    items: &[T],
+    limit: usize,
+    cursor: impl Fn(&T) -> String,
+    shape: impl Fn(&T) -> Value,
+) {
+    for (count, item) in (1..).zip(items) {
+        page.push(&shape(item));
+        if count == limit || page.is_full() {
+            page.next = (count < items.len()).then(|| cursor(item));
+            return;
+        }
     }
-    items.truncate(limit);
-    items.last().map(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_ends_at_its_limit_or_when_it_is_full() {
+        let page = |count: usize, limit, bytes| {
+            let items: Vec<usize> = (1..=count).collect();
+            let page = first_page(&items, limit, usize::to_string, |_| "x".repeat(bytes).into());
+            (page.items(), page.next)
+        };
+        assert_eq!(page(3, 3, 1), (3, None));
+        assert_eq!(page(4, 3, 1), (3, Some("3".to_owned())));
+        assert_eq!(page(3, 3, ANSWER_BYTES / 2), (2, Some("2".to_owned())));
+        assert_eq!(page(1, 3, ANSWER_BYTES), (1, None));
+    }
 }

@@ -39,6 +39,8 @@ pub(super) struct Route {
     subject: Subject,
     /// It takes `?dry_run=true`, and then changes nothing.
     has_dry_run: bool,
+    /// Its handler holds a list of any length, so it waits for a turn ([`super::Answers::turn`]).
+    takes_turns: bool,
     /// Its action. For a change this is also the notice, with the names of the path in their places.
     pub(super) does: String,
     handler: MethodRouter<App>,
@@ -51,6 +53,10 @@ impl Route {
 
     fn about(self, subject: Subject) -> Self {
         Self { subject, ..self }
+    }
+
+    fn in_turns(self) -> Self {
+        Self { takes_turns: true, ..self }
     }
 
     fn with_dry_run(self) -> Self {
@@ -69,7 +75,8 @@ fn change(
     handler: MethodRouter<App>,
 ) -> Route {
     let (path, does) = (path.into(), does.into());
-    Route { method, path, right: Right::Manage, subject: Subject::Broker, has_dry_run: false, does, handler }
+    let (right, subject) = (Right::Manage, Subject::Broker);
+    Route { method, path, right, subject, has_dry_run: false, takes_turns: false, does, handler }
 }
 
 /// All routes below `/api/v1`.
@@ -90,7 +97,7 @@ pub(super) fn table(app: &App) -> Vec<Route> {
             delete(clients::close),
         ),
         change("POST", "/messages", "Send a message", post(send::send)),
-        look("/dead-letters", "Dead letters by their causes", get(causes::causes)),
+        look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
         change("POST", "/dead-letters", "Send dead letters again", post(dead_letters::resend)),
     ];
     routes.extend(of_network());
@@ -111,10 +118,12 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     let string = "/topic-strings/{topic}";
     routes.push(
         look(string, "What holds for a topic, or for those of a filter", get(topics::status))
+            .in_turns()
             .about(Subject::Topic),
     );
     routes.push(
         look(format!("{string}/subscriptions"), "Who gets what is published there", get(topics::matches))
+            .in_turns()
             .about(Subject::Topic),
     );
     let clears = "Delete what is retained for {topic}";
@@ -152,15 +161,16 @@ fn of_network() -> Vec<Route> {
             "Decision about a user's right, with the entry that decides",
             get(rights::explain),
         ),
-        look("/network/topology", "Brokers, links, and the way to each", get(network::topology)),
-        look("/network/demand", "Consumers at other brokers, by queue", get(network::demand)),
+        look("/network/topology", "Brokers, links, and the way to each", get(network::topology)).in_turns(),
+        look("/network/demand", "Consumers at other brokers, by queue", get(network::demand)).in_turns(),
         look("/network/routes/{queue}", "Links that a queue's messages take", get(network::routes)),
         look(
             "/network/streams",
             "Streams of the network that mix, and where some are missing",
             get(streams::conflicts),
         ),
-        look("/network/resting", "Messages that can't reach their consumers", get(network::resting)),
+        look("/network/resting", "Messages that can't reach their consumers", get(network::resting))
+            .in_turns(),
     ]
 }
 
@@ -171,7 +181,8 @@ fn of_files() -> Vec<Route> {
             "/config/diff",
             "Differences between the broker and its configuration file",
             get(configuration::diff),
-        ),
+        )
+        .in_turns(),
         change("POST", "/config/reload", "Read the configuration file again", post(configuration::reload)),
         change("POST", "/backups", "Begin a backup", post(backups::begin)),
         // The body holds messages.
@@ -180,7 +191,8 @@ fn of_files() -> Vec<Route> {
         look("/backups/{id}/segments/{number}/digest", "The SHA-256 of a segment", get(backups::digest))
             .needs(Right::Manage),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
-        look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list)),
+        look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list))
+            .in_turns(),
         change(
             "POST",
             "/deleted/{number}/undelete",
@@ -327,7 +339,7 @@ fn of_users() -> [Route; 7] {
     let one = "/users/{name}";
     let accepts = "Accept an invitation: make the link";
     [
-        look("/users", "All users", get(users::list)),
+        look("/users", "All users", get(users::list)).in_turns(),
         look(one, "One user", get(users::show)),
         change("PUT", one, "Define user {name}", put(users::put)),
         change("PATCH", one, "Change user {name}", patch(users::alter)),
@@ -350,7 +362,7 @@ fn of_members() -> [Route; 5] {
 
 fn of_joins() -> [Route; 10] {
     [
-        look("/joins", "All joins", get(joins::list)),
+        look("/joins", "All joins", get(joins::list)).in_turns(),
         change("POST", "/joins", "Create a join", post(joins::create)).with_dry_run(),
         look("/joins/{name}", "One join", get(joins::show)),
         change("PUT", "/joins/{name}", "Define join {name}", put(joins::put)),
@@ -364,7 +376,7 @@ fn of_joins() -> [Route; 10] {
             "Forward the waiting events of join {name}",
             post(joins::drain),
         ),
-        look("/named-objects", "The named objects of all channels", get(named_objects::list_all)),
+        look("/named-objects", "The named objects of all channels", get(named_objects::list_all)).in_turns(),
     ]
 }
 
@@ -388,7 +400,8 @@ fn of_named_objects() -> Vec<Route> {
         post_to(native, "detach", format!("Detach the consumers of {object}"), post(detach::<Native>)),
         post_to(native, "seek", format!("Set the position of {object}"), post(seek::<Native>)),
         post_to(native, "ack", format!("Finish events of {object}"), post(acknowledge::<Native>)),
-        look("/channels/{channel}/named-objects", "Named objects of a channel", get(named_objects::list)),
+        look("/channels/{channel}/named-objects", "Named objects of a channel", get(named_objects::list))
+            .in_turns(),
         change(
             "POST",
             "/channels/{channel}/named-objects",
@@ -413,7 +426,8 @@ fn of_named_objects() -> Vec<Route> {
         post_to(owned, "detach", format!("Detach the consumers of {subscription}"), post(detach::<Owned>)),
         post_to(owned, "seek", format!("Set the position of {subscription}"), post(seek::<Owned>)),
         post_to(owned, "ack", format!("Finish events of {subscription}"), post(acknowledge::<Owned>)),
-        look("/subscriptions", "Named objects that clients made", get(named_objects::list_subscriptions)),
+        look("/subscriptions", "Named objects that clients made", get(named_objects::list_subscriptions))
+            .in_turns(),
         look(owned, "One subscription of a client", get(show::<Owned>)),
         change(
             "DELETE",
@@ -452,15 +466,16 @@ struct Gate {
     subject: Subject,
     does: Arc<str>,
     has_dry_run: bool,
+    takes_turns: bool,
 }
 
 /// The router of the whole table.
 pub(super) fn router(app: &App) -> Router {
     let mut router = Router::new();
     let mut listed = Vec::new();
-    for Route { method, path, right, subject, has_dry_run, does, handler } in table(app) {
+    for Route { method, path, right, subject, has_dry_run, takes_turns, does, handler } in table(app) {
         listed.push(json!({ "method": method, "path": path, "right": right, "does": does }));
-        let gate = Gate { app: app.clone(), right, subject, does: does.into(), has_dry_run };
+        let gate = Gate { app: app.clone(), right, subject, does: does.into(), has_dry_run, takes_turns };
         let handler = handler.with_state(app.clone()).route_layer(from_fn_with_state(gate, permit));
         router = router.route(&format!("/api/v1{path}"), handler);
     }
@@ -477,7 +492,7 @@ async fn permit(
     request: Request,
     next: Next,
 ) -> Response {
-    let Gate { app, right, subject, does, has_dry_run } = gate;
+    let Gate { app, right, subject, does, has_dry_run, takes_turns } = gate;
     let from_afar = request.extensions().get::<FromAfar>().cloned();
     let caller = request.extensions().get::<Caller>().cloned();
     let path = request.uri().path().trim_start_matches("/api/v1/").to_owned();
@@ -487,6 +502,10 @@ async fn permit(
         return error.into_response();
     }
     if right != Right::Manage {
+        let turn = if takes_turns { Some(app.info.answers.turn().await) } else { None };
+        if let Some(Err(error)) = turn {
+            return error.into_response();
+        }
         return rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
     }
     if from_afar.as_ref().is_some_and(|from_afar| !from_afar.may_manage) {

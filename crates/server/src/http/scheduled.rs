@@ -1,5 +1,6 @@
 //! Messages that wait for their delivery time, below a channel or queue (QU-9): listed, and cancelled one by one.
 
+use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::paging;
@@ -27,22 +28,23 @@ pub(super) async fn list(
     State(stores): State<Stores>,
     Names(name): Names<String>,
     Params(params): Params<ListParams>,
-) -> ApiResult<Json<Value>> {
+) -> ApiResult<Large> {
     let max = paging::limit(params.max, DEFAULT_MAX)?;
-    let (mut messages, mut bytes, mut next) = (Vec::new(), 0, params.after);
+    let (mut messages, mut bytes, mut next) = (stores.app.info.answers.page().await?, 0, params.after);
     loop {
-        let page = Page { after: next.take(), limit: max - messages.len() };
+        let page = Page { after: next.take(), limit: max - messages.items() };
         let request = Request::ListScheduled { kind: stores.kind, name: name.clone(), page };
         let Response::Scheduled { items, next: further } = stores.app.admin.request(request).await? else {
             return Err(ApiError::odd_answer());
         };
         let is_stuck = items.is_empty();
         bytes += items.iter().map(ScheduledView::bytes).sum::<usize>();
-        messages.extend(items.iter().map(shapes::scheduled));
+        items.iter().for_each(|item| messages.push(&shapes::scheduled(item)));
         next = further;
-        let is_full = messages.len() >= max || bytes >= paging::ANSWER_BYTES;
+        let is_full = messages.items() >= max || messages.is_full() || bytes >= paging::ANSWER_BYTES;
         if next.is_none() || is_stuck || is_full {
-            return Ok(shapes::page(messages, next));
+            messages.next = next;
+            return Ok(messages);
         }
     }
 }

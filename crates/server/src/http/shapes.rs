@@ -101,17 +101,8 @@ fn with_properties(mut members: Map<String, Value>, properties: &[(String, Strin
     Value::Object(members)
 }
 
-/// A page of a collection, and where the next one begins.
-pub(super) fn page(items: Vec<Value>, next: Option<String>) -> Json<Value> {
-    let mut page = Map::from_iter([("items".to_owned(), Value::Array(items))]);
-    if let Some(next) = next {
-        page.insert("next".to_owned(), next.into());
-    }
-    Json(Value::Object(page))
-}
-
 /// The members of a view. Whether it was just made is said by the status.
-fn members(view: &impl Serialize) -> Map<String, Value> {
+pub(super) fn members(view: &impl Serialize) -> Map<String, Value> {
     let mut members = match serde_json::to_value(view) {
         Ok(Value::Object(members)) => members,
         _ => Map::new(),

@@ -6,7 +6,7 @@ use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::events::{self, BrowseParams};
 use super::handle::Change;
-use super::paging::{PageParams, cut};
+use super::paging::PageParams;
 use super::settings::{drop_name, merge, settings};
 use super::shapes;
 use axum::Json;
@@ -23,17 +23,10 @@ pub(super) struct Stores {
     pub(super) kind: StoreKind,
 }
 
-pub(super) async fn list(
-    State(stores): State<Stores>,
-    Params(page): Params<PageParams>,
-) -> ApiResult<Json<Value>> {
-    let limit = page.limit()?;
-    let request = Request::ListStores { kind: stores.kind, after: page.after, limit: limit + 1 };
-    let Response::Stores { mut items } = stores.app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
-    let next = cut(&mut items, limit, |store| store.name.clone());
-    Ok(shapes::page(items.iter().map(shapes::store).collect(), next))
+pub(super) async fn list(State(stores): State<Stores>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+    let request = |after, limit| Request::ListStores { kind: stores.kind, after, limit };
+    let items = |response| if let Response::Stores { items } = response { Some(items) } else { None };
+    page.in_pieces(&stores.app, request, items, |store| store.name.clone(), shapes::store).await
 }
 
 pub(super) async fn show(

@@ -24,6 +24,7 @@ mod changes;
 mod console;
 mod definitions;
 mod hosts;
+mod lists;
 
 /// The engine behind the handle: every call is answered at once, as if its records were durable.
 struct Backend {

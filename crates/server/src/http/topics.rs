@@ -1,11 +1,11 @@
 //! `/api/v1/topic-strings`: topics by their strings, which no definition needs to name.
 
 use super::App;
+use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::events;
 use super::paging::PageParams;
-use super::shapes;
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{Request, Response, TopicRequest};
@@ -16,13 +16,16 @@ pub(super) async fn status(
     State(app): State<App>,
     Names(topic): Names<String>,
     Params(page): Params<PageParams>,
-) -> ApiResult<Json<Value>> {
+) -> ApiResult<Large> {
     let limit = page.limit()?;
     let request = Request::Topic(TopicRequest::Status { topic, after: page.after, limit });
     let Response::Topics { items, next } = app.admin.request(request).await? else {
         return Err(ApiError::odd_answer());
     };
-    Ok(shapes::page(items.iter().map(|item| json!(item)).collect(), next))
+    let mut page = Large::default();
+    items.iter().for_each(|item| page.push(&json!(item)));
+    page.next = next;
+    Ok(page)
 }
 
 /// Which subscriptions get what is published on a topic.

@@ -2,11 +2,12 @@
 //! once, when it is set; after that nobody can read it.
 
 use super::App;
+use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::definitions::shown;
 use super::errors::{ApiError, ApiResult};
 use super::handle::{AdminError, AdminHandle, Change};
-use super::paging::{PageParams, cut};
+use super::paging::{PageParams, add};
 use super::settings::{drop_name, settings};
 use super::shapes;
 use crate::define::{USERS, user};
@@ -26,16 +27,21 @@ fn in_file((name, groups, brokers): &Listed) -> Value {
 }
 
 /// Those of the file stand on the first page.
-pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Json<Value>> {
+pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
     let first = if page.after.is_none() { app.info.logins.in_file() } else { Vec::new() };
     let request = Request::ListDefinitions { noun: Noun::User, after: page.after, limit: limit + 1 };
     let Response::Definitions { mut items } = app.admin.request(request).await? else {
         return Err(ApiError::odd_answer());
     };
-    let next = cut(&mut items, limit, |item| item.name.clone());
-    let made = items.iter().filter(|item| first.iter().all(|(name, ..)| *name != item.name));
-    Ok(shapes::page(first.iter().map(in_file).chain(made.map(shapes::definition)).collect(), next))
+    let next = items.get(limit - 1).filter(|_| items.len() > limit).map(|item| item.name.clone());
+    items.truncate(limit);
+    items.retain(|item| first.iter().all(|(name, ..)| *name != item.name));
+    let mut page = Large::default();
+    first.iter().for_each(|user| page.push(&in_file(user)));
+    add(&mut page, &items, limit, |item| item.name.clone(), shapes::definition);
+    page.next = page.next.or(next);
+    Ok(page)
 }
 
 pub(super) async fn show(
