@@ -13,6 +13,9 @@ use postroad_server::{EngineThread, ServeOptions};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+/// Columns of help texts at most.
+const WIDTH: usize = 110;
+
 const ABOUT: &str = "Postroad, a federated message broker";
 
 const AFTER_HELP: &str = "\
@@ -40,10 +43,17 @@ Examples:
 
 /// The whole command line.
 #[derive(Debug, Parser)]
-#[command(name = "postroad", version, about = ABOUT, after_help = AFTER_HELP, max_term_width = 110)]
+#[command(name = "postroad", version, about = ABOUT, after_help = AFTER_HELP, max_term_width = WIDTH)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
+}
+
+// The command line of a broker. The definitions of all other commands would take 2 MiB of its memory for as long as it runs.
+#[derive(Debug, Parser)]
+#[command(name = "postroad", max_term_width = WIDTH)]
+enum ServeOnly {
+    Serve(ServeCommand),
 }
 
 #[derive(Debug, Subcommand)]
@@ -134,6 +144,15 @@ fn engine_thread(text: &str) -> Result<EngineThread, String> {
 }
 
 impl Cli {
+    /// Reads the command line of this process. Ends the process on bad usage, and after a help text.
+    pub(crate) fn read() -> Self {
+        if std::env::args_os().nth(1).is_none_or(|first| first != "serve") {
+            return Self::parse();
+        }
+        let ServeOnly::Serve(serve) = ServeOnly::parse();
+        Self { command: Command::Serve(serve) }
+    }
+
     /// Does what the command line says.
     pub(crate) fn run(self) -> ExitCode {
         let outcome = match self.command {

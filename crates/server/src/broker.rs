@@ -463,7 +463,8 @@ async fn serve_http(
         stop.clone(),
     ));
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
-    let routes = crate::http::remote_router(handle.clone(), info.clone());
+    let (admin, facts) = (handle.clone(), info.clone());
+    let routes = move || crate::http::remote_router(admin, facts);
     tokio::task::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));
     let mut servers = Vec::new();
     let places = Places::new(Limits::default());

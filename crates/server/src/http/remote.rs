@@ -15,6 +15,7 @@ use postroad_engine::RemoteRequest;
 use postroad_model::refusal::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::cell::LazyCell;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tower::Service;
@@ -134,11 +135,13 @@ pub(super) fn percent_encoded(text: &str) -> String {
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
 pub(crate) async fn answer_remote(
     mut requests: mpsc::UnboundedReceiver<RemoteRequest>,
-    routes: Router,
+    routes: impl FnOnce() -> Router,
     admin: AdminHandle,
 ) {
+    // A broker without links never needs them.
+    let routes = LazyCell::new(routes);
     while let Some(request) = requests.recv().await {
-        let (routes, admin) = (routes.clone(), admin.clone());
+        let (routes, admin) = (Router::clone(&routes), admin.clone());
         tokio::task::spawn_local(async move {
             let answering = answer(routes, &request);
             let answer = tokio::time::timeout(WITHIN, answering).await.unwrap_or_else(|_| {
