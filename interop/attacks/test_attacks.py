@@ -12,8 +12,6 @@ ATTACKS = {name: f for name, f in vars(attacks).items() if inspect.isfunction(f)
 
 # Faults that are not mended yet; docs/behaviour/faults.md tells users of them.
 KNOWN = {
-    "idle_mqtt_readers": "publications on all topics wait in one line for their subscribers",
-    "deep_mqtt_filters_that_match": "publications on all topics wait in one line for their subscribers",
     "unread_lists": "lists are built before their size is known",
 }
 CASES = [pytest.param(name, marks=[pytest.mark.xfail(reason=KNOWN[name])] if name in KNOWN else []) for name in ATTACKS]

@@ -1,8 +1,12 @@
 //! Commands that may cost far more than their size. Whoever drives the engine can let others go first.
 
-use crate::command::{Command, ConnId, ConsumerSource};
+use crate::broker::Broker;
+use crate::client::place::Placed;
+use crate::client::relay::relay_address;
+use crate::command::{Command, ConnId, ConsumerSource, ProducerKey};
 use crate::engine::Engine;
 use crate::session::SessionAsk;
+use postroad_model::message::Incoming;
 
 /// Steps in the index of filters from which on a publication counts as costly.
 const MANY_STEPS: u64 = 1_024;
@@ -15,16 +19,15 @@ impl Engine {
     }
 
     /// Whether a command may take milliseconds: a subscription that searches many retained publications, or a publication
-    /// among filters of many shapes.
+    /// whose topic fits filters of many shapes.
     #[must_use]
     #[inline]
     pub fn is_costly(&self, command: &Command) -> bool {
         let topics = &self.state().topics;
         let has_many_shapes = topics.filters.most_steps() >= MANY_STEPS;
         match command {
-            Command::Publish { producer, .. } => {
-                let store = || self.state().store(self.broker.clients.producers.get(*producer)?.store()?);
-                has_many_shapes && store().is_none_or(|store| !store.is_queue())
+            Command::Publish { producer, message, .. } => {
+                has_many_shapes && searches_long(&self.broker, *producer, message)
             }
             Command::OpenConsumer { spec, .. } => {
                 matches!(&spec.source, ConsumerSource::Address(address) if topics.has_long_search(&address.name))
@@ -33,9 +36,28 @@ impl Engine {
                 SessionAsk::Subscribe { subscriptions, .. } => {
                     subscriptions.iter().any(|subscription| topics.has_long_search(&subscription.filter))
                 }
+                SessionAsk::Publish { producer, message, .. } => {
+                    has_many_shapes && searches_long(&self.broker, *producer, message)
+                }
+                SessionAsk::Release { .. } | SessionAsk::Receive { .. } | SessionAsk::Complete { .. } => {
+                    false
+                }
                 _ => has_many_shapes,
             },
             _ => false,
         }
+    }
+}
+
+/// Whether the topic of a message takes many steps in the index of filters.
+fn searches_long(broker: &Broker, producer: ProducerKey, message: &Incoming) -> bool {
+    let state = &broker.storage.state;
+    let is_long = |topic: &str| state.topics.filters.takes_more_steps(topic, MANY_STEPS);
+    match broker.clients.producers.get(producer).and_then(|producer| producer.target().0) {
+        Some(Placed { topic: Some(topic), .. }) => is_long(&topic.name),
+        Some(placed) => {
+            state.store(placed.store).is_some_and(|store| !store.is_queue() && is_long(&store.name))
+        }
+        None => relay_address(message).is_ok_and(|address| is_long(&address.name)),
     }
 }

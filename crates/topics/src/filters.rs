@@ -261,8 +261,21 @@ impl<K: Ord + Copy> Filters<K> {
         found
     }
 
+    /// Whether the search for a topic takes more than so many steps. It is given up there.
+    #[must_use]
+    pub fn takes_more_steps(&self, topic: &str, steps: u64) -> bool {
+        let limit = self.steps.get() + steps;
+        self.search(topic, limit, &mut |_| true);
+        self.steps.get() > limit
+    }
+
     /// Hands over the keys of each filter that matches, until `visit` says that it is enough.
     fn each_match(&self, topic: &str, visit: &mut dyn FnMut(&Keys<K>) -> bool) {
+        self.search(topic, u64::MAX, visit);
+    }
+
+    /// The same, until the count of steps is above a limit.
+    fn search(&self, topic: &str, limit: u64, visit: &mut dyn FnMut(&Keys<K>) -> bool) {
         if let Some(keys) = self.exact.get(topic)
             && !visit(keys)
         {
@@ -283,6 +296,9 @@ impl<K: Ord + Copy> Filters<K> {
             let level = self.levels.get(level).map(|level| level.number);
             next.clear();
             self.steps.set(self.steps.get() + at.len() as u64);
+            if self.steps.get() > limit {
+                return;
+            }
             for &number in &at {
                 let node = &self.nodes[number as usize];
                 if node.is_any && node.is_leaf() {

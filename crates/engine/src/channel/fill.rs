@@ -99,7 +99,7 @@ impl Storage {
 
     /// Puts an event into the queue of a shared object. Both records are in one step, so that a crash neither loses nor
     /// doubles it.
-    pub(super) fn fill(&mut self, key: ReaderKey, queue: StoreKey, id: EventId) {
+    pub(crate) fn fill(&mut self, key: ReaderKey, queue: StoreKey, id: EventId) {
         let reader = &self.state.readers[key];
         // Invariant: only the reader of a named object has a queue.
         let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
@@ -175,7 +175,8 @@ impl Storage {
             );
             return Err(Refusal::new(Code::SelectorConflict, name, text));
         }
-        let from = self.state.store(object.store).and_then(Store::channel).map_or(0, |c| c.offered + 1);
+        let offered = self.state.stores[object.store].expect_channel().offered;
+        let from = self.state.readers[object.reader].next_unread(offered);
         let durable = object.settings.persistent;
         self.record(Record::ObjectBound { object: key, selector: selector.to_owned(), from }, durable);
         Ok(())

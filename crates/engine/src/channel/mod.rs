@@ -161,27 +161,22 @@ impl Broker {
 
     /// Offers an event of `$topics` to the readers at the tail whose filters match its topic.
     fn offer_to_topics(&mut self, key: StoreKey, id: EventId) {
-        let mut wanting = Vec::new();
-        let entry = self.storage.state.store(key).and_then(|store| store.log.get(id));
-        if let Some(topic) = entry.and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref()) {
-            self.storage.state.topics.filters.matches(topic, &mut wanting);
-        }
-        self.storage.state.note_steps();
+        let wanting = self.storage.state.readers_of_topic(key, id);
         if crate::topic::run::offer(&mut self.storage, key, id, &wanting) {
             return;
         }
         self.storage.state.note_offer(key, id);
         for reader in wanting {
-            let at_tail = |reader: &Reader| reader.position == Position::Tail;
+            let Some(found) = self.storage.state.readers.get_mut(reader) else { continue };
+            found.note_turn_of(id);
             // Those behind find it by themselves.
-            if !self.storage.state.readers.get(reader).is_some_and(at_tail) {
+            if found.position != Position::Tail || id < found.begin {
                 continue;
             }
             self.storage.state.clear_reader(reader);
             if self.storage.work.is_step_long() || self.storage.state.bodies.have_looked_enough() {
-                self.storage.fall_behind(reader, id);
-                self.storage.work.schedule(Task::Feed(reader));
-            } else if self.storage.state.reader_matches(reader, id) {
+                self.storage.look_later(reader, id);
+            } else if self.storage.state.found_reader_wants(reader, id) {
                 self.offer(reader, id);
             }
         }
@@ -406,7 +401,7 @@ impl Storage {
     }
 
     /// The reader leaves the tail, and looks for itself at what comes from `id` on.
-    fn look_later(&mut self, key: ReaderKey, id: EventId) {
+    pub(crate) fn look_later(&mut self, key: ReaderKey, id: EventId) {
         let Some(who) = self.state.readers.get(key).map(|reader| reader.who) else { return };
         self.fall_behind(key, id);
         self.work.schedule(match who {

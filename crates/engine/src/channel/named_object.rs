@@ -637,19 +637,32 @@ impl State {
     /// The same for an event that need not lie in the reader's channel.
     pub(crate) fn reader_wants(&self, key: ReaderKey, event: &StoredEvent) -> bool {
         let reader = &self.readers[key];
-        let topic = || event.extra.as_ref().and_then(|extra| extra.topic.as_deref());
-        if reader.is_session() {
-            return reader.who.object().is_some_and(|object| self.session_wants(key, object, event))
-                && !self.is_withheld(reader, topic().unwrap_or_default());
-        }
-        if reader
-            .topics
-            .as_ref()
-            .is_some_and(|filter| !postroad_topics::matches(filter, topic().unwrap_or_default()))
+        let has_topic = |filter: &Arc<str>| {
+            if reader.is_session() {
+                let has = self.topics.filters.has(topic_of(event), &key);
+                self.note_steps();
+                has
+            } else {
+                postroad_topics::matches(filter, topic_of(event))
+            }
+        };
+        reader.topics.as_ref().is_none_or(has_topic) && self.wants_besides_topic(key, event)
+    }
+
+    /// Whether a reader that the index of topics has found for an event of its channel wants it.
+    pub(crate) fn found_reader_wants(&self, key: ReaderKey, id: EventId) -> bool {
+        let entry = self.stores[self.readers[key].store].log.get(id);
+        entry.is_some_and(|entry| self.wants_besides_topic(key, &entry.event))
+    }
+
+    /// Whether rights, selector and options of a reader let an event pass.
+    pub(crate) fn wants_besides_topic(&self, key: ReaderKey, event: &StoredEvent) -> bool {
+        let reader = &self.readers[key];
+        if reader.is_session() && !reader.who.object().is_some_and(|object| self.session_wants(object, event))
         {
             return false;
         }
-        if reader.topics.is_some() && self.is_withheld(reader, topic().unwrap_or_default()) {
+        if reader.topics.is_some() && self.is_withheld(reader, topic_of(event)) {
             return false;
         }
         let Some(filter) = reader.filter_of(event.id) else { return true };
@@ -657,6 +670,11 @@ impl State {
         let Some(message) = self.bodies.get(event.body) else { return true };
         self.bodies.passes(filter, &crate::view::View { message, event })
     }
+}
+
+/// The topic of a publication; empty for other events.
+fn topic_of(event: &StoredEvent) -> &str {
+    event.extra.as_ref().and_then(|extra| extra.topic.as_deref()).unwrap_or_default()
 }
 
 /// Events that a reader owes and its present consumer is not offered, looking at a bounded number of them.

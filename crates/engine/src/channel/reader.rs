@@ -109,8 +109,10 @@ pub(crate) struct Reader {
     pub retained: VecDeque<EventId>,
     /// Leaves out what this client published (AM-10).
     pub no_local: Option<String>,
-    /// Events below this one were there before it and are not offered to it.
+    /// Events below this one are not offered to it: they were there before it, or it had them ahead of the line of `$topics`.
     pub begin: EventId,
+    /// The last event that waits for it in that line.
+    pub waits_for: Option<EventId>,
     /// The queue into which it puts what it reads: a shared object's.
     pub backlog: Option<StoreKey>,
     /// How far it has looked.
@@ -158,6 +160,7 @@ impl Reader {
             retained: VecDeque::new(),
             no_local: None,
             begin: 0,
+            waits_for: None,
             backlog: None,
             position,
             pending: BTreeMap::new(),
@@ -180,6 +183,24 @@ impl Reader {
         self.topics.as_deref().is_some_and(str::is_empty)
     }
 
+    /// It is ahead of the line of `$topics`, which is to pass over it up to an event.
+    pub(crate) const fn have_had_all_below(&mut self, id: EventId) {
+        (self.begin, self.waits_for) = (id, None);
+    }
+
+    /// The line of `$topics` has come to an event whose topic it matches.
+    pub(crate) fn note_turn_of(&mut self, id: EventId) {
+        self.waits_for = self.waits_for.filter(|last| *last > id);
+    }
+
+    /// The first event that it has not looked at, where its channel has offered all up to one.
+    pub(crate) fn next_unread(&self, offered: EventId) -> EventId {
+        match self.position {
+            Position::Behind(id) => id,
+            Position::Tail => self.begin.max(offered + 1),
+        }
+    }
+
     /// Events that it has looked at and still owes, ascending.
     pub(crate) const fn pending(&self) -> &BTreeMap<EventId, Pending> {
         &self.pending
@@ -198,6 +219,7 @@ impl Reader {
 
     /// It goes on at an event, and looks again at what it owes from there on. It has no consumer.
     pub(crate) fn move_to(&mut self, low: EventId, done: Vec<IdRange>) {
+        self.waits_for = self.waits_for.max((low < self.begin).then(|| self.begin - 1));
         self.begin = self.begin.min(low);
         self.position = Position::Behind(low);
         self.pending.clear();

@@ -2,7 +2,7 @@
 //! again, which all others have passed.
 
 use crate::channel::named_object::Object;
-use crate::channel::reader::{Pending, Position, ReaderKey};
+use crate::channel::reader::{Pending, ReaderKey};
 use crate::effect::Step;
 use crate::state::State;
 use crate::storage::Storage;
@@ -104,10 +104,7 @@ impl<'a> Retry<'a> {
     fn unread(&self) -> EventId {
         let state = &self.storage.state;
         let reader = &state.readers[state.objects[&self.object].reader];
-        match reader.position {
-            Position::Behind(id) => id,
-            Position::Tail => state.stores[reader.store].expect_channel().offered + 1,
-        }
+        reader.next_unread(state.stores[reader.store].expect_channel().offered)
     }
 
     fn put_into_queue(&mut self, queue: StoreKey, event: StoredEvent) -> Result<(), Refusal> {

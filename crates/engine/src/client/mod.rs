@@ -11,7 +11,7 @@ pub(crate) mod post;
 pub(crate) mod producer;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
-mod relay;
+pub(crate) mod relay;
 pub(crate) mod returns;
 pub(crate) mod run;
 pub(crate) mod settle;

@@ -213,7 +213,9 @@ impl Broker {
         if let Some(asked) = reported {
             Reporter::new(self).arrived(key, id, asked);
         }
-        if !is_queue && !self.storage.state.topics.filters.is_empty() {
+        if self.storage.state.topics.log == Some(key) {
+            crate::topic::ahead::offer(&mut self.storage, key, id);
+        } else if !is_queue && !self.storage.state.topics.filters.is_empty() {
             self.copy_to_topics(key, id);
         }
         id

@@ -51,7 +51,7 @@ impl Broker {
 }
 
 /// The address that a message of an anonymous producer names.
-fn relay_address(message: &Incoming) -> Result<Address, Refusal> {
+pub(crate) fn relay_address(message: &Incoming) -> Result<Address, Refusal> {
     let Some(to) = message.to.as_deref() else {
         let text = "an anonymous producer must name an address in the message's 'to' property";
         return Err(Refusal::new(Code::BadAddress, String::new(), text));

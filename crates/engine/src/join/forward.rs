@@ -68,6 +68,10 @@ impl Broker {
                 break;
             };
             let Some(Next { event, needs_cursor }) = self.storage.state.next_on_join(source, at) else {
+                if self.storage.state.topics.log == Some(source) {
+                    let State { readers, stores, .. } = &mut self.storage.state;
+                    readers[reader].have_had_all_below(stores[source].next_id);
+                }
                 self.storage.reach_tail(reader);
                 continue;
             };
@@ -332,8 +336,9 @@ impl State {
     /// The next event at or above an id, from the store or from what is spooled for its joins.
     fn next_on_join(&self, source: StoreKey, at: EventId) -> Option<Next> {
         let store = self.store(source)?;
-        let offered = store.channel()?.offered;
-        let stored = store.log.first_from(at).filter(|e| e.event.id <= offered);
+        // Neighbours don't wait for the line of `$topics`.
+        let last = if self.topics.log == Some(source) { store.last_id() } else { store.channel()?.offered };
+        let stored = store.log.first_from(at).filter(|e| e.event.id <= last);
         let spooled = store.spool.range(at..).next().map(|(_, entry)| entry);
         if let Some(entry) = spooled.filter(|s| stored.is_none_or(|e| s.event.id < e.event.id)) {
             return Some(Next { event: entry.event.clone(), needs_cursor: true });

@@ -545,10 +545,8 @@ impl State {
     /// The next source event that a join has to look at.
     pub(crate) fn join_position(&self, key: JoinKey) -> EventId {
         let Some(join) = self.joins.get(&key) else { return 0 };
-        match self.readers.get(join.reader).map(|reader| reader.position) {
-            Some(Position::Behind(at)) => at,
-            _ => self.store(join.source).and_then(Store::channel).map_or(0, |channel| channel.offered + 1),
-        }
+        let Some(channel) = self.store(join.source).and_then(Store::channel) else { return 0 };
+        self.readers[join.reader].next_unread(channel.offered)
     }
 
     /// The store that a join's destination names: an archive's is a queue, else the queue before the channel.

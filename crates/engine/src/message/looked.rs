@@ -22,6 +22,8 @@ const COPY: u64 = 64;
 
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
+/// Publications of a turn that many subscriptions get ahead of the line of `$topics`.
+const WIDE: u64 = 4;
 
 /// What the turn has done so far.
 #[derive(Debug, Default)]
@@ -32,6 +34,8 @@ pub(crate) struct Looked {
     quick_until: Cell<Option<u64>>,
     /// Messages that were sent to consumers.
     sent: Cell<u64>,
+    /// Publications that went to many subscriptions at once.
+    wide: Cell<u64>,
     /// Evaluations that were left out since this was last said.
     left_out: Cell<u64>,
 }
@@ -91,6 +95,11 @@ impl Bodies {
         self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
     }
 
+    /// Whether one more publication may go to many subscriptions at once.
+    pub(crate) fn may_go_wide(&self) -> bool {
+        self.looked.wide.replace(self.looked.wide.get() + 1) < WIDE
+    }
+
     /// Whether others are to have their turn.
     pub(crate) fn is_turn_over(&self) -> bool {
         self.have_looked_enough() || self.looked.sent.get() >= DELIVERIES
@@ -110,6 +119,7 @@ impl Bodies {
     pub(crate) fn begin_turn(&self) {
         self.looked.in_turn.set(0);
         self.looked.sent.set(0);
+        self.looked.wide.set(0);
     }
 
     /// How many evaluations were left out since the last call.

@@ -1,6 +1,5 @@
 //! Subscriptions of a session: all its filters lead to one queue, which has one order.
 
-use crate::channel::reader::ReaderKey;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
 use crate::session::ask::{Granted, SessionEvent, Subscription};
@@ -166,14 +165,9 @@ impl SessionKeeper<'_> {
 impl State {
     /// Whether a session is to have a publication on a topic that one of its filters matches. Nothing is kept for a client that is
     /// away which it would get at most once.
-    pub(crate) fn session_wants(&self, key: ReaderKey, object: ObjectKey, event: &StoredEvent) -> bool {
+    pub(crate) fn session_wants(&self, object: ObjectKey, event: &StoredEvent) -> bool {
         let Some(extra) = event.extra.as_deref() else { return false };
         let topic = extra.topic.as_deref().unwrap_or_default();
-        let has_filter = self.topics.filters.has(topic, &key);
-        self.note_steps();
-        if !has_filter {
-            return false;
-        }
         let Some(Owner::Client(client)) = self.objects.get(&object).map(|object| &object.owner) else {
             return false;
         };

@@ -361,7 +361,7 @@ impl Broker {
     }
 
     /// Takes the engine's output.
-    fn collect(&mut self) {
+    pub(super) fn collect(&mut self) {
         let stores = &mut self.engine.broker.storage.state.stores;
         let awake: Vec<_> = stores.awake().map(|store| store.key).filter(|_| self.rests).collect();
         awake.into_iter().for_each(|key| stores.rest(key));

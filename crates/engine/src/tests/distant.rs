@@ -1,6 +1,7 @@
 //! Subscribers of topics at other brokers, while disks are full, ways change and brokers leave.
 
 use super::Draft;
+use super::ahead::publish_without_turn;
 use super::detours::{enable, pass};
 use super::links::define;
 use super::network::Network;
@@ -115,4 +116,25 @@ fn an_old_way_ends_only_when_it_has_taken_what_came_while_both_were_used() {
     pass(&mut net, 70);
     assert_eq!(ways(&net), 1);
     at(&mut net, 2, "got S = 1");
+}
+
+#[test]
+fn publications_for_a_neighbour_go_ahead_of_a_burst_for_subscribers_here() {
+    let mut net = row();
+    at(&mut net, 2, SUBSCRIBE);
+    pass(&mut net, 2);
+    (0..100).for_each(|n| at(&mut net, 0, &format!("consume C{n} topic://crowd/# conn=C{n}")));
+    at(&mut net, 0, "publish topic://t/x 1\npublish topic://crowd/x 2");
+    let broker = &mut net.brokers[0];
+    publish_without_turn(broker, "topic://crowd/x", "3..2000");
+    publish_without_turn(broker, "topic://t/x", "2001 2002");
+    let is_forwarded = |_: &usize| {
+        broker.engine.run(broker.now, 64);
+        broker.engine.state().joins.values().any(|join| join.counters.forwarded_total == 3)
+    };
+    let turns = (1..1_000).find(is_forwarded).unwrap();
+    assert!(turns <= 12, "{turns} turns");
+    net.brokers[0].run();
+    at(&mut net, 0, "publish topic://t/x 2003");
+    at(&mut net, 2, "got S = 1 2001..2003");
 }

@@ -5,6 +5,7 @@ mod broker;
 mod script;
 
 mod addresses;
+mod ahead;
 mod annotated;
 mod backlogs;
 mod channels;

@@ -142,3 +142,23 @@ fn a_search_that_compares_too_many_levels_is_refused() {
     continue_with(&mut broker, &format!("consume A topic://#/{}b => LIMIT_REACHED", "a/".repeat(60)));
     continue_with(&mut broker, "consume B topic://#/a/7\ngot B = 7");
 }
+
+#[test]
+fn only_a_publication_whose_topic_fits_many_shapes_is_costly() {
+    let mut broker = Broker::new();
+    for bits in 0..100_usize {
+        let filter = (0..64).map(|at| ["a", "+"][bits >> (at % 8) & 1]).collect::<Vec<_>>().join("/");
+        continue_with(&mut broker, &format!("consume C{bits} topic://{filter}"));
+    }
+    let deep = format!("topic://{}", ["a"; 64].join("/"));
+    for (address, is_costly) in [(&*deep, true), ("topic://a/b", false)] {
+        let named = ProducerTarget::Address(Address::parse(address, None).unwrap());
+        for target in [named, ProducerTarget::PerMessage] {
+            let producer = broker.producer("pub", target).unwrap();
+            let producer = broker.producers[&producer].key.unwrap();
+            let message = Box::new(drafts(&format!("1{{to={address}}}"))[0].incoming());
+            let command = Command::Publish { producer, tag: 1, message, settled: true, txn: None };
+            assert_eq!(broker.engine.is_costly(&command), is_costly, "{address}");
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! The short way of a publication with few subscribers: the step that takes it fills their queues. It gets its id from `$topics`, but
 //! is not stored there. So a message with one subscriber is one record, not four.
 
+use super::ahead::FEW;
 use crate::channel::reader::{Position, ReaderKey};
 use crate::client::publish::Facts;
 use crate::storage::Storage;
@@ -8,8 +9,6 @@ use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_record::{Extra, Record, StoredEvent};
 use std::sync::Arc;
 
-/// Subscriptions that one step fills at most.
-const FEW: usize = 16;
 /// Ids that one record reserves.
 const RESERVED: u64 = 65_536;
 
@@ -36,7 +35,8 @@ impl Storage {
             self.state.clear_reader(key);
             let reader = &self.state.readers[key];
             let is_own = publisher.is_some() && publisher == reader.no_local.as_ref();
-            let Some(queue) = reader.backlog.filter(|_| !is_own && self.state.reader_wants(key, &event))
+            let Some(queue) =
+                reader.backlog.filter(|_| !is_own && self.state.wants_besides_topic(key, &event))
             else {
                 continue;
             };

@@ -7,6 +7,7 @@
 //! publisher makes nothing, and waits for no subscriber.
 
 pub(crate) mod abroad;
+pub(crate) mod ahead;
 pub(crate) mod command;
 pub(crate) mod deliver;
 mod direct;
@@ -132,6 +133,17 @@ impl State {
     /// Counts the latest searches in the index of filters as work of this turn.
     pub(crate) fn note_steps(&self) {
         self.bodies.note_steps(self.topics.filters.take_steps());
+    }
+
+    /// The readers whose filters match the topic of an event of `$topics`.
+    pub(crate) fn readers_of_topic(&self, log: StoreKey, id: EventId) -> Vec<ReaderKey> {
+        let mut readers = Vec::new();
+        let entry = self.stores[log].log.get(id);
+        if let Some(topic) = entry.and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref()) {
+            self.topics.filters.matches(topic, &mut readers);
+        }
+        self.note_steps();
+        readers
     }
 
     /// The name by which people know where an event is: of `$topics` that is its topic.

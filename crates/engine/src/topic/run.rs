@@ -27,12 +27,8 @@ pub(crate) fn offer(storage: &mut Storage, log: StoreKey, first: EventId, reader
             && !state.is_expired(log, other.event.id)
     };
     let run = events.take_while(is_like);
-    let takes_runs = |reader: &Reader| {
-        reader.backlog.is_some()
-            && reader.filter.is_none()
-            && reader.earlier.is_empty()
-            && reader.begin <= first
-    };
+    let takes_runs =
+        |reader: &Reader| reader.backlog.is_some() && reader.filter.is_none() && reader.earlier.is_empty();
     if run.clone().nth(1).is_none()
         || state.index_memory.is_full()
         || !readers.iter().all(|key| takes_runs(&state.readers[*key]))
@@ -41,17 +37,20 @@ pub(crate) fn offer(storage: &mut Storage, log: StoreKey, first: EventId, reader
     }
     let run: Vec<Entry> = run.cloned().collect();
     run.iter().for_each(|entry| storage.state.note_offer(log, entry.event.id));
+    let last = first + run.len() as u64 - 1;
     for &key in readers {
+        let reader = &mut storage.state.readers[key];
+        reader.note_turn_of(last);
         // Those behind find it by themselves.
-        let Reader { position: Position::Tail, backlog: Some(queue), .. } = storage.state.readers[key] else {
-            continue;
-        };
+        let Reader { position: Position::Tail, backlog: Some(queue), begin, .. } = *reader else { continue };
+        let run = &run[run.partition_point(|entry| entry.event.id < begin)..];
+        let Some(first) = run.first().map(|entry| entry.event.id) else { continue };
         storage.state.clear_reader(key);
         if storage.work.is_step_long() || storage.state.index_memory.is_full() {
             storage.fall_behind(key, first);
             storage.work.schedule(Task::Feed(key));
-        } else if storage.state.reader_wants(key, &run[0].event) && !storage.state.is_own(key, first) {
-            storage.fill_run(key, queue, &run);
+        } else if storage.state.wants_besides_topic(key, &run[0].event) && !storage.state.is_own(key, first) {
+            storage.fill_run(key, queue, run);
         }
     }
     true
