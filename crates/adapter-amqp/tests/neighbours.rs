@@ -476,7 +476,7 @@ fn another_amqp_broker_and_another_version_are_reported_clearly() {
     let newer = OpenReply { properties, offered_capabilities, ..OpenReply::default() };
     assert_eq!(
         answered_by(newer, "new"),
-        "broker 'new' speaks versions 9 to 9 of the link protocol, this one 1 to 1: update the older broker"
+        "broker 'new' speaks versions 9 to 9 of the link protocol, this one 1 to 2: update the older broker"
     );
 }
 

@@ -7,14 +7,18 @@ use postroad_amqp_codec::performative::DeliveryTag;
 use postroad_amqp_codec::{Buffer, Decode, DecodeError, DecodeErrorKind, Encode, Reader};
 use postroad_engine::Transfer;
 use postroad_model::id::{BrokerId, Origin, StoreUid};
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::transit::{Carried, Destination, Transit};
+use std::fmt::Display;
 use std::sync::Arc;
 
 /// The annotation's key.
 const KEY: &str = "x-opt-postroad";
 /// Bytes that the annotations of one message may have. Paths and names are far shorter.
 pub(crate) const MAX_ANNOTATIONS: usize = 64 * 1024;
+/// Bytes of annotations up to which later messages may refer to them.
+const MAX_KEPT: usize = 1024;
 
 /// The descriptors, for people who read dumps: where each value stands says what it is.
 mod code {
@@ -23,94 +27,68 @@ mod code {
     pub(super) const DESTINATION: u64 = 3;
 }
 
-/// The tag of a delivery: the number under which the message is given away, and whether it is on disk at the sender.
-pub(crate) fn tag(number: u64, stored: bool) -> DeliveryTag {
-    let mut tag = [0; 9];
-    let (head, last) = tag.split_at_mut(8);
-    head.copy_from_slice(&number.to_be_bytes());
-    last.fill(u8::from(stored));
-    DeliveryTag::new(&tag).unwrap_or_default()
+/// The tag of a delivery.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Tag {
+    /// The number under which the message is given away.
+    pub number: u64,
+    /// Whether it is on disk at the sender.
+    pub stored: bool,
+    /// The event id of its origin, if the message has no annotation: all else is as in the latest one of its flow.
+    pub event: Option<u64>,
 }
 
-/// Number and `stored` of a delivery; `None` if the tag has another form.
-pub(crate) fn read_tag(tag: &DeliveryTag) -> Option<(u64, bool)> {
-    let (number, stored) = tag.as_bytes().split_first_chunk::<8>()?;
-    match stored {
-        [0] => Some((u64::from_be_bytes(*number), false)),
-        [1] => Some((u64::from_be_bytes(*number), true)),
-        _ => None,
+impl Tag {
+    pub(crate) fn write(self) -> DeliveryTag {
+        let mut bytes = [0; 17];
+        bytes[..8].copy_from_slice(&self.number.to_be_bytes());
+        bytes[8] = u8::from(self.stored);
+        bytes[9..].copy_from_slice(&self.event.unwrap_or(0).to_be_bytes());
+        DeliveryTag::new(if self.event.is_some() { &bytes } else { &bytes[..9] }).unwrap_or_default()
+    }
+
+    /// `None` if the tag has another form.
+    pub(crate) fn read(tag: &DeliveryTag) -> Option<Self> {
+        let (number, rest) = tag.as_bytes().split_first_chunk::<8>()?;
+        let (&stored, event) = rest.split_first().filter(|(stored, _)| **stored <= 1)?;
+        let event = if event.is_empty() { None } else { Some(u64::from_be_bytes(event.try_into().ok()?)) };
+        Some(Self { number: u64::from_be_bytes(*number), stored: stored == 1, event })
     }
 }
 
-/// The section of the latest message, with its meaning. That of the next one mostly differs in the event id of its origin alone.
-#[derive(Debug)]
-struct Latest {
-    section: Vec<u8>,
-    /// Where that id stands.
-    event_at: usize,
-    carried: Carried,
-}
+/// The latest annotation of a flow, which both of its ends keep. That of the next message mostly differs in the event id of its origin alone.
+#[derive(Debug, Default)]
+pub(crate) struct Latest(Option<Carried>);
 
 impl Latest {
-    /// `None` unless the section begins with the annotation, and that with an origin.
-    fn new(section: &[u8], carried: &Carried) -> Option<Self> {
-        /// The bytes behind the descriptor and the head of a map or a list.
-        const fn elements(bytes: &[u8]) -> Option<&[u8]> {
-            match bytes {
-                [0x00, 0x53, _, 0xc0 | 0xc1, _, _, rest @ ..]
-                | [0x00, 0x53, _, 0xd0 | 0xd1, _, _, _, _, _, _, _, _, rest @ ..] => Some(rest),
-                _ => None,
-            }
-        }
-        let value = elements(section)?.strip_prefix(b"\xa3\x0e")?.strip_prefix(KEY.as_bytes())?;
-        let (_store, from_event) = elements(value)?.strip_prefix(b"\xa0\x18")?.split_first_chunk::<16>()?;
-        let event_at = section.len() - from_event.len();
-        (from_event.len() >= 8).then(|| Self {
-            section: section.to_vec(),
-            event_at,
-            carried: carried.clone(),
-        })
+    fn keep(&mut self, carried: &Carried, section_len: usize) {
+        self.0 = (section_len <= MAX_KEPT).then(|| carried.clone());
     }
 
-    /// The bytes before the event id, and behind it.
-    fn around_event(&self) -> (&[u8], &[u8]) {
-        (&self.section[..self.event_at], &self.section[self.event_at + 8..])
-    }
-
-    /// The meaning of a section that differs in the event id alone.
-    fn read(&self, section: &[u8]) -> Option<Carried> {
-        let (before, behind) = self.around_event();
-        let event = section.strip_prefix(before)?.strip_suffix(behind)?.try_into().ok()?;
-        let origin = Origin { event: u64::from_be_bytes(event), ..self.carried.origin? };
-        Some(Carried { origin: Some(origin), ..self.carried.clone() })
-    }
-
-    /// Writes the section of facts that differ in the event id alone; whether they do.
-    fn write(&self, carried: &Carried, out: &mut Vec<u8>) -> bool {
+    /// The event id of the origin, if nothing else differs.
+    fn only_difference(&self, carried: &Carried) -> Option<u64> {
         let Carried { origin, hops_left, path, archived, transit, interest_hops, report, topic } = carried;
-        let known = &self.carried;
-        let is_same = origin.map(|origin| origin.store) == known.origin.map(|origin| origin.store)
+        let (known, origin) = (self.0.as_ref()?, (*origin)?);
+        let is_same = origin.store == known.origin?.store
             && (hops_left, path, archived) == (&known.hops_left, &known.path, &known.archived)
             && (transit, interest_hops) == (&known.transit, &known.interest_hops)
             && (report, topic) == (&known.report, &known.topic);
-        let Some(origin) = origin.filter(|_| is_same) else { return false };
-        let (before, behind) = self.around_event();
-        out.extend_from_slice(before);
-        out.extend_from_slice(&origin.event.to_be_bytes());
-        out.extend_from_slice(behind);
-        true
+        is_same.then_some(origin.event)
     }
-}
 
-/// Writes messages for a neighbour.
-#[derive(Debug, Default)]
-pub(crate) struct Writer {
-    latest: Option<Latest>,
-}
+    /// Writes the annotation, unless the event id that is returned says all.
+    fn write(&mut self, carried: &Carried, out: &mut Vec<u8>) -> Option<u64> {
+        let event = self.only_difference(carried);
+        if event.is_none() {
+            let start = out.len();
+            write_delivery_annotations(out, [(KEY, Form(carried))]);
+            self.keep(carried, out.len() - start);
+        }
+        event
+    }
 
-impl Writer {
     /// Writes what stands before the stored bytes of a transfer: header and annotation.
-    pub(crate) fn write_front(&mut self, transfer: &Transfer, out: &mut Vec<u8>) {
+    pub(crate) fn write_front(&mut self, transfer: &Transfer, out: &mut Vec<u8>) -> Tag {
         let header = Header {
             durable: transfer.durable,
             priority: transfer.priority,
@@ -120,13 +98,27 @@ impl Writer {
         if header != Header::default() {
             header.encode(out);
         }
-        let carried = &transfer.carried;
-        if self.latest.as_ref().is_some_and(|latest| latest.write(carried, out)) {
-            return;
-        }
-        let start = out.len();
-        write_delivery_annotations(out, [(KEY, Form(carried))]);
-        self.latest = Latest::new(&out[start..], carried);
+        Tag { number: transfer.number, stored: transfer.stored, event: self.write(&transfer.carried, out) }
+    }
+
+    /// Reads what a message takes along, from its tag and its delivery annotations.
+    ///
+    /// # Errors
+    /// `BAD_MESSAGE`.
+    pub(crate) fn read(&mut self, tag: Tag, section: &[u8], memory: &mut Memory) -> Result<Carried, Refusal> {
+        let refusal = |reason: &dyn Display| {
+            let text = format!("what a message of the neighbour takes along can't be read: {reason}");
+            Refusal::new(Code::BadMessage, "message", text)
+        };
+        let Some(event) = tag.event else {
+            let carried = memory.read(section).map_err(|error| refusal(&error))?;
+            self.keep(&carried, section.len());
+            return Ok(carried);
+        };
+        let again = self.0.as_ref().and_then(|known| {
+            Some(Carried { origin: Some(Origin { event, ..known.origin? }), ..known.clone() })
+        });
+        again.ok_or_else(|| refusal(&"its tag refers to an earlier annotation, and there is none"))
     }
 }
 
@@ -188,7 +180,6 @@ impl Encode for Place<'_> {
 /// share it.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    latest: Option<Latest>,
     transit: Option<(Vec<u8>, Arc<Transit>)>,
 }
 
@@ -197,7 +188,7 @@ impl Memory {
     ///
     /// # Errors
     /// If the annotation has another form, or more bytes than [`MAX_ANNOTATIONS`].
-    pub(crate) fn read(&mut self, section: &[u8]) -> Result<Carried, DecodeError> {
+    fn read(&mut self, section: &[u8]) -> Result<Carried, DecodeError> {
         if section.len() > MAX_ANNOTATIONS {
             let kind = DecodeErrorKind::TooLong {
                 expected: "the delivery annotations of a message",
@@ -209,15 +200,10 @@ impl Memory {
         if section.is_empty() {
             return Ok(Carried::default());
         }
-        if let Some(carried) = self.latest.as_ref().and_then(|latest| latest.read(section)) {
-            return Ok(carried);
-        }
         for entry in map_entries(section)? {
             let entry = entry?;
             if entry.key.as_str() == Some(KEY) {
-                let carried = self.carried(&mut Reader::new(entry.value))?;
-                self.latest = Latest::new(section, &carried);
-                return Ok(carried);
+                return self.carried(&mut Reader::new(entry.value));
             }
         }
         Ok(Carried::default())
@@ -317,7 +303,10 @@ mod tests {
     /// Facts of which each field changes now and then.
     fn facts(number: u8) -> Carried {
         let every = |period: u8| number / period % 2;
-        let to = Destination { store: "q".repeat(1 + 300 * usize::from(every(43))), broker: "b".into() };
+        let to = Destination {
+            store: "q".repeat(1 + 1_300 * usize::from(every(43) * every(7))),
+            broker: "b".into(),
+        };
         let transit = Transit { path: vec![BrokerId([7; 16])], destination: Some(to), ..Transit::default() };
         let origin = Origin { store: StoreUid([every(11); 16]), event: u64::from(number) << 20 };
         Carried {
@@ -333,18 +322,24 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_section_is_written_and_read_like_a_new_one() {
-        let (mut latest, mut memory, mut kept) = (None::<Latest>, Memory::default(), 0);
-        for carried in (0..=u8::MAX).map(facts) {
-            let (mut anew, mut again) = (Vec::new(), Vec::new());
-            write_delivery_annotations(&mut anew, [(KEY, Form(&carried))]);
-            if latest.is_some_and(|latest| latest.write(&carried, &mut again)) {
-                assert_eq!(again, anew);
-                kept += 1;
-            }
-            assert_eq!(memory.read(&anew).unwrap(), carried);
-            latest = Latest::new(&anew, &carried);
+    fn an_annotation_that_is_left_out_is_read_like_one_that_is_written() {
+        let (mut sender, mut receiver, mut memory) =
+            (Latest::default(), Latest::default(), Memory::default());
+        let mut left_out = 0;
+        for (number, carried) in (0..).zip((0..=u8::MAX).map(facts)) {
+            let mut section = Vec::new();
+            let tag = Tag { number, stored: number % 3 == 0, event: sender.write(&carried, &mut section) };
+            assert_eq!(Tag::read(&tag.write()), Some(tag));
+            assert_eq!(receiver.read(tag, &section, &mut memory).unwrap(), carried);
+            left_out += usize::from(section.is_empty());
         }
-        assert!(kept > 100, "{kept}");
+        assert!(left_out > 100, "{left_out}");
+    }
+
+    #[test]
+    fn a_tag_that_refers_to_nothing_is_refused() {
+        let tag = Tag { event: Some(1), ..Tag::default() };
+        let refusal = Latest::default().read(tag, &[], &mut Memory::default()).unwrap_err();
+        assert!(refusal.message.ends_with("and there is none"), "{refusal}");
     }
 }

@@ -13,7 +13,7 @@ use postroad_model::transit::Hello;
 /// The capability by which a connection is a link's: desired by the broker that calls, offered by the one that answers.
 pub(crate) const LINK: Symbol = Symbol::from_static("postroad-link");
 /// The versions of the link protocol that this broker speaks: the lowest and the highest.
-const VERSIONS: (u32, u32) = (1, 1);
+const VERSIONS: (u32, u32) = (1, 2);
 /// Transfer frames that a neighbour may send ahead. A client's window would hold a long line back.
 const WINDOW: u32 = 65_536;
 /// Milliseconds within which a neighbour must have answered a call (NET-109).
@@ -107,6 +107,12 @@ pub(crate) fn read(open: &Open) -> Result<Hello, Refusal> {
     })
 }
 
+/// Whether a neighbour reads messages whose annotation is left out, which came with version 2.
+pub(crate) fn reads_short_form(open: &Open) -> bool {
+    let highest = open.properties.as_ref().and_then(|properties| properties.get(HIGHEST)?.as_u64());
+    highest.is_some_and(|highest| highest >= 2)
+}
+
 const fn word(direction: Direction) -> &'static str {
     match direction {
         Direction::Both => "both",
@@ -150,12 +156,12 @@ mod tests {
     #[test]
     fn another_version_and_missing_facts_are_refused() {
         let newer = open(|fields| {
-            fields.insert(LOWEST, 2_u32);
-            fields.insert(HIGHEST, 3_u32);
+            fields.insert(LOWEST, 3_u32);
+            fields.insert(HIGHEST, 4_u32);
         });
         let refusal = read(&newer).unwrap_err();
         assert_eq!(refusal.code, Code::LinkPeerMismatch);
-        assert!(refusal.message.contains("speaks versions 2 to 3"), "{refusal}");
+        assert!(refusal.message.contains("speaks versions 3 to 4"), "{refusal}");
         for key in [BROKER_ID, INCARNATION, NAME, TIME, LOWEST, HIGHEST] {
             let said = read(&open(|fields| fields.insert(key, Value::Null))).unwrap_err().message;
             assert!(said.ends_with(&format!("does not say its {key}")), "{said}");

@@ -1,6 +1,6 @@
 //! Flows on which a neighbour sends. A message is taken, or the flow ends and the neighbour comes again.
 
-use super::carried::{MAX_ANNOTATIONS, read_tag};
+use super::carried::{Latest, MAX_ANNOTATIONS, Memory, Tag};
 use super::outflow::{ANEW, ATTACH, SEEN, STORED, WINDOW};
 use crate::adapter::Adapter;
 use crate::links::{End, Held, Link, Wire};
@@ -12,7 +12,7 @@ use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_amqp_codec::{Fields, Value};
 use postroad_engine::{Arriving, Command, LinkNo, ProducerKey};
 use postroad_model::message::Incoming;
-use postroad_model::refusal::{Code, Refusal};
+use postroad_model::refusal::Refusal;
 use postroad_model::transit::{Carried, FlowAnswer, FlowRequest};
 
 /// Messages that one command brings to the engine at most: about one read of usual ones.
@@ -24,8 +24,9 @@ pub(crate) struct Inflow {
     source: Option<Source>,
     target: Option<TargetKind>,
     pub(crate) reception: Reception,
-    /// Number of the message under way, and whether it is on disk at the neighbour.
-    given: (u64, bool),
+    /// The tag of the message under way.
+    tag: Tag,
+    latest: Latest,
 }
 
 /// The flow that an attach asks for; `None` if it is no flow's.
@@ -72,7 +73,8 @@ impl Adapter {
             return self.break_off_for(text, commands);
         };
         let (source, target) = (attach.source.clone(), attach.target.clone());
-        let inflow = Inflow { source, target, reception: Reception::default(), given: (0, false) };
+        let (reception, tag, latest) = Default::default();
+        let inflow = Inflow { source, target, reception, tag, latest };
         let link = self.links.insert(Link::new(id, session, End::Flow(Box::new(inflow))));
         commands.push(Command::OpenFlow { conn: self.conn, link, request: Box::new(request) });
     }
@@ -116,7 +118,7 @@ impl Adapter {
     pub(super) fn arriving(&mut self, piece: &Piece, commands: &mut Vec<Command>) {
         let Some(no) = self.links.number(piece.link) else { return self.hear(piece, commands) };
         let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else { return };
-        let Some((producer, inflow)) = link.inflow_mut() else { return };
+        let (Some((producer, inflow)), Some(peer)) = (link.inflow_mut(), &mut self.peer) else { return };
         if piece.aborted {
             inflow.reception.abort();
             return self.pass_over(no);
@@ -125,21 +127,21 @@ impl Adapter {
             return self.break_off_for("a neighbour sends in a transaction", commands);
         }
         if let Some(tag) = &piece.tag {
-            let Some(given) = read_tag(tag) else {
+            let Some(tag) = Tag::read(tag) else {
                 return self.break_off_for("a delivery tag of the neighbour is no number", commands);
             };
-            inflow.given = given;
+            inflow.tag = tag;
         }
-        let given = inflow.given;
+        let Tag { number, stored, .. } = inflow.tag;
         match inflow.reception.take(piece, &self.staging) {
             Taken::Part => {}
             Taken::Large => self.tell_credit(no),
-            Taken::Whole(joined) => match self.read_arriving(piece, joined.as_ref()) {
+            Taken::Whole(joined) => match inflow.read(piece, joined.as_ref(), &mut peer.memory) {
                 Ok((message, carried)) => {
                     if message.message.len() >= LARGE {
                         self.large_message(no, piece.delivery, false);
                     }
-                    let ((number, stored), tag) = (given, piece.delivery);
+                    let tag = piece.delivery;
                     add_to_run(producer, Arriving { tag, number, stored, message, carried }, commands);
                 }
                 Err(refusal) => self.break_off(&refusal, commands),
@@ -148,19 +150,17 @@ impl Adapter {
             Taken::Refused(error) | Taken::TooLarge(error) => self.detach_for(no, error, commands),
         }
     }
+}
 
-    fn read_arriving(
+impl Inflow {
+    /// Reads a message that is whole with this piece.
+    fn read(
         &mut self,
         piece: &Piece,
         joined: Option<&Bytes>,
+        memory: &mut Memory,
     ) -> Result<(Incoming, Carried), Refusal> {
-        let sent = joined.unwrap_or(&piece.payload);
-        let (message, annotations) = Incoming::from_neighbour(sent, joined)?;
-        let Some(peer) = &mut self.peer else { return Ok((message, Carried::default())) };
-        let carried = peer.memory.read(annotations).map_err(|error| {
-            let text = format!("what a message of the neighbour takes along can't be read: {error}");
-            Refusal::new(Code::BadMessage, "message", text)
-        })?;
-        Ok((message, carried))
+        let (message, annotations) = Incoming::from_neighbour(joined.unwrap_or(&piece.payload), joined)?;
+        Ok((message, self.latest.read(self.tag, annotations, memory)?))
     }
 }

@@ -19,7 +19,7 @@ use crate::adapter::{Adapter, Stage};
 use crate::config::AdapterConfig;
 use crate::reception::Piece;
 use crate::refusal::{amqp_error, not_implemented};
-use carried::{Memory, Writer};
+use carried::Memory;
 use control::Control;
 use outflow::Outflows;
 use postroad_amqp::{
@@ -62,7 +62,8 @@ pub(crate) struct Peer {
     session: Option<SessionId>,
     outflows: Outflows,
     control: Control,
-    writer: Writer,
+    /// Whether it reads messages whose annotation is left out.
+    reads_short_form: bool,
     memory: Memory,
     /// Why the connection ended: the first thing that was noticed.
     reason: Option<String>,
@@ -120,7 +121,7 @@ impl Adapter {
         match handshake::read(open) {
             Ok(hello) => {
                 self.peer = Some(Box::default());
-                self.meet(hello, None, commands);
+                self.meet(open, hello, None, commands);
             }
             Err(refusal) => {
                 self.refuse_connection(amqp_error(&refusal));
@@ -141,13 +142,16 @@ impl Adapter {
         match if offered { handshake::read(open) } else { Err(no_postroad(open)) } {
             Ok(hello) => {
                 let call = self.peer.as_mut().and_then(|peer| peer.call.take());
-                self.meet(hello, call, commands);
+                self.meet(open, hello, call, commands);
             }
             Err(refusal) => self.break_off(&refusal, commands),
         }
     }
 
-    fn meet(&mut self, hello: Hello, call: Option<Call>, commands: &mut Vec<Command>) {
+    fn meet(&mut self, open: &Open, hello: Hello, call: Option<Call>, commands: &mut Vec<Command>) {
+        if let Some(peer) = &mut self.peer {
+            peer.reads_short_form = handshake::reads_short_form(open);
+        }
         self.stage = Stage::Known;
         self.client.clone_from(&hello.name);
         let (user, address) = (self.user.clone(), self.peer_address.clone());

@@ -1,7 +1,7 @@
 //! Flows on which this broker sends: a sending link for each attach, its credit, and what the neighbour says it has.
 
 use super::because;
-use super::carried::{MAX_ANNOTATIONS, tag};
+use super::carried::{Latest, MAX_ANNOTATIONS};
 use crate::adapter::Adapter;
 use postroad_amqp::{ApiMisuse, Delivery, LinkId, PeerMisbehaved};
 use postroad_amqp_codec::performative::{Attach, Role, SenderSettleMode};
@@ -27,11 +27,12 @@ pub(super) struct Outflows {
 }
 
 /// One of them.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Outflow {
     attach: FlowAttach,
     /// The largest message that the neighbour takes, in bytes.
     max_message_size: u64,
+    latest: Latest,
 }
 
 impl Outflows {
@@ -89,7 +90,8 @@ impl Adapter {
         match self.amqp.attach(session, attach_frame(attach, request)) {
             Ok(link) => {
                 peer.outflows.links.insert(attach, link);
-                peer.outflows.attaches.insert(link, Outflow { attach, max_message_size: 0 });
+                let outflow = Outflow { attach, max_message_size: 0, latest: Latest::default() };
+                peer.outflows.attaches.insert(link, outflow);
             }
             // The end of the connection is on its way to the engine.
             Err(ApiMisuse::ConnectionGone | ApiMisuse::SessionGone) => {}
@@ -133,13 +135,19 @@ impl Adapter {
         let Some(peer) = &mut self.peer else { return };
         // The flow has ended, and the engine hears of it.
         let Some(&link) = peer.outflows.links.get(&transfer.attach) else { return };
+        let Some(outflow) = peer.outflows.attaches.get_mut(&link) else { return };
+        if !peer.reads_short_form {
+            outflow.latest = Latest::default();
+        }
         self.scratch.clear();
-        peer.writer.write_front(transfer, &mut self.scratch);
-        let head = Delivery { tag: tag(transfer.number, transfer.stored), ..Delivery::default() };
+        let tag = outflow.latest.write_front(transfer, &mut self.scratch).write();
+        let head = Delivery { tag, ..Delivery::default() };
         match self.amqp.send_stored(link, &head, &self.scratch, (transfer.message.bytes(), 0)) {
             Ok(_) | Err(ApiMisuse::LinkGone | ApiMisuse::ConnectionGone | ApiMisuse::SessionGone) => {}
             Err(ApiMisuse::MessageTooLarge) => {
-                let limit = peer.outflows.attaches.get(&link).map_or(0, |outflow| outflow.max_message_size);
+                // The neighbour does not see its annotation.
+                outflow.latest = Latest::default();
+                let limit = outflow.max_message_size;
                 // Its delivery number is used up here as it is in the engine.
                 if let Some(delivery) = self.skip_delivery(link, &head) {
                     self.tell_flow(transfer.attach, FlowEvent::TooLarge { delivery, limit }, commands);
