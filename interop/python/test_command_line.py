@@ -50,6 +50,16 @@ def test_browse_leaves_everything_there(broker):
     assert broker.depth("q", "queues") == 3
 
 
+def test_browse_says_when_it_leaves_messages_out(broker):
+    broker.queues("three")
+    sender = broker.connect().sender("three")
+    for body in "abc":
+        sender.send(body)
+    part, whole = (run(broker, "browse", "three", "--count", count) for count in "23")
+    assert (part.stdout.split(), whole.stdout.split(), whole.stderr) == (["a", "b"], ["a", "b", "c"], "")
+    assert "more messages follow these 2" in part.stderr
+
+
 def test_a_channel_can_be_browsed(broker):
     broker.channels("c")
     must(run(broker, "publish", "c", "x", "--count", "3"))

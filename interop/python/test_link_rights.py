@@ -82,6 +82,22 @@ def test_messages_for_queues_that_a_neighbour_may_not_send_to_are_dead_letters(p
     proves("NET-E09")
 
 
+def test_a_publication_that_a_neighbour_may_not_bring_is_retried_on_its_topic_and_does_not_go_back(pair):
+    a, b = pair
+    b.let("topics", topic="SYSTEM.BASE.TOPIC", allow=["receive"])
+    here, there = (client.receiver("news/#", credit=10, capability="topic") for client in (a.connect(), b.client()))
+    for broker in pair:
+        eventually(lambda: "news/#" in [entry["name"] for entry in broker.api.must("GET", "network", "demand")["items"]])
+    a.connect().sender("news/eu", capability="topic").send("refused", durable=True)
+    eventually(lambda: b.depth("DLQ", "queues"), 1)
+    operator = ("--user", "root", "--password", "r")
+    assert "news/eu" in b.cli("dlq", "list", *operator).stdout
+    assert b.cli("dlq", "retry", "--all", *operator).returncode == 0
+    b.client().sender("news/eu", capability="topic").send("later", durable=True)
+    for receiver in here, there:
+        assert receiver.accept(2) == ["refused", "later"]
+
+
 def test_neither_reports_nor_rules_bring_what_a_neighbour_may_not_send(pair):
     a, b = pair
     a.queues("answers")

@@ -299,6 +299,14 @@ pub fn configuration(options: &ServeOptions) -> Result<Config, ServeError> {
     }
     if !options.listeners.is_empty() {
         check_listeners(options, &config)?;
+        let is_replaced =
+            |listener: &Listener| options.listeners.iter().any(|own| own.protocol == listener.protocol);
+        if !config.development && config.listeners != Listener::loopback() {
+            for listener in config.listeners.iter().filter(|listener| !is_replaced(listener)) {
+                let (protocol, address) = (listener.protocol.as_str(), listener.address());
+                tracing::warn!(protocol, %address, "a listener of the file is left out, because --listen names all listeners: add it there");
+            }
+        }
         config.listeners.clone_from(&options.listeners);
     }
     Ok(config)

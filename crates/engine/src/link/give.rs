@@ -350,6 +350,13 @@ impl Storage {
         let join = self.state.join_of(queue).and_then(|join| self.state.joins.get(&join));
         let (of, result) = match join {
             Some(join) => (format!("join '{}'", join.name), "those that its source still has are sent again"),
+            None if self.state.stores[queue].is_transmission() => {
+                let queue = self.state.address_of(queue);
+                (
+                    format!("those that were sent to its queues (transmission queue '{queue}')"),
+                    "they are lost",
+                )
+            }
             None => (format!("queue '{}'", self.state.address_of(queue)), "they are lost"),
         };
         tracing::error!(

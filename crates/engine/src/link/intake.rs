@@ -237,7 +237,9 @@ impl Intake<'_> {
         store: StoreKey,
         refusal: &Refusal,
     ) -> Result<(), Refusal> {
-        let dest = event.destination().map_or_else(|| self.state().address_of(store), |to| to.store.clone());
+        let topic = || event.extra.as_ref()?.topic.as_deref().map(str::to_owned);
+        let dest = event.destination().map(|to| to.store.clone()).or_else(topic);
+        let dest = dest.unwrap_or_else(|| self.state().address_of(self.target.unwrap_or(store)));
         let (code, text) = (refusal.code, refusal.message.clone());
         let link = self.state().links.of_conn(self.conn).map_or("", |link| &*link.name);
         let component = format!("link:{link}");

@@ -3,6 +3,7 @@
 
 use super::stores::selection_range;
 use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
+use crate::broker::Broker;
 use crate::channel::retry::Retry;
 use crate::client::admit::Sent;
 use crate::client::consume::parse_selector;
@@ -10,6 +11,7 @@ use crate::client::publish::Facts;
 use crate::engine::Engine;
 use crate::report::Reporter;
 use crate::state::State;
+use crate::store::arrive::Arrival;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{EventId, StoreKey};
@@ -127,7 +129,12 @@ impl Engine {
             let text = format!("nobody subscribes to '{address}', so the message would be gone");
             return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
         }
-        self.broker.post(placed, sent, &facts, extra)?;
+        if matches!(to, Resend::Retry) && topic_from_link(event).is_some() {
+            self.broker
+                .arrive_after_all(placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
+        } else {
+            self.broker.post(placed, sent, &facts, extra)?;
+        }
         self.broker.take_out(key, &[event.id], Removal::Forwarded);
         Ok(())
     }
@@ -150,6 +157,30 @@ impl Engine {
     }
 }
 
+/// The topic of a dead letter that a neighbour brought as a publication.
+fn topic_from_link(event: &StoredEvent) -> Option<&str> {
+    let extra = event.extra.as_deref().filter(|_| event.destination().is_none())?;
+    extra
+        .topic
+        .as_deref()
+        .filter(|_| extra.dead.as_ref().is_some_and(|dead| dead.component.starts_with("link:")))
+}
+
+impl Broker {
+    /// Lets such a publication arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
+    fn arrive_after_all(&mut self, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
+        let extra = Extra { dead: None, ..letter.extra.as_deref().cloned().unwrap_or_default() };
+        match self.arrive(store, &mut StoredEvent { id: 0, extra: Some(extra.into()), ..letter.clone() }) {
+            Arrival::Stored(_) | Arrival::Known { .. } => Ok(()),
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
+            Arrival::Undecidable => {
+                let text = "its channel has forgotten whether it took this message: check, then forward it";
+                Err(Refusal::new(Code::DuplicateUndecidable, "", text))
+            }
+        }
+    }
+}
+
 impl State {
     /// Where a dead letter was going.
     fn place_of_dead(&self, event: &StoredEvent) -> Result<Address, Refusal> {
@@ -159,6 +190,9 @@ impl State {
         };
         if dead.component.starts_with("subscription:") {
             return Address::parse(&dead.dest, Some(Kind::Queue));
+        }
+        if let Some(topic) = topic_from_link(event) {
+            return Ok(Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() });
         }
         if let Some(destination) = event.destination() {
             let (name, broker) = (destination.store.clone(), Some(destination.broker.clone()));

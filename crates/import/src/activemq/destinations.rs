@@ -21,7 +21,11 @@ impl Importer<'_> {
             let Some(name) = self.reading.text(destination, "physicalName") else { continue };
             let result = match tag(destination) {
                 "queue" => self.queue(&name),
-                "topic" => self.topic(&name),
+                "topic" => {
+                    // As a defined channel it would get nothing from other brokers.
+                    self.reading.whole(destination, Fate::Needless, "a topic needs no definition");
+                    continue;
+                }
                 _ => continue,
             };
             match result {
@@ -54,7 +58,9 @@ impl Importer<'_> {
         let name = normalise_channel_name(name);
         if !self.channels.contains(&name) {
             let base = self.channel_base.clone();
-            self.out.define(Head::Channel, &name, &base, &base).map_err(|refusal| refusal.message)?;
+            let table =
+                self.out.define(Head::Channel, &name, &base, &base).map_err(|refusal| refusal.message)?;
+            table.comment("Its subscribers get only what is published at this broker, unless a join from another one brings more.");
             self.channels.insert(name);
         }
         Ok("[[channel]]".to_owned())

@@ -116,7 +116,7 @@ impl Importer<'_> {
         let note_of_name = if is_link {
             "[[user]] with link = true for all brokers"
         } else {
-            "[[user]]; add link = true if other brokers log in with this name"
+            "[[user]]; add link = true and brokers = [\"NAME\"] if other brokers log in with this name"
         };
         self.reading.attribute(user, "username", Fate::Taken, note_of_name);
         self.reading.attribute(user, "password", fate, &note);

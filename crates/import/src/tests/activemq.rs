@@ -169,9 +169,6 @@ name = "Consumer.audit.VirtualTopic.orders"
 [[channel]]
 name = "VirtualTopic.orders"
 
-[[channel]]
-name = "news"
-
 [[join]]
 name = "VirtualTopic.orders->Consumer.audit.VirtualTopic.orders"
 destination = "Consumer.audit.VirtualTopic.orders"

@@ -308,8 +308,14 @@ impl Api {
             return Failure::unreachable(format!("no secure connection to {}: {reason}", self.root))
                 .with_advice(UNTRUSTED);
         }
+        let advice = match error {
+            ureq::Error::Protocol(_) if self.root.starts_with("http://") => {
+                "what answers there speaks no plain HTTP. A broker with TLS needs https:// in --url or POSTROAD_URL"
+            }
+            _ => "start it with 'postroad serve', or name another with --url or POSTROAD_URL",
+        };
         Failure::unreachable(format!("the broker at {} can't be reached: {error}", self.root))
-            .with_advice("start it with 'postroad serve', or name another with --url or POSTROAD_URL")
+            .with_advice(advice)
     }
 }
 

@@ -25,9 +25,11 @@ pub(crate) struct CertificateCommand {
 enum Verb {
     /// Show the name, the hosts and the expiry of a certificate
     Show {
-        /// A PEM file
-        #[arg(default_value = "tls/broker.pem")]
-        file: PathBuf,
+        /// A PEM file; without it the broker's certificate
+        file: Option<PathBuf>,
+        /// The folder that 'postroad init' made
+        #[arg(long, value_name = "DIR", default_value = "tls", conflicts_with = "file")]
+        dir: PathBuf,
     },
     /// Replace the broker's certificate and key; a running broker uses them within seconds
     Renew {
@@ -60,7 +62,7 @@ impl CertificateCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
         match self.verb {
-            Verb::Show { file } => show(&file),
+            Verb::Show { file, dir } => show(&file.unwrap_or_else(|| dir.join("broker.pem"))),
             Verb::Renew { host, signing } => signing.renew(host),
             Verb::Issue { user, signing } => signing.issue(&user),
         }

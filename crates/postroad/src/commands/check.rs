@@ -53,11 +53,17 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
     let (config, report) = postroad_config::load(file, options);
     let mut found = report.diagnostics;
     let Some(config) = config else { return found };
-    for user in &config.users {
-        if let Some(password @ Password::File(path)) = &user.password
-            && let Err(error) = password.read()
-        {
-            let message = format!("the password of user '{}' can't be read: {error}", user.name);
+    let of_users = config.users.iter().filter_map(|user| match &user.password {
+        Some(Password::File(path)) => Some((format!("user '{}'", user.name), path.clone())),
+        _ => None,
+    });
+    let of_links = config.definitions.iter().filter_map(|defined| {
+        let path = defined.written.settings.get("auth")?.get("password_file")?.as_str()?;
+        Some((format!("link '{}'", defined.written.name), PathBuf::from(path)))
+    });
+    for (owner, path) in of_users.chain(of_links) {
+        if let Err(error) = Password::File(path.clone()).read() {
+            let message = format!("the password of {owner} can't be read: {error}");
             let advice = "write the password into this file, readable for the broker's user alone";
             found.push(Diagnostic::of_file(
                 Code::FileUnreadable,

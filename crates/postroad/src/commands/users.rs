@@ -68,7 +68,7 @@ struct Settings {
     /// Whether a client certificate with the user's name logs the user in
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     certificate: Option<bool>,
-    /// The file that holds the password; - for standard input. Without it a new user gets a password that is printed
+    /// The file that holds the password; - for standard input. Without it a new user gets a password that is printed, unless it logs in by certificate
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }
@@ -97,7 +97,12 @@ impl UserCommand {
                     return Err(Failure::failed(format!("user '{name}' exists [USER_EXISTS]"))
                         .with_advice(format!("change it with 'postroad user alter {name} ...'")));
                 }
-                let answer = api.put(&USER.path(&name), settings.said()?)?.body;
+                let has_certificate = settings.certificate == Some(true);
+                let mut answer = api.put(&USER.path(&name), settings.said()?)?.body;
+                if let Some(answer) = answer.as_object_mut().filter(|_| has_certificate) {
+                    // Nobody learns the password that the broker made, so the certificate is the only way in.
+                    answer.remove("password");
+                }
                 told(&api, &answer, "created")
             }
             Verb::Alter { name, settings, new_password } => {

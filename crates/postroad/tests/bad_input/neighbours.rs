@@ -331,6 +331,8 @@ fn a_clock_that_is_hours_off_is_shown_and_does_no_harm() {
     assert!(shown.contains("running") && shown.contains("180 min behind the clock here"), "{shown}");
     is_in_status(&broker, "180 min behind the clock here");
     broker.wait_for_all(&["WARN", "clock", "broker=B", "minutes=180"]);
+    ask(&broker, &["link", "start", "B"]);
+    assert!(!self::shown(&broker).contains("180 min"), "starting a link that runs clears its warnings");
 }
 
 #[test]

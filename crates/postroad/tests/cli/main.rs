@@ -385,6 +385,11 @@ fn a_written_configuration_passes_the_check() {
     std::fs::remove_file(&password).unwrap();
     let checked = text(&run(&["check", path], &[]).stdout);
     assert!(checked.contains("the password of user 'admin' can't be read"), "{checked}");
+    let link =
+        "[[link]]\nname = 'b'\naddress = ['amqp://b']\nauth = { user = 'a', password_file = 'gone' }\n";
+    std::fs::write(&file, link).unwrap();
+    let checked = text(&run(&["check", path], &[]).stdout);
+    assert!(checked.contains("the password of link 'b' can't be read"), "{checked}");
     std::fs::write(&file, "[[queue]]\nname = \"q\"\ncapcity = 5\n").unwrap();
     let checked = run(&["check", "--json", path], &[]);
     assert_eq!(checked.status.code(), Some(1));

@@ -65,17 +65,20 @@ impl BrowseArgs {
         while left > 0 {
             let asked = left.min(BATCH);
             receiver.drain(asked)?;
-            let got = self.batch(receiver).await?;
-            if got < asked {
-                break;
+            if self.batch(receiver, true).await? < asked {
+                return Ok(());
             }
             left -= asked;
+        }
+        receiver.drain(1)?;
+        if self.batch(receiver, false).await? > 0 {
+            eprintln!("more messages follow these {}: ask for them with a higher --count", self.count);
         }
         Ok(())
     }
 
-    /// Prints what comes until the drain is over; how many messages that were.
-    async fn batch(&self, receiver: &Receiver) -> Result<u32, Failure> {
+    /// Takes what comes until the drain is over; how many messages that were.
+    async fn batch(&self, receiver: &Receiver, prints: bool) -> Result<u32, Failure> {
         let (mut got, mut batch) = (0, Vec::new());
         loop {
             let next = tokio::time::timeout(self.timeout, receiver.recv_many(&mut batch, 256));
@@ -84,7 +87,9 @@ impl BrowseArgs {
             if count? == 0 {
                 return Ok(got);
             }
-            print_all(&batch, Style::of(self.json, self.verbose))?;
+            if prints {
+                print_all(&batch, Style::of(self.json, self.verbose))?;
+            }
             if batch.iter().any(|delivery| !delivery.settled)
                 && let Some(range) = range_of(&batch)
             {
