@@ -23,6 +23,8 @@ const WIDTHS: [Option<u32>; 2] = [None, Some(400)];
 const UNDER_WAY: &str = "16384";
 /// Credit of the forwarder's consumer. It reaches the producer over both lines, and must never be what limits that.
 const AMPLE_CREDIT: &str = "262144";
+/// Turns of one broker alone and of two. The turn with the median ratio counts.
+const ROUNDS: usize = 5;
 /// The most CPU time of both brokers, as a multiple of that of one broker alone.
 const MOST_CPU: f64 = 2.3;
 /// The most CPU time of both brokers, as a part of what two Artemis brokers spend on a bridge.
@@ -162,17 +164,26 @@ fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<(Way, Way, Vec<W
     let broker = Postroad { programs: bench.programs.clone() };
     let (a, b) = (broker.start_named(near, "a")?, broker.start_named(far, "b")?);
     let warm_up = |from, address, to| cross(bench, from, address, to, messages / 10);
-    warm_up(&a, "bench", &a)?;
-    let alone = cross(bench, &a, "bench", &a, messages)?;
     link(bench, &a, b.port, "near")?;
+    warm_up(&a, "bench", &a)?;
     warm_up(&a, "bench@b", &b)?;
-    let linked = cross(bench, &a, "bench@b", &b, messages)?;
+    let mut rounds = Vec::new();
+    for _ in 0..ROUNDS {
+        let (alone, linked) =
+            (cross(bench, &a, "bench", &a, messages)?, cross(bench, &a, "bench@b", &b, messages)?);
+        println!("  round      {:.2}", linked.cpu_us / alone.cpu_us);
+        rounds.push((alone, linked));
+    }
+    rounds.sort_by(|one, other| (one.1.cpu_us / one.0.cpu_us).total_cmp(&(other.1.cpu_us / other.0.cpu_us)));
+    let (alone, linked) = rounds[ROUNDS / 2];
     unlink(bench, &a, "near")?;
     let mut long = Vec::new();
     for megabits in WIDTHS {
         let (line, port) = long_line(bench, far, b.port, megabits)?;
         link(bench, &a, port, "far")?;
         warm_up(&a, "bench@b", &b)?;
+        // The forwarder is measured in full swing. Start and end weigh little in a run of ten seconds or more.
+        let messages = if megabits.is_some() { messages } else { 4 * messages };
         long.push(cross(bench, &a, "bench@b", &b, messages)?);
         unlink(bench, &a, "far")?;
         drop(line);

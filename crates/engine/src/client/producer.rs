@@ -24,8 +24,8 @@ const FLOW_WINDOW: u64 = 16_384;
 const FIRST_WINDOW: u64 = 8;
 /// The same, while consumers make up for what waits.
 const SLOW_WINDOW: u64 = 256;
-/// Credit is given at least so often, so that a long line stays full.
-const CREDIT_STEP: u64 = 1_024;
+/// A neighbour gets credit at least so often, so that a long line stays full.
+const FLOW_STEP: u64 = 128;
 
 /// An attached producer.
 #[derive(Debug)]
@@ -314,7 +314,7 @@ impl Broker {
         let window = if slow { SLOW_WINDOW } else { producer.window() };
         let limit = producer.received + window.min(self.storage.state.free_window(producer));
         // A neighbour counts as full until it hears of the room, so it hears of little.
-        let most = (window / 2).min(CREDIT_STEP);
+        let most = if producer.inflow.is_some() { (window / 2).min(FLOW_STEP) } else { window / 2 };
         let least = producer.demand.map_or(most, |(_, all)| u64::from(all / 16).clamp(1, most));
         if limit.saturating_sub(producer.granted) < least {
             return;
