@@ -35,7 +35,9 @@ fuzz_target!(|bytes: &[u8]| {
         for frame in whole {
             let mut written = BytesMut::new();
             frame.encode(version, &mut written);
-            let again = Decoder::default().decode(&mut written, version, LIMIT).expect("what was written can be read");
+            let again = Decoder::default()
+                .decode(&mut written, version, LIMIT)
+                .expect("what was written can be read");
             let again = again.expect("what was written is a whole frame");
             assert_eq!(headers(&again), headers(&frame));
             assert_eq!((again.command, again.body), (frame.command, frame.body));
