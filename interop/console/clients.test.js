@@ -75,6 +75,23 @@ test('stompjs sends text and bytes in transactions, and acknowledges them', opti
   proves('STOMP-10');
 });
 
+test('each frame of a burst is a message of its own, and text stays text beside bytes', options, async () => {
+  const got = await page.evaluate(async () => {
+    const client = await connect({});
+    const destination = '/queue/JOBS';
+    for (const binaryBody of [Uint8Array.of(97), Uint8Array.of(255)]) client.publish({ destination, binaryBody });
+    await confirmed(client, (headers) => client.publish({ destination, headers, body: 'c' }));
+    const kinds = [];
+    await new Promise((done) => {
+      client.webSocket.addEventListener('message', ({ data }) => kinds.push(typeof data));
+      client.subscribe(destination, ({ body }) => body === 'c' && setTimeout(done));
+    });
+    await client.deactivate();
+    return kinds.slice(0, 3);
+  });
+  assert.deepEqual(got, ['string', 'object', 'string']);
+});
+
 test('a message goes from MQTT.js to a durable subscription of stompjs, on to rhea, and back', options, async () => {
   const got = await page.evaluate(async () => {
     const durable = { id: 'page', durable: 'true', 'auto-delete': 'false' };

@@ -65,6 +65,8 @@ pub struct Adapter {
     /// The broker chose the client id.
     pub(crate) is_nameless: bool,
     decoder: Decoder,
+    /// No chunk of the output holds more than one frame.
+    frames_apart: bool,
     unfinished: Share,
     /// Frames that are not carried out yet.
     waiting: VecDeque<Frame>,
@@ -101,6 +103,7 @@ impl Adapter {
             user: String::new(),
             is_nameless: false,
             decoder: Decoder::default(),
+            frames_apart: false,
             out: Vec::new(),
             tail: BytesMut::new(),
             sending: Sending::default(),
@@ -225,6 +228,11 @@ impl Adapter {
         self.proceed(commands);
     }
 
+    /// From now on each frame is one chunk of the output, or three: head, body and end. A WebSocket makes one message of each frame.
+    pub const fn keep_frames_apart(&mut self) {
+        self.frames_apart = true;
+    }
+
     /// Adds a frame to the output; its length.
     pub(crate) fn write(&mut self, frame: &Frame) -> usize {
         let before = self.tail.len();
@@ -235,7 +243,11 @@ impl Adapter {
             return length;
         }
         frame.encode(self.version, &mut self.tail);
-        self.tail.len() - before
+        let length = self.tail.len() - before;
+        if self.frames_apart {
+            self.out.push(self.tail.split().freeze());
+        }
+        length
     }
 
     /// Adds a frame that brings no message.

@@ -13,14 +13,14 @@ pub enum DeletedRequest {
     /// Brings one back.
     Undelete {
         /// Its number in the list.
-        number: u32,
+        number: u64,
         /// Another name for it.
         name: Option<String>,
     },
     /// Removes one for good.
     Forget {
         /// Its number in the list.
-        number: u32,
+        number: u64,
     },
 }
 
@@ -28,7 +28,7 @@ pub enum DeletedRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DeletedView {
     /// Tells it from others of the same name.
-    pub number: u32,
+    pub number: u64,
     /// Queue or channel.
     pub kind: StoreKind,
     /// The name that it had.

@@ -245,7 +245,7 @@ pub struct StoreView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct JobView {
     /// Its number.
-    pub id: u32,
+    pub id: u64,
     /// `purge` or `delete`.
     pub kind: &'static str,
     /// The store, or `CHANNEL::NAME` of a named object.

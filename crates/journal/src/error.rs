@@ -54,6 +54,11 @@ pub enum Error {
         /// The system's error.
         source: io::Error,
     },
+    /// A thread of the journal has met a fault of the program.
+    #[error(
+        "a thread of the journal has panicked; nothing more is promised until the process is started again"
+    )]
+    Panicked,
     /// An earlier write or sync failed. What reached the disk since is unknown, so nothing more is promised.
     #[error(
         "an earlier write or sync of the journal failed; nothing more is promised until the process is started again"

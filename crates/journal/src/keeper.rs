@@ -76,7 +76,7 @@ impl Keeper {
         if let Some(newest) = table.to_note(durable) {
             return Job::Note(newest);
         }
-        if table.pins.is_empty()
+        if table.may_recycle()
             && let Some(segment) = table.freed.pop_front()
         {
             return Job::Recycle(segment);

@@ -93,6 +93,11 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    /// Whether a freed segment waits, and no backup needs it.
+    pub(crate) fn may_recycle(&self) -> bool {
+        self.pins.is_empty() && !self.freed.is_empty()
+    }
+
     /// Takes the smallest ready file that is large enough, or notes that one is wanted.
     pub(crate) fn take_ready(&mut self, size: u64) -> Option<SegmentFile> {
         let fitting = self.ready.iter().enumerate().filter(|(_, file)| file.size >= size);

@@ -62,8 +62,6 @@ impl std::fmt::Debug for Shared {
 #[derive(Debug, Default)]
 struct Queue {
     batches: VecDeque<Batch>,
-    /// Bytes of what was submitted and is not yet durable.
-    in_flight: usize,
     stopping: bool,
     failure: Option<Arc<Error>>,
 }
@@ -71,6 +69,13 @@ struct Queue {
 impl Shared {
     fn queue(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Does the work of a thread. If that panics the owner is told, who would else wait for ever.
+    fn fail_on_panic(&self, work: impl FnOnce()) {
+        if std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)).is_err() {
+            self.fail(Error::Panicked);
+        }
     }
 
     fn fail(&self, error: Error) {
@@ -110,10 +115,10 @@ impl Writer {
         let mut started = Self { shared, threads: Vec::with_capacity(2) };
         let shared = Arc::clone(&started.shared);
         let threads = std::thread::Builder::new().name("journal-writer".to_owned());
-        started.threads.push(threads.spawn(move || write_all(&shared, writer))?);
+        started.threads.push(threads.spawn(move || shared.fail_on_panic(|| write_all(&shared, writer)))?);
         let shared = Arc::clone(&started.shared);
         let threads = std::thread::Builder::new().name("journal-keeper".to_owned());
-        started.threads.push(threads.spawn(move || keep(&shared, keeper))?);
+        started.threads.push(threads.spawn(move || shared.fail_on_panic(|| keep(&shared, keeper)))?);
         Ok(started)
     }
 
@@ -124,17 +129,10 @@ impl Writer {
     pub fn submit(&self, batch: Batch) -> Result<(), Error> {
         let mut queue = self.shared.queue();
         self.shared.segments.check_failed()?;
-        queue.in_flight = queue.in_flight.saturating_add(batch.bytes());
         queue.batches.push_back(batch);
         drop(queue);
         self.shared.submitted.notify_one();
         Ok(())
-    }
-
-    /// Bytes of what was submitted and is not yet durable: the owner's measure for back-pressure.
-    #[must_use]
-    pub fn in_flight(&self) -> usize {
-        self.shared.queue().in_flight
     }
 
     /// The last frame that is safe on disk.
@@ -289,11 +287,7 @@ fn write_and_sync(shared: &Shared, writer: &mut BatchWriter, batches: &[Batch]) 
     writer.write(batches)?;
     let durable = writer.sync()?;
     (shared.on_event)(Event::Durable(durable));
-    let mut queue = shared.queue();
-    let bytes: usize = batches.iter().map(Batch::bytes).sum();
-    queue.in_flight = queue.in_flight.saturating_sub(bytes);
-    drop(queue);
-    shared.settled.notify_all();
+    notify_settled(shared);
     Ok(())
 }
 
@@ -344,7 +338,7 @@ fn pause(shared: &Shared, full: bool) -> bool {
     let durable = segments.durable();
     let is_due = table.due_checkpoint(durable).is_some()
         || table.to_note(durable).is_some()
-        || !table.freed.is_empty()
+        || table.may_recycle()
         || may_create;
     if !is_due && !table.stopping && !segments.has_failed() {
         table = segments.wait(table, full.then_some(RETRY));

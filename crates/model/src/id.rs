@@ -68,15 +68,15 @@ pub struct StoreKey(pub u32);
 
 /// A named object's number within one broker's log; never given twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ObjectKey(pub u32);
+pub struct ObjectKey(pub u64);
 
 /// A join's number within one broker's log; never given twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct JoinKey(pub u32);
+pub struct JoinKey(pub u64);
 
 /// A job's number within one broker's log; never given twice while the broker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct JobKey(pub u32);
+pub struct JobKey(pub u64);
 
 /// The broker-wide number of a stored message body; stores hold this, never a place.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -105,4 +105,4 @@ pub struct FlowKey(pub u32);
 
 /// The number of a flow from a neighbour within one broker's log; never given twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct InflowKey(pub u32);
+pub struct InflowKey(pub u64);

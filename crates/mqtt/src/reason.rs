@@ -2,8 +2,6 @@
 
 /// Done. For SUBACK: QoS 0 is granted. For DISCONNECT: the client leaves in order.
 pub const SUCCESS: u8 = 0x00;
-/// The client leaves, and its will is to be published.
-pub const DISCONNECT_WITH_WILL: u8 = 0x04;
 /// There was no such subscription.
 pub const NO_SUBSCRIPTION_EXISTED: u8 = 0x11;
 /// No other code says it.
@@ -48,8 +46,6 @@ pub const PACKET_TOO_LARGE: u8 = 0x95;
 pub const QUOTA_EXCEEDED: u8 = 0x97;
 /// An operator closed the connection.
 pub const ADMINISTRATIVE_ACTION: u8 = 0x98;
-/// The payload is not what its format says.
-pub const BAD_PAYLOAD_FORMAT: u8 = 0x99;
 
 /// Whether a code says that something failed.
 #[must_use]

@@ -713,6 +713,15 @@ pub enum Record {
         /// Each store that has any, ascending, with their number.
         stores: Vec<(StoreKey, u64)>,
     },
+    /// A link has led to a broker other than before. While the link is there, no broker of another name may have that id.
+    Met {
+        /// The link.
+        link: String,
+        /// The broker's name.
+        name: String,
+        /// Its id.
+        id: BrokerId,
+    },
 }
 
 impl Record {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The number of a session within one broker's log; never given twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct SessionKey(pub u32);
+pub struct SessionKey(pub u64);
 
 /// One change of a session.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -27,7 +27,7 @@ pub(crate) fn append(record: &Record, out: &mut Vec<u8>) -> bool {
         }
         Record::Taken { inflow, number } => {
             out.push(TAKEN);
-            put_number(inflow.0.into(), out);
+            put_number(inflow.0, out);
             put_number(*number, out);
         }
         _ => return false,

@@ -10,6 +10,9 @@ const FIXED_2: usize = 36;
 const UTF_8: u32 = 1208;
 const UTF_16: [u32; 3] = [1200, 13488, 17584];
 
+/// Bytes that the text of a command may have.
+const MAX_COMMAND: usize = 64 * 1024;
+
 /// Reads the command at the beginning of a message; `None` if the message is none.
 ///
 /// # Errors
@@ -20,6 +23,7 @@ pub fn read(message: &[u8]) -> Result<Option<Command>, Fault> {
         Some(header) => header,
     };
     if header.version == Version::One {
+        check_length(header.end, 0)?;
         return read_version_1(message, &header);
     }
     let mut command = None;
@@ -33,6 +37,13 @@ pub fn read(message: &[u8]) -> Result<Option<Command>, Fault> {
             _ => return Ok(command.map(|command| Command { data: header.end, ..command })),
         }
     }
+}
+
+fn check_length(length: usize, at: usize) -> Result<(), Fault> {
+    if length <= MAX_COMMAND {
+        return Ok(());
+    }
+    Err(Fault::text(at, format!("the command has {length} bytes, and may have {MAX_COMMAND}")))
 }
 
 /// The fixed part of a header.
@@ -131,6 +142,7 @@ fn read_folder(text: &str, at: usize) -> Result<Option<Command>, Fault> {
     if !text.starts_with("<psc>") && !text.starts_with("<psc ") {
         return Ok(None);
     }
+    check_length(text.len(), at)?;
     let document = roxmltree::Document::parse(text)
         .map_err(|error| Fault::text(at, format!("the folder psc is no XML ({error})")))?;
     let elements = document.root_element().children().filter(roxmltree::Node::is_element);

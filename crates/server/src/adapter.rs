@@ -154,7 +154,7 @@ impl Adapter {
     }
 
     /// Why a call to a neighbour broker came to nothing.
-    pub(crate) fn unanswered(self) -> Option<String> {
+    pub(crate) fn unanswered(&self) -> Option<String> {
         if let Self::Amqp(adapter) = self { adapter.unanswered() } else { None }
     }
 }

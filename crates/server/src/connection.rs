@@ -203,6 +203,16 @@ enum Read {
     End,
 }
 
+impl<S> Drop for Connection<S> {
+    /// After a fault of the program in this connection, its messages go to other consumers.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            // An engine loop that is gone holds nothing.
+            let _ = self.shared.engine.send(Input::Unregister { conn: self.conn });
+        }
+    }
+}
+
 impl<S: Stream> Connection<S> {
     /// A connection that the engine loop knows from now on. It must be served.
     pub(crate) fn new(

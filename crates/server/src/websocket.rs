@@ -1,6 +1,7 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
+use crate::adapter::Adapter;
 use crate::connection::{self, Shared};
 use crate::listener::{Connections, keep_backlog_out};
 use crate::pieces::{PIECE, Pieces};
@@ -82,6 +83,9 @@ pub(crate) async fn accept(
                     }
                 };
                 return connections.leave(conn);
+            }
+            if let Adapter::Stomp(adapter) = &mut adapter {
+                adapter.keep_frames_apart();
             }
             let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
             let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;

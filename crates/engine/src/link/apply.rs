@@ -32,6 +32,12 @@ impl Storage {
                 self.state.links.ways.insert(broker.into(), queue.into());
                 self.state.definitions_changed += 1;
             }
+            Record::Met { link, name, id } => {
+                let links = &mut self.state.links;
+                if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
+                    link.met = Some((name, id));
+                }
+            }
             Record::TopicWanted { filter, broker, via, wanted } => {
                 self.state.apply_wanted(&filter, &(broker, via), wanted, durable);
             }

@@ -94,6 +94,8 @@ pub(crate) struct Link {
     pub(crate) is_draining: bool,
     /// The neighbour at the other end now, or the last one.
     pub(crate) neighbour: Option<Neighbour>,
+    /// The name and id of the last one, as they are on disk.
+    pub(crate) met: Option<(String, BrokerId)>,
     /// When the next call is due, in monotonic milliseconds.
     pub(crate) next_call: u64,
     /// Messages that the neighbour has confirmed on it.
@@ -127,6 +129,7 @@ impl Link {
             conn: None,
             is_draining: false,
             neighbour: None,
+            met: None,
             next_call: 0,
             forwarded: 0,
             called_with: None,
@@ -312,6 +315,7 @@ impl Engine {
         self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
         let hello = self.state().hello(&neighbour.hello.link, direction);
         let clock = self.state().clock_difference(&neighbour);
+        self.storage().remember_neighbour(key, &neighbour.hello);
         let Some(link) = self.broker.storage.state.links.table.get_mut(&key) else { return };
         let settings = Arc::clone(&link.settings);
         // They may have changed while the call was under way.

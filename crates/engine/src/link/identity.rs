@@ -70,6 +70,7 @@ impl Storage {
     /// The link that a neighbour belongs to; one that called and is not known gets a link of its own.
     pub(super) fn place_neighbour(&mut self, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
         self.state.check_neighbour(&neighbour.hello)?;
+        self.state.check_id(neighbour)?;
         if let Some(call) = &neighbour.call {
             return self.state.called_link(call, neighbour);
         }
@@ -85,6 +86,17 @@ impl Storage {
             self.record(Record::Defined { name, definition, made_by: MadeBy::FirstUse }, true);
         }
         Ok(key)
+    }
+
+    /// Keeps on disk which broker a link leads to.
+    pub(super) fn remember_neighbour(&mut self, key: LinkKey, hello: &Hello) {
+        let link = &self.state.links.table[&key];
+        if link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id)) {
+            self.record(
+                Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id },
+                true,
+            );
+        }
     }
 
     fn make_link_for(&mut self, hello: &Hello) -> Result<LinkKey, Refusal> {
@@ -204,6 +216,24 @@ impl State {
             }
             None => Ok(()),
         }
+    }
+
+    /// Flows are known by the id of their broker, and a login proves only its name. So where there are logins, an id belongs to one name.
+    fn check_id(&self, neighbour: &Neighbour) -> Result<(), Refusal> {
+        let Hello { name, id, .. } = &neighbour.hello;
+        let is_called = |link: &Link| neighbour.call.as_ref().is_some_and(|call| *call.link == *link.name);
+        let owner = self.links.table.values().filter(|link| !is_called(link)).find_map(|link| {
+            let (owner, _) = link.met.as_ref().filter(|(known, its_id)| its_id == id && known != name)?;
+            Some((owner, &link.name))
+        });
+        let has_logins = neighbour.speaks_for.is_some() || self.knows_users();
+        let Some((owner, link)) = owner.filter(|_| has_logins) else { return Ok(()) };
+        let text = format!(
+            "broker '{name}' has the id of broker '{owner}'. If that one was renamed, delete link '{link}' at '{}'; if its data \
+             folder was copied, start the copy with an empty one",
+            self.settings.name
+        );
+        Err(mismatch(name, text))
     }
 
     /// Operators learn of callers that were refused: from the log, and at the link whose neighbour's name was said.

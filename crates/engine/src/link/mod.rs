@@ -72,7 +72,7 @@ pub(crate) struct Links {
     /// The receiving ends of flows.
     pub(crate) inflows: BTreeMap<InflowKey, Inflow>,
     pub(crate) inflow_names: BTreeMap<(BrokerId, String), InflowKey>,
-    next_inflow: u32,
+    next_inflow: u64,
     /// Questions to neighbours.
     pub(crate) questions: ask::Questions,
     /// Requests of operators to other brokers, and from there.

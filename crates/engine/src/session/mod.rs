@@ -42,7 +42,7 @@ const NEVER: u32 = u32::MAX;
 pub(crate) struct Sessions {
     all: BTreeMap<SessionKey, Box<Session>>,
     by_client: BTreeMap<String, SessionKey>,
-    next: u32,
+    next: u64,
     /// Subscriptions that leave out what their own client published.
     pub(crate) no_local: usize,
     /// Bytes of all their filters and wills.

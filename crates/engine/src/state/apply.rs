@@ -127,9 +127,7 @@ impl Storage {
             Record::EventPage { store, page } => self.state.apply_event_page(store, &page),
             Record::BrokerCreated { id } => self.state.broker_id = id,
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
-            member @ (Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. }) => {
-                self.apply_member(member);
-            }
+            Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
             Record::Session { session, change } => self.apply_session(session, change, durable),
             schedule @ (Record::Scheduled { .. }
             | Record::Unscheduled { .. }
@@ -168,6 +166,7 @@ impl Storage {
             | Record::Defined { .. }
             | Record::Undefined { .. }
             | Record::WayLearned { .. }
+            | Record::Met { .. }
             | Record::TopicWanted { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }

@@ -56,7 +56,7 @@ pub(crate) struct State {
     pub(crate) objects: Table<ObjectKey, Box<Object>>,
     pub(crate) object_settings: Alike<NamedObjectSettings>,
     pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
-    pub(crate) next_object: u32,
+    pub(crate) next_object: u64,
     /// The queues of shared objects.
     pub(crate) backlogs: BTreeMap<ObjectKey, StoreKey>,
     /// Links to neighbours, and what goes over them.
@@ -75,9 +75,9 @@ pub(crate) struct State {
     pub(crate) definitions_changed: u64,
     pub(crate) joins: Table<JoinKey, Join>,
     pub(crate) join_names: BTreeMap<String, JoinKey>,
-    pub(crate) next_join: u32,
+    pub(crate) next_join: u64,
     pub(crate) jobs: BTreeMap<JobKey, Job>,
-    pub(crate) next_job: u32,
+    pub(crate) next_job: u64,
     /// The last words of the configuration file about each thing that it defines, by kind and name.
     pub(crate) said: BTreeMap<(String, String), String>,
     /// Messages that wait for their delivery time, in all stores.

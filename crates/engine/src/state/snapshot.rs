@@ -146,6 +146,11 @@ impl State {
 
     /// The flows to neighbours and from them. What was given may be with a neighbour, and is nobody else's.
     fn visit_flows(&self, visit: &mut dyn FnMut(Record)) {
+        for (link, key) in &self.links.names {
+            if let Some((name, id)) = self.links.table[key].met.clone() {
+                visit(Record::Met { link: link.to_string(), name, id });
+            }
+        }
         for flow in self.links.outflows.values() {
             let (key, queue, to, target) = (flow.key, flow.queue, flow.to.to_string(), flow.target.clone());
             visit(Record::FlowMade { flow: key, queue, to, target, sent: flow.sent, told: flow.told });

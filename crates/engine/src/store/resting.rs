@@ -225,9 +225,11 @@ mod tests {
     fn a_store_that_rests_takes_less_than_its_settings_and_shares_those() {
         assert!(size_of::<Resting>() <= 128.min(size_of::<StoreDefinition>()));
         let mut definitions = Alike::default();
-        let [one, two] = [1, 2].map(|key| {
-            let definition =
-                StoreDefinition::Backlog { object: ObjectKey(key), settings: QueueSettings::default() };
+        let [one, two] = [1_u32, 2].map(|key| {
+            let definition = StoreDefinition::Backlog {
+                object: ObjectKey(key.into()),
+                settings: QueueSettings::default(),
+            };
             let store =
                 Store::new(StoreKey(key), StoreUid::default(), "q".into(), definition, MadeBy::FirstUse);
             Resting::of(&store, &mut definitions).unwrap()

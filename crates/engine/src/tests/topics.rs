@@ -1,7 +1,7 @@
 //! Topics, streams and queued programs (topics-and-streams, tables A, D and F).
 
 use super::broker::Broker;
-use super::script::{check, check_with, continue_with};
+use super::script::{attempt, check, check_with, continue_with};
 use crate::ProducerTarget;
 use postroad_model::address::{Address, Kind};
 use postroad_model::refusal::Code;
@@ -240,6 +240,20 @@ fn a_failed_command_is_answered_or_becomes_a_dead_letter() {
     proves("QC-11");
     proves("QC-12");
     proves("QC-7");
+}
+
+#[test]
+fn queued_commands_search_no_more_retained_publications_than_a_connection() {
+    let mut broker = check("queue R\nqueue Q\nstream Sport\nconsume A R");
+    (0..400)
+        .for_each(|n| attempt(&mut broker, &format!("command Sport Publish Topic=r/{n} PubOpt=RetainPub")));
+    // A level behind a # is tried at each level of each topic.
+    let search = format!(" Topic=#{}", "/x".repeat(8)).repeat(200);
+    let delete = format!("command Sport DeletePub{search} reply=R");
+    continue_with(
+        &mut broker,
+        &format!("{delete}\n{delete}\nwait 10000\n{delete}\ngot A = ok warning:2479 ok"),
+    );
 }
 
 #[test]

@@ -17,6 +17,9 @@ pub(super) struct Options {
     pub(super) all: bool,
 }
 
+/// Topics of one command, which is one step.
+const MAX_TOPICS: usize = 256;
+
 /// Without effect here: there is no identity to hide, nothing is published twice, and messages stay what they are.
 const WITHOUT_EFFECT: [&str; 9] =
     ["Anon", "DupsOK", "NoReg", "Pers", "PersAsPub", "PersAsQueue", "NonPers", "None", "InformIfRet"];
@@ -47,6 +50,10 @@ impl Options {
         if let Some(field) = command.repeated().cloned() {
             let text = format!("the field {} is repeated: write it once", field.0);
             return Err(Failure { reason: 2338, field, text });
+        }
+        if let Some(topic) = command.all("Topic").nth(MAX_TOPICS) {
+            let text = format!("a command may name {MAX_TOPICS} topics: send several commands");
+            return Err(Failure { reason: 3072, field: ("Topic".into(), topic.into()), text });
         }
         let mut options = Self::default();
         for (name, value) in &command.fields {
@@ -83,6 +90,12 @@ mod tests {
     fn options(fields: &[(&str, &str)]) -> Result<Options, Failure> {
         let fields = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         Options::of(&Command { version: Version::Two, name: "RegSub".into(), fields, data: 0 })
+    }
+
+    #[test]
+    fn a_command_names_a_limited_number_of_topics() {
+        assert!(options(&[("Topic", "t"); MAX_TOPICS]).is_ok());
+        assert_eq!(options(&[("Topic", "t"); MAX_TOPICS + 1]).unwrap_err().reason, 3072);
     }
 
     #[test]

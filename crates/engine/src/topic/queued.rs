@@ -112,6 +112,7 @@ impl Broker {
             let filter = self.storage.state.filter_named(asked.command.version, stream, name)?;
             let topics = Subject::Topic(before_wildcards(&filter).to_owned());
             self.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
+            self.charge_command(&filter)?;
             self.forget_retained_of(user_of(asked), &filter);
             Ok(())
         })
@@ -139,6 +140,9 @@ impl Broker {
     ) -> Result<(), Refusal> {
         self.storage.state.topics_to_subscribe(&settings.filter)?;
         self.storage.queue_to_fill(&settings.to)?;
+        if !options.new_only {
+            self.charge_command(&settings.filter)?;
+        }
         let log = self.storage.topic_log();
         if let Some(before) = self.storage.state.find_object(log, &Owner::Native, &name) {
             // Registered again it is replaced, so that nothing comes twice.
@@ -158,6 +162,7 @@ impl Broker {
 
     fn request_update(&mut self, registered: Registered, _: Options) -> Result<(), Refusal> {
         let object = self.storage.state.registered_object(&registered.name)?;
+        self.charge_command(&registered.settings.filter)?;
         if self.deliver_retained(object) == 0 {
             let filter = registered.settings.filter;
             let text = format!("no publication is retained for '{filter}'");

@@ -30,35 +30,17 @@ impl Broker {
     /// # Errors
     /// `LIMIT_REACHED`, if the connection has searched too much before.
     pub(crate) fn charge_retained(&mut self, conn: ConnId, filter: &str) -> Result<(), Refusal> {
-        let state = &self.storage.state;
-        let Some((spent, since)) = self.clients.conns.get_mut(&conn).map(|conn| &mut conn.searched) else {
-            return Ok(());
-        };
-        if state.index_memory.is_full() && state.topics.candidates(filter).nth(1).is_some() {
-            return Err(state.index_memory.refusal(filter));
-        }
-        if state.now.mono >= since.saturating_add(LOOKS_MS) {
-            (*spent, *since) = (0, state.now.mono);
-        }
-        if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
-            let text =
-                "this connection has searched too many retained publications: subscribe again in 10 seconds";
-            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-        }
-        let (candidates, effort) = (state.topics.candidates(filter).count(), postroad_topics::effort(filter));
-        // Each level behind a `#` is tried at each level of a topic.
-        let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
-        let all_levels = || state.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
-        if effort > 1 && all_levels() * effort > LOOKS {
-            let text = format!(
-                "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
-                 of its first levels",
-                effort - 1
-            );
-            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-        }
-        *spent += candidates * effort + COPY * state.topics.matching(filter).count();
-        Ok(())
+        let Some(conn) = self.clients.conns.get_mut(&conn) else { return Ok(()) };
+        self.storage.state.charge_search(&mut conn.searched, "this connection has", filter)
+    }
+
+    /// The same for a queued command. All of them count as one connection.
+    pub(super) fn charge_command(&mut self, filter: &str) -> Result<(), Refusal> {
+        self.storage.state.charge_search(
+            &mut self.clients.searched_by_commands,
+            "queued commands have",
+            filter,
+        )
     }
 
     /// Keeps a publication in place of the one that its topic has now.
@@ -118,6 +100,39 @@ impl Storage {
 }
 
 impl State {
+    /// Adds a search to those that somebody has made since some time, unless that is too much.
+    fn charge_search(
+        &self,
+        (spent, since): &mut (usize, u64),
+        who: &str,
+        filter: &str,
+    ) -> Result<(), Refusal> {
+        if self.index_memory.is_full() && self.topics.candidates(filter).nth(1).is_some() {
+            return Err(self.index_memory.refusal(filter));
+        }
+        if self.now.mono >= since.saturating_add(LOOKS_MS) {
+            (*spent, *since) = (0, self.now.mono);
+        }
+        if *spent >= LOOKS && self.topics.candidates(filter).nth(1).is_some() {
+            let text = format!("{who} searched too many retained publications: try again in 10 seconds");
+            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+        }
+        let (candidates, effort) = (self.topics.candidates(filter).count(), postroad_topics::effort(filter));
+        // Each level behind a `#` is tried at each level of a topic.
+        let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
+        let all_levels = || self.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
+        if effort > 1 && all_levels() * effort > LOOKS {
+            let text = format!(
+                "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
+                 of its first levels",
+                effort - 1
+            );
+            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+        }
+        *spent += candidates * effort + COPY * self.topics.matching(filter).count();
+        Ok(())
+    }
+
     /// The retained publications that a filter matches and whose time is not over, the oldest first.
     pub(crate) fn retained(&self, filter: &str) -> impl Iterator<Item = EventId> {
         let log = self.topics.retained.and_then(|key| self.store(key));

@@ -298,6 +298,10 @@ fn a_user_connects_only_as_the_broker_that_the_user_stands_for() {
     own.put(0, &begin());
     let shown = shown(&broker);
     assert!(shown.contains("running") && shown.contains(thief), "{shown}");
+    // All callers of this test have one id. It stays B's while B is away.
+    let broker = Broker::in_folder(broker.kill());
+    let (_, peer) = self::log_in(&broker, "C", "C");
+    refused(&broker, peer, &hello("C", |_| ()), "broker 'C' has the id of broker 'B'");
     proves("LNK-21");
 }
 

@@ -97,6 +97,7 @@ names! {
     ObjectOwes,
     Level,
     Counted,
+    Met,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -194,6 +195,11 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::ObjectOwes { object, event: 5 });
     records.push(Record::Level { level: 1 });
     records.push(Record::Counted { stores: vec![(STORE, 5)] });
+    records.push(Record::Met {
+        link: "l".into(),
+        name: "B".into(),
+        id: postroad_model::id::BrokerId([7; 16]),
+    });
     records
 }
 
@@ -437,11 +443,14 @@ fn changed(record: Record, key: u32, one: u64, two: u64, ranges: &[IdRange], tex
         Record::Unscheduled { why, .. } => Record::Unscheduled { store, numbers: ranges.to_vec(), why },
         Record::Removed { why, kept, .. } => Record::Removed { store, ids: ranges.to_vec(), why, kept },
         Record::ObjectMoved { .. } => {
-            Record::ObjectMoved { object: ObjectKey(key), low: one, done: ranges.to_vec() }
+            Record::ObjectMoved { object: ObjectKey(key.into()), low: one, done: ranges.to_vec() }
         }
-        Record::Attempted { .. } => {
-            Record::Attempted { place: Place::Object(ObjectKey(key)), event: one, failed: key, counted: key }
-        }
+        Record::Attempted { .. } => Record::Attempted {
+            place: Place::Object(ObjectKey(key.into())),
+            event: one,
+            failed: key,
+            counted: key,
+        },
         Record::Annotated { place, .. } => {
             Record::Annotated { place, event: one, annotations: Bytes::from(text.as_bytes().to_vec()) }
         }
@@ -450,7 +459,7 @@ fn changed(record: Record, key: u32, one: u64, two: u64, ranges: &[IdRange], tex
             settings.filter = Some(text.to_owned());
             settings.start = Start::At(two.max(1));
             let (name, source) = (text.to_owned(), store);
-            Record::JoinCreated { join: JoinKey(key), name, source, settings, cursor: one, made_by }
+            Record::JoinCreated { join: JoinKey(key.into()), name, source, settings, cursor: one, made_by }
         }
         Record::OriginTaken { .. } => {
             Record::OriginTaken { store, origin: Origin { store: UID, event: one }, at: two }

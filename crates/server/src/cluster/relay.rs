@@ -187,7 +187,13 @@ pub(super) async fn turning_away<T>(
             let tls = bound.tls.then(|| certificates.clone());
             tasks.spawn_local(Places::new(Limits::default()).serve(listener, tls, router, stopped.clone()));
         } else {
-            tasks.spawn_local(async move { while listener.accept().await.is_ok() {} });
+            tasks.spawn_local(async move {
+                loop {
+                    if listener.accept().await.is_err() {
+                        tokio::time::sleep(PAUSE).await;
+                    }
+                }
+            });
         }
     }
     tasks.run_until(work).await

@@ -25,7 +25,7 @@ pub(super) async fn list(
 
 pub(super) async fn undelete(
     State(app): State<App>,
-    Names(number): Names<u32>,
+    Names(number): Names<u64>,
     Params(UndeleteParams { name }): Params<UndeleteParams>,
 ) -> ApiResult<Json<Value>> {
     ask(&app, DeletedRequest::Undelete { number, name }).await
@@ -33,7 +33,7 @@ pub(super) async fn undelete(
 
 pub(super) async fn forget(
     State(app): State<App>,
-    Names(number): Names<u32>,
+    Names(number): Names<u64>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     ask(&app, DeletedRequest::Forget { number }).await
