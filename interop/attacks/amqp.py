@@ -90,20 +90,20 @@ class Peer:
 
     def __init__(self, sock, name, max_frame=65_536):
         self.socket, self.input = sock, sock.makefile("rb")
-        self.links = self.transfers = self.sent = self.answered = self.refused = self.limit = self.received = 0
+        self.links = self.transfers = self.sent = self.answered = self.refused = self.limit = self.received = self.attached = 0
         self.sender = None
         sock.sendall(HEADER + frame(OPEN, string(name), NULL, uint(max_frame)))
         if self.input.read(8) != HEADER:
             raise Ended("no AMQP header")
 
-    def next(self):
+    def next(self, may_detach=False):
         """The code and the bytes of the next frame. Outcomes and credit are noted."""
         head = self.input.read(8)
         if len(head) < 8:
             raise Ended("the socket is closed")
         body = self.input.read(struct.unpack(">I", head[:4])[0] - 8)
         code = body[2] if body else None
-        if code in (DETACH, END, CLOSE):
+        if code in (END, CLOSE) or code == DETACH and not may_detach:
             raise Ended(body.decode(errors="replace"))
         if code == DISPOSITION:
             first, last = [*_numbers(body, 1), None][:2]
@@ -114,6 +114,8 @@ class Peer:
             self.limit = (fields[5] or 0) + fields[6]
         elif code == TRANSFER:
             self.received += 1
+        elif code == ATTACH:
+            self.attached += 1
         return code, body
 
     def until(self, wanted):
@@ -173,6 +175,19 @@ class Peer:
 
     def accept(self, first, last):
         self.socket.sendall(frame(DISPOSITION, TRUE, uint(first), uint(last), TRUE, ACCEPTED))
+
+    def name_all(self):
+        """Say of all deliveries that a part of them has come, which settles none."""
+        received = described(0x23, list_of(uint(0), b"\x44"))
+        self.socket.sendall(frame(DISPOSITION, TRUE, uint(0), uint(2**31 - 1), FALSE, received))
+
+    def attach_loosely(self, target):
+        """Attach a sender with a long name and this encoded target, and never detach it."""
+        channel, handle = divmod(self.links, LINKS_PER_SESSION)
+        begin = frame(BEGIN, NULL, uint(0), uint(WINDOW), uint(WINDOW), channel=channel) if handle == 0 else b""
+        fields = (string(f"{self.links:01000}"), uint(handle), FALSE, NULL, NULL, _source(), target, NULL, NULL, uint(0))
+        self.links += 1
+        self.socket.sendall(begin + frame(ATTACH, *fields, channel=channel))
 
     def close(self):
         self.input.close()

@@ -265,6 +265,43 @@ def outcomes_for_all_ids(scene):
         peer.accept(0, 2**31 - 1)
 
 
+def states_for_all_unsettled(scene):
+    peer = scene.amqp()
+    for _ in range(40):
+        peer.receiver("topic://t")
+    scene.fill("topic://t", [message()] * 5_000)
+    while peer.received < 200_000:
+        peer.next()
+    for _ in range(4_000):
+        peer.name_all()
+
+
+def coordinators_and_refused_links(scene):
+    for target in amqp.described(0x30, amqp.list_of()), amqp.described(0x29, amqp.list_of(amqp.string("queue://?"))):
+        peer = scene.amqp()
+        with contextlib.suppress(ConnectionError, amqp.Ended):
+            for number in range(250_000):
+                peer.attach_loosely(target)
+                while number % 100 == 99 and peer.attached <= number:
+                    peer.next(may_detach=True)
+
+
+def a_large_commit_for_many_subscribers(scene):
+    for _ in range(4):
+        peer = scene.amqp(reads=False)
+        for _ in range(500):
+            peer.receiver("topic://t/#", credit=0)
+    for count, answer in (1_900, b"RECEIPT"), (2_100, b"LIMIT_REACHED"):
+        sock = scene.socket(scene.broker.stomp_port)
+        sends = b"SEND\ndestination:/topic/t/x\ntransaction:1\n\nx\0" * count
+        sock.sendall(b"CONNECT\naccept-version:1.2\n\n\0BEGIN\ntransaction:1\n\n\0" + sends + b"COMMIT\ntransaction:1\nreceipt:1\n\n\0")
+        answers = b""
+        while answer not in answers:
+            more = sock.recv(1_000)
+            assert more, answers
+            answers += more
+
+
 def sockets_without_a_login(scene):
     for port, _ in itertools.product((scene.broker.amqp_port, scene.broker.mqtt_port, scene.broker.http_port), range(1_000)):
         scene.socket(port)

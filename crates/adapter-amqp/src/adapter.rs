@@ -4,6 +4,7 @@ use crate::config::{AdapterConfig, SOLE_CONNECTION};
 use crate::coordinator::transaction_of;
 use crate::deliver::LatestSection;
 use crate::links::Links;
+use crate::loose::Loose;
 use crate::peer::{LINK, Peer, refused};
 use crate::producer::AcceptedRun;
 use crate::reception::Piece;
@@ -53,6 +54,7 @@ pub struct Adapter {
     pub(crate) accepted: Option<AcceptedRun>,
     /// Room for messages of which pieces are to come.
     pub(crate) staging: Arc<Staging>,
+    pub(crate) loose: Loose,
     /// True if it has sent large messages: the engine's answers are looked at for them.
     pub(crate) sends_large: bool,
     /// Where the heads of deliveries are written.
@@ -98,6 +100,7 @@ impl Adapter {
             lingering: BTreeMap::new(),
             accepted: None,
             staging: config.connection_staging(),
+            loose: Loose::new(&config.loose_links),
             speaks_for: (!config.anyone_may_link).then(Arc::default),
             config,
             sends_large: false,
@@ -304,10 +307,13 @@ impl Adapter {
             }
             Event::Credit { link, limit, drain, .. } => self.credit(link, limit, drain, commands),
             Event::Sendable { link } => self.sendable(link, commands),
-            Event::RemoteAttach { link, session, attach } => match attach.role {
-                Role::Sender => self.attach_producer(link, session, &attach, commands),
-                Role::Receiver => self.attach_consumer(link, session, &attach, commands),
-            },
+            Event::RemoteAttach { link, session, attach } => {
+                match attach.role {
+                    Role::Sender => self.attach_producer(link, session, &attach, commands),
+                    Role::Receiver => self.attach_consumer(link, session, &attach, commands),
+                }
+                self.count_loose_links();
+            }
             Event::Detach { link, closed, .. } => self.on_detach(link, closed, commands),
             Event::TransactedDropped { state, .. } => {
                 self.spoil_dropped(transaction_of(Some(&state)), commands);

@@ -3,6 +3,7 @@
 use crate::staging::Staging;
 use postroad_amqp::{AcceptSasl, Config};
 use postroad_amqp_codec::{Fields, Symbol};
+use postroad_wire::Budget;
 use std::sync::Arc;
 
 /// The connection capability under which messages may name their own address (AM-1).
@@ -38,6 +39,8 @@ pub struct AdapterConfig {
     /// Room for messages of which pieces are still to come, of all connections together. Each of them may take a
     /// quarter, or one message of the largest size.
     pub staging: Arc<Staging>,
+    /// Room for links that the engine does not count, of all connections together.
+    pub loose_links: Arc<Budget>,
     /// How dead letters are shown.
     pub dead_letters: DeadLetterView,
     /// Whether everybody who may come in may connect as a neighbour broker; else only those that
@@ -64,6 +67,9 @@ pub enum DeadLetterCompat {
 /// Bytes of unfinished messages where nothing else is said.
 const DEFAULT_STAGING: u64 = 1024 * 1024 * 1024;
 
+/// Bytes for links that the engine does not count.
+const LOOSE_LINKS: usize = 64 * 1024 * 1024;
+
 /// The largest message where nothing else is said, in bytes.
 const DEFAULT_MAX_MESSAGE_SIZE: u64 = 100 * 1024 * 1024;
 
@@ -82,6 +88,7 @@ impl Default for AdapterConfig {
             open_timeout_ms: limits.open_timeout_ms,
             max_message_size: DEFAULT_MAX_MESSAGE_SIZE,
             staging: Arc::new(Staging::new(DEFAULT_STAGING)),
+            loose_links: Budget::new(LOOSE_LINKS),
             dead_letters: DeadLetterView::default(),
             anyone_may_link: true,
         }

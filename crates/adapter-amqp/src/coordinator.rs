@@ -20,7 +20,7 @@ use postroad_model::refusal::{Code, Refusal};
 /// Orders that a client may send before the first is answered.
 const ORDERS: u64 = 100;
 /// The longest order, in bytes.
-const MAX_ORDER: usize = 4_096;
+const MAX_ORDER: usize = 1_024;
 
 /// A link to the coordinator.
 #[derive(Debug, Default)]

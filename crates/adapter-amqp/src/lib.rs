@@ -35,6 +35,7 @@ mod detach;
 mod dynamic;
 mod failover;
 mod links;
+mod loose;
 mod peer;
 mod producer;
 mod reception;

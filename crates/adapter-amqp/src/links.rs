@@ -169,6 +169,13 @@ impl Links {
         self.slots.get_mut(no.0 as usize)?.as_mut()
     }
 
+    /// How many of them the engine holds, or is asked for.
+    pub(crate) fn known_to_engine(&self) -> usize {
+        let is_known =
+            |link: &&Link| matches!(link.held, Held::Asked | Held::Producer(_) | Held::Consumer(_));
+        self.slots.iter().flatten().filter(is_known).count()
+    }
+
     /// The numbers of all links of a session, or of all links.
     pub(crate) fn of(&self, session: Option<SessionId>) -> Vec<LinkNo> {
         let links = self.slots.iter().zip(0..).filter_map(|(slot, no)| Some((slot.as_ref()?, LinkNo(no))));

@@ -213,6 +213,8 @@ impl Adapter {
         if let Some((_, Producer { relay: Some(relay), .. })) = link.producer_mut() {
             relay.note(piece);
         }
+        // Its credit was taken back by the size of its pieces, which may be more than is stored.
+        let came_large = matches!(&taken, Taken::Whole(Some(own)) if own.len() >= LARGE);
         let parsed = match taken {
             Taken::Part => return,
             Taken::Large => return self.tell_credit(no),
@@ -228,7 +230,7 @@ impl Adapter {
         let (tag, settled) = (piece.delivery, piece.settled);
         match parsed {
             Ok(message) => {
-                if message.message.len() >= LARGE {
+                if came_large || message.message.len() >= LARGE {
                     self.large_message(no, tag, settled);
                 }
                 commands.push(Command::Publish { producer, tag, message: Box::new(message), settled, txn });

@@ -293,6 +293,12 @@ impl Connection {
         self.stage == Stage::Finished
     }
 
+    /// The number of links, with those of which one end has detached.
+    #[must_use]
+    pub fn link_count(&self) -> usize {
+        self.links.len()
+    }
+
     /// Whether both sides have opened, and neither has closed.
     #[must_use]
     pub fn is_open(&self) -> bool {

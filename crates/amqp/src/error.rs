@@ -199,6 +199,9 @@ pub enum PeerMisbehaved {
     /// A disposition whose last delivery comes before its first (part 2, section 2.7.6).
     #[error("a disposition that ends before it starts")]
     DispositionReversed,
+    /// Dispositions that name the same deliveries many times, and don't settle them.
+    #[error("dispositions name unsettled deliveries again and again")]
+    DispositionsRepeated,
     /// A transfer on a link on which the peer receives (part 2, section 2.6).
     #[error("a transfer from the receiving end of a link")]
     TransferFromReceiver,
@@ -243,7 +246,8 @@ impl PeerMisbehaved {
             | Self::DeliveryIdChanged { .. }
             | Self::DeliveryTagChanged
             | Self::MessageFormatChanged { .. }
-            | Self::DispositionReversed => Scope::Session,
+            | Self::DispositionReversed
+            | Self::DispositionsRepeated => Scope::Session,
             Self::TransferFromReceiver
             | Self::CreditExceeded
             | Self::MessageTooLarge { .. }
@@ -269,7 +273,9 @@ impl PeerMisbehaved {
             | Self::IdleTimeoutTooShort { .. }
             | Self::TransferFromReceiver => NOT_ALLOWED,
             Self::HandleInUse { .. } => HANDLE_IN_USE,
-            Self::Silent { .. } | Self::NotOpenedInTime { .. } => RESOURCE_LIMIT_EXCEEDED,
+            Self::Silent { .. } | Self::NotOpenedInTime { .. } | Self::DispositionsRepeated => {
+                RESOURCE_LIMIT_EXCEEDED
+            }
             Self::WindowViolated => WINDOW_VIOLATION,
             Self::HandleNotAttached { .. } => UNATTACHED_HANDLE,
             Self::SaslPlainMalformed

@@ -63,7 +63,6 @@ impl<T> Slots<T> {
     }
 
     /// The number of items.
-    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }

@@ -11,7 +11,7 @@ use crate::error::{ApiMisuse, Fault, PeerMisbehaved};
 use crate::event::Event;
 use crate::ids::{LinkId, NumberMap, NumberPool, SessionId};
 use crate::serial::Serial;
-use crate::settlement::PendingDisposition;
+use crate::settlement::{Looks, PendingDisposition};
 
 /// Our outgoing window: we never keep transfers to send them again, so it limits nothing (part 2, section 2.5.6).
 const OUTGOING_WINDOW: u32 = i32::MAX as u32;
@@ -73,6 +73,8 @@ pub(crate) struct Session {
     /// The peer's unsettled deliveries: id to link.
     pub(crate) incoming: Ledger<LinkId>,
 
+    /// How many more deliveries the peer's dispositions may name without settling them.
+    pub(crate) looks: Looks,
     /// A disposition that may still grow.
     pub(crate) disposition: Option<PendingDisposition>,
     /// Sending links that have deliveries waiting for the remote window, in turn.
@@ -109,6 +111,7 @@ impl Session {
             outgoing: Ledger::new(),
             last_incoming: None,
             incoming: Ledger::new(),
+            looks: Looks::default(),
             disposition: None,
             ring: VecDeque::new(),
             flows_due: Vec::new(),

@@ -41,6 +41,35 @@ pub(crate) struct Run {
     last: u64,
 }
 
+/// Deliveries that dispositions may name without settling them. One small frame can name all that are unsettled, again and again.
+#[derive(Debug)]
+pub(crate) struct Looks {
+    left: u64,
+}
+
+impl Default for Looks {
+    fn default() -> Self {
+        Self { left: Self::FIRST }
+    }
+}
+
+impl Looks {
+    /// At first, for each unsettled delivery, and at most.
+    const FIRST: u64 = 4_096;
+    const EACH: u64 = 16;
+    const MOST: u64 = 4 << 20;
+
+    /// A delivery begins unsettled.
+    pub(crate) fn earn(&mut self) {
+        self.left = Self::MOST.min(self.left + Self::EACH);
+    }
+
+    fn spend(&mut self, looks: u64) -> Result<(), PeerMisbehaved> {
+        self.left = self.left.checked_sub(looks).ok_or(PeerMisbehaved::DispositionsRepeated)?;
+        Ok(())
+    }
+}
+
 /// The states that nearly every disposition carries, shared instead of allocated.
 #[derive(Debug)]
 pub(crate) struct CommonStates {
@@ -249,7 +278,7 @@ fn collect_runs(session: &mut Session, frame: &Disposition, runs: &mut Vec<Run>)
         Role::Sender => (session.incoming_id(frame.first), &mut session.incoming),
         Role::Receiver => (Serial::new(frame.first).nearest(session.next_delivery), &mut session.outgoing),
     };
-    let add = |id, link| match runs.last_mut() {
+    let mut add = |id, link| match runs.last_mut() {
         Some(run) if run.link == link => run.last = id,
         _ => runs.push(Run { link, first: id, last: id }),
     };
@@ -257,7 +286,12 @@ fn collect_runs(session: &mut Session, frame: &Disposition, runs: &mut Vec<Run>)
     if frame.settled {
         ledger.settle(first, last, add);
     } else {
-        ledger.visit(first, last, add);
+        let mut looks = 0;
+        ledger.visit(first, last, |id, link| {
+            looks += 1;
+            add(id, link);
+        });
+        session.looks.spend(looks)?;
     }
     Ok(())
 }

@@ -157,7 +157,7 @@ pub struct ReceiverOptions {
 }
 
 impl Default for ReceiverOptions {
-    /// Any kind of node, 100 deliveries ahead, messages up to 64 MiB.
+    /// Any kind of node, 100 deliveries ahead, messages up to 1 GiB, the most that a broker takes.
     fn default() -> Self {
         Self {
             name: None,
@@ -170,7 +170,7 @@ impl Default for ReceiverOptions {
             copy: false,
             settle_mode: SenderSettleMode::Mixed,
             receiver_settle_mode: ReceiverSettleMode::First,
-            max_message_size: 64 << 20,
+            max_message_size: 1 << 30,
             capabilities: Vec::new(),
             properties: None,
         }

@@ -128,12 +128,13 @@ impl ControlFile {
         let location = disk.location(CONTROL);
         let file = disk.open(CONTROL).map_err(|source| io_error(&location, Operation::Open, source))?;
         let mut best: Option<Control> = None;
-        let mut newer = None;
+        let (mut newer, mut unreadable) = (None, None);
         for offset in [0, SLOT] {
             let mut slot = [0; HEADER_SIZE];
-            let read = file
-                .read_at(offset, &mut slot)
-                .map_err(|source| io_error(&location, Operation::Read, source))?;
+            let read = file.read_at(offset, &mut slot).unwrap_or_else(|source| {
+                unreadable = Some(source);
+                0
+            });
             match Control::parse(slot.get(..read).unwrap_or_default()) {
                 Ok(Some(found)) if best.is_none_or(|best| found.sequence > best.sequence) => {
                     best = Some(found);
@@ -147,7 +148,9 @@ impl ControlFile {
         match (best, newer) {
             (Some(content), _) => Ok(Some(Self { file, location, content })),
             (None, Some(found)) => Err(Error::NewerFormat { file: location, found, supported: FORMAT }),
-            (None, None) => Ok(None),
+            (None, None) => {
+                unreadable.map_or(Ok(None), |source| Err(io_error(&location, Operation::Read, source)))
+            }
         }
     }
 

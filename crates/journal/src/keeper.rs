@@ -157,7 +157,7 @@ impl Keeper {
                 Ok(Work::Ready)
             }
             Err(error) if is_no_space(&error) && self.take_back_pinned() => self.work(),
-            Err(error) if is_no_space(&error) => {
+            Err(error) if is_no_space(&error) || has_no_files(&error) => {
                 self.segments.table().full = true;
                 Ok(Work::NoSpace)
             }
@@ -171,6 +171,13 @@ impl Keeper {
         table.wanted = table.wanted.filter(|wanted| *wanted > file.size);
         table.ready.push(file);
     }
+}
+
+/// Whether the process or the system has as many open files as it may. That passes, like a full disk.
+fn has_no_files(error: &io::Error) -> bool {
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 /// Makes a spare segment file, durably. If that fails, what was begun is removed, so that a full disk is not left fuller.

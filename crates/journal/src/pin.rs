@@ -46,8 +46,9 @@ impl Reader {
     pub fn pin(&self) -> Result<Pin, Error> {
         let segments = Arc::clone(self.segments());
         segments.check_failed()?;
-        let last = segments.durable();
         let mut table = segments.table();
+        // Under the lock: the table's start may be a checkpoint that became durable a moment ago.
+        let last = segments.durable();
         // A checkpoint that is just becoming complete frees nothing before the table names it.
         let (number, start) = (table.next_pin, table.start);
         let live: Vec<_> = table.live.values().filter(|segment| segment.first <= last).cloned().collect();

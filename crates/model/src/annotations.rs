@@ -8,7 +8,9 @@ use crate::refusal::{Code, Refusal};
 use crate::report;
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::DecodeError;
-use postroad_amqp_codec::message::{ValueRef, map_entries, merge_message_annotations};
+use postroad_amqp_codec::message::{
+    Span, ValueRef, check_annotations, map_entries, merge_message_annotations,
+};
 
 /// Everything that the broker adds to a message has this prefix.
 const OWN_PREFIX: &str = "x-opt-postroad-";
@@ -120,6 +122,16 @@ pub fn merge(before: Option<&[u8]>, added: &[u8]) -> Result<Bytes, DecodeError> 
     let mut merged = BytesMut::new();
     merge_message_annotations(&mut merged, before, added, is_allowed)?;
     Ok(merged.freeze())
+}
+
+/// Checks a section of annotations that a consumer adds, like those of a producer: a neighbour that refuses them would end its link.
+///
+/// # Errors
+/// `BAD_MESSAGE`.
+pub fn check(section: &[u8]) -> Result<(), Refusal> {
+    let whole = Span { start: 0, end: u32::try_from(section.len()).unwrap_or(u32::MAX) };
+    check_annotations(section, whole).map_err(bad_message)?;
+    note(section).map(drop)
 }
 
 /// Writes those of a client's annotations that it may set.

@@ -446,7 +446,9 @@ impl EngineLoop {
                 self.engine.space()?;
             }
             Event::NoSpace => {
-                tracing::error!("the disk is full: publishers are refused until there is room");
+                tracing::error!(
+                    "the disk is full: publishers are refused until there is room. If it has room, raise the limit on open files"
+                );
                 self.disk_full = true;
                 self.engine.no_space();
             }

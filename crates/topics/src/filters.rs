@@ -261,6 +261,17 @@ impl<K: Ord + Copy> Filters<K> {
         found
     }
 
+    /// Whether a filter matches a topic; `None` if so many steps do not tell.
+    #[must_use]
+    pub fn any_within(&self, topic: &str, steps: u64) -> Option<bool> {
+        let (limit, mut found) = (self.steps.get() + steps, false);
+        self.search(topic, limit, &mut |_| {
+            found = true;
+            false
+        });
+        (found || self.steps.get() <= limit).then_some(found)
+    }
+
     /// Whether the search for a topic takes more than so many steps. It is given up there.
     #[must_use]
     pub fn takes_more_steps(&self, topic: &str, steps: u64) -> bool {

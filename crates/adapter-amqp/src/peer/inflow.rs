@@ -138,7 +138,7 @@ impl Adapter {
             Taken::Large => self.tell_credit(no),
             Taken::Whole(joined) => match inflow.read(piece, joined.as_ref(), &mut peer.memory) {
                 Ok((message, carried)) => {
-                    if message.message.len() >= LARGE {
+                    if joined.map_or(piece.payload.len(), |joined| joined.len()) >= LARGE {
                         self.large_message(no, piece.delivery, false);
                     }
                     let tag = piece.delivery;

@@ -150,6 +150,7 @@ impl ReceiverLink {
         let settled = transfer.settled == Some(true);
         if !settled && !transfer.resume && !transfer.aborted {
             session.incoming.push(id, link);
+            session.looks.earn();
             self.unsettled.push(number, id);
         }
         let settled = settled || transfer.resume;

@@ -572,6 +572,7 @@ impl Wire<'_> {
                 head.transfer.delivery_id = Some(Serial::of(id).get());
                 if head.transfer.settled != Some(true) && !head.transfer.aborted {
                     self.session.outgoing.push(id, self.link);
+                    self.session.looks.earn();
                     sender.unsettled.push(head.number, id);
                 }
             }

@@ -117,6 +117,11 @@ impl Broker {
                 return false;
             };
             let id = entry.event.id;
+            if self.storage.state.topics.retained_log() == Some(key) {
+                // It has no readers: new subscriptions take what they want.
+                self.storage.state.note_offer(key, id);
+                continue;
+            }
             if store.is_hidden {
                 self.offer_to_topics(key, id);
                 if self.storage.state.bodies.is_turn_over() {

@@ -174,6 +174,19 @@ impl Storage {
 }
 
 impl State {
+    /// The subscriptions to the topic of a message, and the steps that it takes to find them.
+    pub(crate) fn search_cost(&self, admitted: &Admitted) -> u64 {
+        let filters = &self.topics.filters;
+        let Some(store) = self.store(admitted.store).filter(|store| !store.is_queue() && !filters.is_empty())
+        else {
+            return 0;
+        };
+        let mut readers = Vec::new();
+        filters.take_steps();
+        filters.matches(admitted.topic.as_ref().map_or(&store.name, |topic| &topic.name), &mut readers);
+        readers.len() as u64 + filters.take_steps()
+    }
+
     /// Asks everything that may refuse a message, but for room in its store.
     ///
     /// # Errors

@@ -278,7 +278,7 @@ impl State {
                 || !channel.readers.all.is_empty()
                 || !store.joins_out.is_empty()
                 || !store.archives_out.is_empty()
-                || (!self.topics.filters.is_empty() && self.topics.filters.any(&store.name))
+                || (!self.topics.filters.is_empty() && self.topics.may_match(&store.name))
         })
     }
 

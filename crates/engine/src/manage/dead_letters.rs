@@ -11,6 +11,7 @@ use crate::client::publish::Facts;
 use crate::engine::Engine;
 use crate::report::Reporter;
 use crate::state::State;
+use crate::store::Store;
 use crate::store::arrive::Arrival;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
@@ -125,7 +126,10 @@ impl Engine {
             return Err(Refusal::new(Code::IllegalState, address.name, text));
         }
         let target = self.state().store(placed.store);
-        if !target.is_some_and(|target| self.state().is_wanted(target, placed.topic.as_ref())) {
+        let has_filter =
+            placed.topic.as_ref().is_none_or(|topic| self.state().topics.filters.any(&topic.name));
+        let is_wanted = |target: &&Store| self.state().is_wanted(target, placed.topic.as_ref());
+        if target.filter(is_wanted).is_none_or(|target| target.is_hidden && !has_filter) {
             let text = format!("nobody subscribes to '{address}', so the message would be gone");
             return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
         }

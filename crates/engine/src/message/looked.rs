@@ -24,6 +24,8 @@ const COPY: u64 = 64;
 const DELIVERIES: u64 = 8_192;
 /// Publications of a turn that many subscriptions get ahead of the line of `$topics`.
 const WIDE: u64 = 4;
+/// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
+const SORTING: u64 = 64 * TURN;
 
 /// What the turn has done so far.
 #[derive(Debug, Default)]
@@ -36,6 +38,8 @@ pub(crate) struct Looked {
     sent: Cell<u64>,
     /// Publications that went to many subscriptions at once.
     wide: Cell<u64>,
+    /// The cost of the subscriptions that were found for new publications.
+    sorted: Cell<u64>,
     /// Evaluations that were left out since this was last said.
     left_out: Cell<u64>,
 }
@@ -95,6 +99,16 @@ impl Bodies {
         self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
     }
 
+    /// Notes that so many subscriptions were found for a new publication.
+    pub(crate) fn note_sorted(&self, readers: usize) {
+        self.looked.sorted.set(self.looked.sorted.get() + readers as u64 * STEP);
+    }
+
+    /// Whether subscriptions of new publications are no longer looked for in this turn.
+    pub(crate) fn has_sorted_enough(&self) -> bool {
+        self.looked.sorted.get() + self.looked.in_turn.get() >= SORTING
+    }
+
     /// Whether one more publication may go to many subscriptions at once.
     pub(crate) fn may_go_wide(&self) -> bool {
         self.looked.wide.replace(self.looked.wide.get() + 1) < WIDE
@@ -120,6 +134,7 @@ impl Bodies {
         self.looked.in_turn.set(0);
         self.looked.sent.set(0);
         self.looked.wide.set(0);
+        self.looked.sorted.set(0);
     }
 
     /// How many evaluations were left out since the last call.

@@ -10,7 +10,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use bytes::Bytes;
-use postroad_model::annotations::merge;
+use postroad_model::annotations::{check, merge};
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -123,6 +123,7 @@ impl Storage {
             if section.is_empty() {
                 return Ok(());
             }
+            check(&section)?;
             let size = before.map_or(0, Added::size);
             self.state.check_outcome_annotations(store, event, &section, size)?;
             self.record_outcome_annotations(store, source, event, section);

@@ -52,6 +52,18 @@ fn a_burst_for_many_subscribers_holds_up_only_those_who_want_it() {
     continue_with(&mut broker, "got I = 901\ngot S = 901\ngot B = 3..901\ngot C7 = 3..900");
 }
 
+#[test]
+fn nothing_goes_ahead_of_publications_whose_subscriptions_were_not_looked_for() {
+    let mut broker = crowd_and_innocents();
+    // As in the middle of a very large commit.
+    broker.engine.state().bodies.note_sorted(usize::MAX >> 16);
+    publish_without_turn(&mut broker, "topic://i/x", "3{b=1}");
+    broker.engine.state().bodies.begin_turn();
+    publish_without_turn(&mut broker, "topic://i/x", "4{b=1}");
+    broker.run();
+    continue_with(&mut broker, "got I = 3 4\ngot S = 3 4\ngot B = 3 4");
+}
+
 /// Filters, and whether the subscription selects odd messages. Twenty more have the first.
 const SUBSCRIPTIONS: [(&str, bool); 6] =
     [("t/#", false), ("t/#", true), ("+/x", false), ("+/x", true), ("i/#", false), ("#", false)];

@@ -27,6 +27,20 @@ fn who_gets_a_message_next_sees_what_was_added() {
 }
 
 #[test]
+fn annotations_that_no_broker_would_take_from_a_producer_are_refused() {
+    check(
+        "queue q
+         publish q 1
+         consume A q
+         got A = 1
+         fail A 1 x-opt-delivery-time=soon
+         ended A = BAD_MESSAGE
+         consume B q
+         got B = 1*1",
+    );
+}
+
+#[test]
 fn what_was_added_outlives_a_crash_and_a_checkpoint() {
     let mut broker = check(
         "queue q

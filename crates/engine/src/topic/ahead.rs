@@ -17,11 +17,17 @@ const ALL_SELECTORS: u64 = 256 << 10;
 
 /// Gives the newest event of `$topics` to the subscriptions that need not wait, and notes for the others that it waits for them.
 pub(crate) fn offer(storage: &mut Storage, log: StoreKey, id: EventId) {
+    if storage.state.bodies.has_sorted_enough() {
+        storage.state.topics.unsorted = id;
+        return;
+    }
     let mut readers = storage.state.readers_of_topic(log, id);
     let matching = readers.len();
+    storage.state.bodies.note_sorted(matching);
+    let is_sorted = storage.state.stores[log].expect_channel().offered > storage.state.topics.unsorted;
     readers.retain(|&key| {
         let reader = &mut storage.state.readers[key];
-        let is_free = is_free(reader);
+        let is_free = is_sorted && is_free(reader);
         reader.waits_for = (!is_free).then_some(id);
         is_free
     });

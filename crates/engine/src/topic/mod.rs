@@ -41,6 +41,8 @@ pub(crate) const RETAINED: &str = "$retained";
 /// Where the ids in `$topics` begin. In the queue of a subscription, those of retained publications are lower, and so come
 /// first.
 const FIRST_ID: EventId = 1 << 40;
+/// Steps in the index of filters that count as no work.
+const QUICK_SEARCH: u64 = 1_024;
 /// Bytes that a retained publication takes besides its topic.
 const RETAINED_COST: u64 = 1 << 10;
 /// How often the filter of a subscription is in memory.
@@ -59,6 +61,8 @@ pub(crate) fn filter_cost(filter: &str) -> u64 {
 pub(crate) struct Topics {
     /// The channel `$topics`, once somebody needed it.
     pub(crate) log: Option<StoreKey>,
+    /// The last event of `$topics` of which its readers were not told that it waits for them. Nothing goes ahead of it.
+    unsorted: EventId,
     /// The channel `$retained`, likewise.
     retained: Option<StoreKey>,
     /// The filters of all readers of `$topics`.
@@ -116,6 +120,11 @@ impl Topics {
     /// The channel of retained publications, if somebody needed it.
     pub(crate) const fn retained_log(&self) -> Option<StoreKey> {
         self.retained
+    }
+
+    /// False if no filter matches a topic. A long search is left to the line: a commit may have very many publications.
+    pub(crate) fn may_match(&self, topic: &str) -> bool {
+        self.filters.any_within(topic, QUICK_SEARCH).unwrap_or(true)
     }
 
     /// Notes a store of the broker's own; whether it is one.

@@ -69,7 +69,7 @@ impl Broker {
     /// An event was stored in a channel: filters that match the channel's name get it, too (CH-3).
     pub(crate) fn copy_to_topics(&mut self, key: StoreKey, id: EventId) {
         let store = &self.storage.state.stores[key];
-        if store.is_hidden || store.owner.is_some() || !self.storage.state.topics.filters.any(&store.name) {
+        if store.is_hidden || store.owner.is_some() || !self.storage.state.topics.may_match(&store.name) {
             return;
         }
         let Some(entry) = store.log.get(id) else { return };
@@ -176,7 +176,7 @@ impl State {
     /// Whether anybody wants a publication that is placed in this store.
     pub(crate) fn is_wanted(&self, store: &Store, topic: Option<&Arc<TopicPlace>>) -> bool {
         match topic.filter(|_| store.is_hidden) {
-            Some(topic) => self.topics.filters.any(&topic.name),
+            Some(topic) => self.topics.may_match(&topic.name),
             None => self.is_needed(store),
         }
     }

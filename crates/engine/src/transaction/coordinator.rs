@@ -153,12 +153,14 @@ impl<'a> Coordinator<'a> {
             Ok(put) => {
                 let cost = PUT_COST + 2 * put.admitted.extra_len();
                 let looked_into = put.message.as_ref().map_or(0, |message| message.len());
+                let searched = self.engine.state().search_cost(&put.admitted);
                 let transactions = &mut self.engine.transactions;
                 transactions.in_memory += put.in_memory;
                 if let Some(transaction) = transactions.open.get_mut(&(conn, txn)) {
                     transactions.operations += 1;
                     transaction.operations += 1;
                     transaction.cost += cost + looked_into;
+                    transaction.searched += searched;
                     transaction.puts.push(put);
                 }
                 Ok(())

@@ -24,6 +24,8 @@ const MAX_OPERATIONS: usize = 100_000;
 pub(crate) const MAX_TOGETHER: usize = 400_000;
 /// Bytes that its commit may take in the journal, one operation more or less: a step has its limit.
 const MAX_COMMIT: usize = 32 * 1024 * 1024;
+/// Subscriptions that its commit finds for its publications, together with the steps that find them.
+const MAX_SEARCHED: u64 = 4_000_000;
 /// Transactions that one connection may have open (TX-6). JMS has one for each session.
 const MAX_OPEN: usize = 1_000;
 
@@ -54,6 +56,8 @@ struct Transaction {
     operations: usize,
     /// Bytes that its commit takes in the journal, roughly.
     cost: usize,
+    /// Its share of [`MAX_SEARCHED`].
+    searched: u64,
     /// Why it can't be committed.
     failed: Option<Refusal>,
     /// True if it was rolled back, and its client has yet to end it.
@@ -122,6 +126,7 @@ impl Transactions {
             outcomes: Vec::new(),
             operations: 0,
             cost: 0,
+            searched: 0,
             failed: None,
             is_over: false,
             last_use: now,
@@ -160,6 +165,10 @@ impl Transaction {
             format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
         } else if self.cost >= MAX_COMMIT {
             format!("the commit of the transaction would take more than {} MiB", MAX_COMMIT >> 20)
+        } else if self.searched >= MAX_SEARCHED {
+            format!(
+                "the publications of the transaction make {MAX_SEARCHED} copies for subscriptions, the limit"
+            )
         } else {
             return Ok(());
         };

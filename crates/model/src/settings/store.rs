@@ -35,7 +35,7 @@ impl Scope {
     /// There are no clusters yet.
     pub(super) fn conflict(self) -> Option<Fault> {
         let fault = || {
-            let why = "can't be cluster: clusters are not supported by this version";
+            let why = "can't be cluster: in a cluster everything is the cluster's without this setting";
             Fault::new("scope", why, "write \"local\"").with_code(Code::NotSupported)
         };
         (self == Self::Cluster).then(fault)
