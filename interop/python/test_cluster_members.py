@@ -2,6 +2,7 @@
 
 import shutil
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Broker, eventually, proves
 from harness.cluster import FAILOVER_S
@@ -42,6 +43,102 @@ def test_a_member_from_yesterday_is_refused_and_joins_anew(make_cluster):
     c.kill_leader()
     assert c.leader().connect().receiver("q").accept(3) == [1, 2, 3]
     proves("MEM-4")
+
+
+def copy_of(member):
+    """Kills a member, and copies its folder."""
+    member.kill()
+    return shutil.copytree(member.data, member.folder / "copy")
+
+
+def put_back(member, copy):
+    member.kill()
+    shutil.rmtree(member.data)
+    copy.rename(member.data)
+
+
+def send_singly(member, bodies):
+    sender = member.connect().sender("q")
+    for body in bodies:
+        sender.send(body, durable=True)
+
+
+def test_an_old_copy_elects_nobody_while_the_leader_is_dead(make_cluster):
+    c = make_cluster()
+    leader, (old, third) = c.leader(), c.followers()
+    leader.queues("q")
+    copy = copy_of(old)
+    c.come_back(old)
+    for number in range(5):
+        send(leader, [number])
+        c.await_whole()
+    third.kill()
+    send_singly(leader, range(5, 10))
+    leader.kill()
+    put_back(old, copy)
+    third.launch()
+    assert "has lost entries that it had confirmed" in last_words(old)
+    leader.start()
+    assert c.leader().connect().receiver("q").accept(10) == list(range(10))
+    proves("MEM-4")
+
+
+def test_messages_that_an_old_copy_lost_are_reported_and_recovered(make_cluster):
+    c = make_cluster()
+    leader, (old, third) = c.leader(), c.followers()
+    leader.queues("q")
+    c.await_whole()
+    third.kill()
+    copy = copy_of(old)
+    old.start()
+    send_singly(leader, range(10))
+    leader.kill()
+    put_back(old, copy)
+    third.launch()
+    old.start()
+    assert c.leader().depth("q", "queues") == 0
+    assert "the cluster has lost confirmed entries that this member still has" in last_words(leader)
+    assert leader.shell(f"postroad recover --data-dir {leader.data}").returncode == 0
+    assert leader.start().connect().receiver("q").accept(10) == list(range(10))
+
+
+def test_second_processes_on_copies_of_folders_are_refused_and_an_alarm(make_cluster, make_broker):
+    c = make_cluster()
+    leader, (follower, _) = c.leader(), c.followers()
+    twins = []
+    for member in (follower, leader):
+        twins.append(make_broker(start=False))
+        shutil.copytree(copy_of(member), twins[-1].data, dirs_exist_ok=True)
+        c.come_back(member)
+    c.hand_over(leader)
+    for twin in twins:
+        twin.launch()
+    eventually(lambda: [bool(c.shown(member).get("twin")) for member in (follower, leader)], [True, True], FAILOVER_S)
+    eventually(lambda: "Two processes run as one member" in leader.cli("status").stdout, True, FAILOVER_S)
+    for twin in twins:
+        assert "runs on a copy of its data folder" in twin.tail() and len(twin.log.read_text().splitlines()) < 20
+    c.await_whole()
+    proves("MEM-14")
+
+
+def test_a_member_is_not_removed_just_after_the_other_one_died(make_cluster):
+    c = make_cluster()
+    leader, (alive, dead) = c.leader(), c.followers()
+    number = c.shown(alive)["member"]
+    dead.kill()
+    assert leader.api.call("DELETE", "members", number).status != 200
+    c.come_back(dead)
+    assert len(c.listed()) == 3
+    proves("MEM-3")
+
+
+def test_changes_of_the_members_at_the_same_time_say_what_happened(make_cluster):
+    c = make_cluster()
+    leader = c.leader()
+    second, third = (c.shown(member)["member"] for member in c.followers())
+    with ThreadPoolExecutor() as pool:
+        removed = list(pool.map(lambda number: leader.api.call("DELETE", "members", number).status, (second, third)))
+    assert removed == [200, 200] and len(c.listed()) == 1
 
 
 def test_priority_leads_and_a_removed_member_stops(make_cluster):

@@ -1,6 +1,7 @@
 //! The log as the group's owner writes it and reads it back.
 
 use crate::members::{MemberId, Members};
+use crate::past::Past;
 use bytes::Bytes;
 use raft::eraftpb::{Entry as RaftEntry, EntryType};
 use serde::{Deserialize, Serialize};
@@ -100,6 +101,8 @@ pub struct Saved {
     pub before: Position,
     /// The entries behind `at`, in order, and some before it for members that lack them.
     pub entries: Vec<Entry>,
+    /// The facts about earlier entries.
+    pub past: Past,
 }
 
 /// Work for the journal and the state.

@@ -53,6 +53,20 @@ pub enum Fault {
         /// The last one that it has.
         last: u64,
     },
+    /// The leader was elected without entries that are safe here, by a member that had lost them.
+    #[error(
+        "the cluster has lost confirmed entries that this member still has (at least {from} to {safe}): its leader, member {leader}, \
+         was elected by a member on an old copy of its folder. Keep this data folder: 'postroad recover' makes a single broker of it, \
+         from which the messages can be taken. Let this machine join again with an empty folder"
+    )]
+    Forked {
+        /// The leader.
+        leader: MemberId,
+        /// The first entry that is known to be another one there.
+        from: u64,
+        /// The last safe entry here.
+        safe: u64,
+    },
 }
 
 /// Why the members or their leader are not changed.

@@ -8,13 +8,14 @@
 //!
 //! Where to look: `group` (the calls), `entry` and `fault` (their values),
 //! `tail` (the latest entries, in memory), `packet` (bytes between members), `members`
-//! (who they are, and how that changes).
+//! (who they are, and how that changes), `past` (facts that outlast entries).
 
 mod entry;
 mod fault;
 mod group;
 mod members;
 mod packet;
+mod past;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -24,3 +25,4 @@ pub use fault::{Deposed, Fault, TooOld, Unchanged};
 pub use group::{Group, LEASE_MS, Progress, TICK_MS};
 pub use members::{MemberId, Members};
 pub use packet::{PROTOCOL, Packet};
+pub use past::Past;

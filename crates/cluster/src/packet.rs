@@ -48,6 +48,9 @@ pub(crate) struct Content {
     /// Stands behind the entries.
     #[serde(skip)]
     pub(crate) facts: Facts,
+    /// With [`Text::Behind`], behind the facts: the first safe entry of each of the latest terms.
+    #[serde(skip)]
+    pub(crate) terms: Vec<Position>,
 }
 
 /// The end of a packet. Older versions pass over what they don't know there, and send less.
@@ -82,7 +85,10 @@ impl Content {
             sent.entries = entries.into_iter().map(shared).collect();
         }
         if !rest.is_empty() {
-            content.facts = postcard::from_bytes(rest)?;
+            (content.facts, rest) = postcard::take_from_bytes(rest)?;
+        }
+        if !rest.is_empty() && matches!(content.text, Text::Behind { .. }) {
+            content.terms = postcard::from_bytes(rest)?;
         }
         Ok(content)
     }
@@ -101,7 +107,11 @@ impl Content {
                 part = put(context, part);
             }
         }
-        parts.push(put(&self.facts, part).into());
+        part = put(&self.facts, part);
+        if !self.terms.is_empty() {
+            part = put(&self.terms, part);
+        }
+        parts.push(part.into());
         Packet { to: self.to, parts }
     }
 }

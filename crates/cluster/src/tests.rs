@@ -1,8 +1,11 @@
 //! Three members with crashes, cuts, pauses, and packets that are lost or late, all from one seed. Each entry says on which state
 //! it was decided: whoever applies it to another one has found a fault.
 
+mod old_copies;
+
 use crate::{
-    Deposed, Entry, Fault, Group, Kind, MemberId, Members, Packet, Position, Saved, TICK_MS, Unchanged, Vote,
+    Deposed, Entry, Fault, Group, Kind, MemberId, Members, Packet, Past, Position, Saved, TICK_MS, Unchanged,
+    Vote,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,6 +39,8 @@ enum Sabotage {
     Local,
     /// A follower answers before what it says is on its disk.
     Hasty,
+    /// A member is put back to an old copy of its disk.
+    OldCopy,
 }
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
@@ -121,6 +126,10 @@ struct World {
     terms: BTreeSet<u64>,
     /// How often a member was so far behind that it fetched the state.
     fetched: usize,
+    /// Members that are not started again.
+    down: BTreeSet<MemberId>,
+    /// The reasons for which members have stopped.
+    faults: Vec<(MemberId, Fault)>,
 }
 
 impl World {
@@ -135,6 +144,7 @@ impl World {
             safe: 1,
             before: at,
             entries: Vec::new(),
+            past: Past::default(),
         };
         let disk = Disk { state: State::default(), saved };
         let nodes = (1..=3).map(|me| (me, Some(Node::start(me, 0, disk.clone())))).collect();
@@ -150,6 +160,8 @@ impl World {
             confirmed: BTreeSet::new(),
             terms: BTreeSet::new(),
             fetched: 0,
+            down: BTreeSet::new(),
+            faults: Vec::new(),
         }
     }
 
@@ -174,6 +186,11 @@ impl World {
             match node.group.receive(now, from, &packet.bytes()) {
                 Ok(()) => {}
                 Err(Fault::Behind) => self.fetch_state(packet.to, from),
+                Err(fault) if self.sabotage == Sabotage::OldCopy => {
+                    self.crash(packet.to);
+                    self.down.insert(packet.to);
+                    self.faults.push((packet.to, fault));
+                }
                 Err(fault) => assert!(self.sabotage != Sabotage::Nothing, "{fault}"),
             }
         }
@@ -183,14 +200,14 @@ impl World {
     fn fetch_state(&mut self, me: MemberId, from: MemberId) {
         let Some(Some(leader)) = self.nodes.get(&from) else { return };
         let (state, at) = (leader.followed.clone(), leader.group.applied());
-        let members = leader.group.members().clone();
+        let (members, past) = (leader.group.members().clone(), leader.group.past().clone());
         let Some(Some(node)) = self.nodes.get(&me) else { return };
         if leader.leading.is_none() || leader.group.leading().is_none() || at.index <= node.group.last() {
             // Only a leader hands out its state, and one that has all that this member has confirmed.
             return;
         }
         let vote = node.disk.saved.vote;
-        let saved = Saved { at, members, vote, safe: at.index, before: at, entries: Vec::new() };
+        let saved = Saved { at, members, vote, safe: at.index, before: at, entries: Vec::new(), past };
         self.nodes.insert(me, Some(Node::start(me, self.now, Disk { state, saved })));
         self.fetched += 1;
     }
@@ -263,8 +280,8 @@ impl World {
                 entries.retain(|entry| entry.at.index > at.index);
                 before = at;
             }
-            node.disk.saved =
-                Saved { at, members, vote: node.disk.saved.vote, safe: at.index, before, entries };
+            let (vote, past) = (node.disk.saved.vote, node.group.past().clone());
+            node.disk.saved = Saved { at, members, vote, safe: at.index, before, entries, past };
             node.disk.state = node.followed.clone();
         }
     }
@@ -280,7 +297,7 @@ impl World {
         self.now += TICK_MS;
         self.deliver(calm);
         for me in 1..=3 {
-            if self.nodes[&me].is_none() && (calm || self.random.one_in(30)) {
+            if self.nodes[&me].is_none() && !self.down.contains(&me) && (calm || self.random.one_in(30)) {
                 let node = Node::start(me, self.now, self.disks[&me].clone());
                 self.nodes.insert(me, Some(node));
             }
@@ -315,6 +332,28 @@ impl World {
             self.fail();
         }
         Ok(())
+    }
+
+    fn calm(&mut self, steps: usize) {
+        (0..steps).for_each(|_| self.step(true).unwrap());
+    }
+
+    fn group(&mut self, member: MemberId) -> &mut Group {
+        &mut self.nodes.get_mut(&member).unwrap().as_mut().unwrap().group
+    }
+
+    /// The leader, and the two others.
+    fn roles(&mut self) -> [MemberId; 3] {
+        let leader = self.group(1).leader().unwrap();
+        [leader, leader % 3 + 1, (leader + 1) % 3 + 1]
+    }
+
+    /// Ends a member behind a checkpoint, and leaves it down.
+    fn stop(&mut self, member: MemberId) {
+        self.sync(member);
+        self.checkpoint(member);
+        self.crash(member);
+        self.down.insert(member);
     }
 
     fn fail(&mut self) {
@@ -405,6 +444,7 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
         safe: at.index,
         before: at,
         entries: Vec::new(),
+        past: Past::default(),
     };
     let founder = saved(Members::founder("a".into()), Position { index: 1, term: 1 });
     let mut groups = BTreeMap::from([(1, Group::new(1, 0, founder))]);
@@ -443,7 +483,7 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
     assert_eq!(groups.get_mut(&1).unwrap().admit("c"), Err(Unchanged::AddressInUse(3)));
     groups.remove(&3);
     turn(&mut groups);
-    assert_eq!(groups.get_mut(&1).unwrap().remove(2), Err(Unchanged::Needed(2)));
+    assert_eq!(groups.get_mut(&1).unwrap().remove(2, 0), Err(Unchanged::Needed(2)));
     assert_eq!(groups.get_mut(&1).unwrap().admit("c"), Ok(4));
     turn(&mut groups);
     assert_eq!(
@@ -461,6 +501,7 @@ fn packets_that_nobody_sent_are_refused() {
         safe: 1,
         before: Position { index: 1, term: 1 },
         entries: Vec::new(),
+        past: Past::default(),
     };
     let mut group = Group::new(1, 0, saved);
     let mut random = Random(7);
@@ -493,4 +534,17 @@ fn a_packet_that_takes_seconds_deposes_no_leader() {
     (0..20).for_each(|_| world.step(true).unwrap());
     assert!(world.nodes[&leader].as_ref().unwrap().group.has_lease(world.now));
     assert_eq!(world.terms.len(), 1);
+}
+
+#[test]
+fn a_removal_counts_only_answers_from_after_the_request() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(100);
+    let [leader, stays, dies] = world.roles();
+    world.stop(dies);
+    let asked = world.now;
+    assert_eq!(world.group(leader).remove(stays, asked), Err(Unchanged::Needed(stays)));
+    world.calm(10);
+    assert_eq!(world.group(leader).remove(stays, asked), Err(Unchanged::Needed(stays)));
+    assert_eq!(world.group(leader).remove(dies, asked), Ok(()));
 }

@@ -378,6 +378,15 @@ impl Reading {
         for piece in pieces {
             writer.write(&piece)?;
         }
-        writer.finish(&encoded(&MemberFrame { identity, at, before: at, members, vote })).map(drop)
+        writer
+            .finish(&encoded(&MemberFrame {
+                identity,
+                at,
+                before: at,
+                members,
+                vote,
+                past: postroad_cluster::Past::default(),
+            }))
+            .map(drop)
     }
 }

@@ -234,7 +234,7 @@ impl EngineLoop {
                 return self.stop();
             }
             if let Some(leader) = &mut self.leader
-                && leader.hand_over_if_asked(&mut self.engine, self.clock).await
+                && leader.change_members(&mut self.engine, self.clock).await
             {
                 return Err(EngineLoopError::Deposed);
             }

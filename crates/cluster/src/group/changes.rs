@@ -42,29 +42,31 @@ impl Group {
             if self.is_reached(known) {
                 return Err(Unchanged::AddressInUse(known));
             }
-            self.check_leaving(known)?;
+            self.check_leaving(known, |voter| self.is_reached(voter))?;
         }
         let joins = Some((member, address.to_owned()));
         self.change(&Change { joins, leaves, ..Change::default() })?;
         Ok(member)
     }
 
-    /// Ends the membership of another member.
+    /// Ends the membership of another member. Only those voters count as answering that have answered a packet from after the time
+    /// `asked`: one that has died a moment before is not among them.
     ///
     /// # Errors
     /// If the cluster would stand still without it, or the members can't be changed now.
-    pub fn remove(&mut self, member: MemberId) -> Result<(), Unchanged> {
-        self.check_leaving(member)?;
+    pub fn remove(&mut self, member: MemberId, asked: u64) -> Result<(), Unchanged> {
+        let is_fresh = |voter| self.answers.get(&voter).is_some_and(|answer| answer.heard > Some(asked));
+        self.check_leaving(member, |voter| voter == self.me || is_fresh(voter))?;
         self.change(&Change { leaves: vec![member], ..Change::default() })
     }
 
-    fn check_leaving(&self, member: MemberId) -> Result<(), Unchanged> {
+    fn check_leaving(&self, member: MemberId, answers: impl Fn(MemberId) -> bool) -> Result<(), Unchanged> {
         let others = self.members.voters.iter().filter(|voter| **voter != member);
         if member == self.me {
             Err(Unchanged::Leads(member))
         } else if !self.members.addresses.contains_key(&member) {
             Err(Unchanged::Unknown(member))
-        } else if 2 * others.clone().filter(|voter| self.is_reached(**voter)).count() <= others.count() {
+        } else if 2 * others.clone().filter(|voter| answers(**voter)).count() <= others.count() {
             Err(Unchanged::Needed(member))
         } else {
             Ok(())

@@ -1,6 +1,7 @@
 //! The group as its owner drives it. Five rules make it safe to hand out what it decides (docs/behaviour/clusters.md).
 
 mod changes;
+mod forks;
 
 pub use changes::Progress;
 
@@ -8,6 +9,7 @@ use crate::entry::{Entry, Kind, Position, Saved, Vote, Work};
 use crate::fault::{Deposed, Fault};
 use crate::members::{Change, MemberId, Members};
 use crate::packet::{Content, Facts, Packet, Sent, Text};
+use crate::past::Past;
 use crate::tail::Tail;
 use bytes::Bytes;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
@@ -81,6 +83,7 @@ pub struct Group {
     priority: u8,
     is_full: bool,
     facts: Facts,
+    past: Past,
     /// The latest packets of leaders: when each was sent, and in which term.
     leaders: BTreeMap<MemberId, (u64, u64)>,
     /// Answers in the term in which this member leads.
@@ -148,6 +151,7 @@ impl Group {
             priority: 0,
             is_full: false,
             facts: Facts::default(),
+            past: saved.past,
             resigned: false,
             amended: 0,
             promoted: (Vec::new(), None),
@@ -195,11 +199,11 @@ impl Group {
         let applied = self.node.raft.raft_log.applied;
         if self.is_leader() {
             let matched = self.node.raft.prs().iter().map(|(_, progress)| progress.matched);
-            self.facts.everywhere = matched.fold(applied, u64::min);
+            self.past.everywhere = matched.fold(applied, u64::min).max(self.past.everywhere);
         }
         let most = if self.now < self.serving_until { KEPT_FOR_STATE } else { KEPT };
         self.node.mut_store().trim(applied, most);
-        self.node.mut_store().trim(applied.min(self.facts.everywhere), KEPT_BEHIND_STATE);
+        self.node.mut_store().trim(applied.min(self.past.everywhere), KEPT_BEHIND_STATE);
     }
 
     /// A packet came.
@@ -208,7 +212,8 @@ impl Group {
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
     pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.now = now;
-        let Content { to, sent, heard, end, safe, priority, text, facts } = Content::read(from, bytes)?;
+        let Content { to, sent, heard, end, safe, priority, text, facts, terms } =
+            Content::read(from, bytes)?;
         let message = match text {
             _ if self.members.has_left(self.me) => return Err(Fault::Removed),
             _ if to != self.me => return Ok(()),
@@ -217,7 +222,12 @@ impl Group {
                 self.write(from, Text::Removed);
                 return Ok(());
             }
+            // Every member checks this, so an old copy is found before it votes, also while there is no leader.
+            _ if facts.everywhere > self.last() => {
+                return Err(Fault::Lost { confirmed: facts.everywhere, last: self.last() });
+            }
             Text::Behind { term, kept } if term == self.term() && self.safe() < kept => {
+                self.agrees(from, terms, safe)?;
                 return Err(Fault::Behind);
             }
             // The state of an earlier leader may lack entries that this member has confirmed since.
@@ -241,6 +251,10 @@ impl Group {
             // A leader names no entry that this member has not confirmed.
             return Err(Fault::Lost { confirmed: message.commit, last });
         }
+        if !self.agrees(from, forks::named(&message), safe)? {
+            // `raft` would confirm these entries, because it has safe ones with their numbers.
+            return Ok(());
+        }
         let answers = matches!(kind, MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse);
         if answers && self.leading() == Some(term) {
             self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
@@ -251,7 +265,7 @@ impl Group {
         self.note_role();
         if matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend) && term == self.term() {
             self.promised_until = now + PROMISE_MS;
-            self.facts.everywhere = facts.everywhere;
+            self.past.everywhere = facts.everywhere.max(self.past.everywhere);
             let latest = self.leaders.entry(from).or_default();
             *latest = (if latest.1 == term { sent.max(latest.0) } else { sent }, term);
         }
@@ -394,8 +408,11 @@ impl Group {
         }
         self.held.push_back(Held { number, since: self.now, has_vote: vote.is_some(), messages });
         self.node.advance_append_async(ready);
-        for entry in safe.iter().filter(|entry| Kind::of(entry) == Kind::Members) {
-            self.change_members(entry);
+        for entry in &safe {
+            self.past.note(Position { index: entry.index, term: entry.term });
+            if Kind::of(entry) == Kind::Members {
+                self.change_members(entry);
+            }
         }
         self.node.advance_apply();
         self.trim();
@@ -429,8 +446,9 @@ impl Group {
     fn write(&mut self, to: MemberId, text: Text) {
         let heard = self.leaders.get(&to).filter(|(_, term)| *term == self.term()).map(|(sent, _)| *sent);
         let (end, safe, priority) = (self.end(), self.safe(), self.priority());
-        let (sent, facts) = (self.now, self.facts);
-        self.packets.push(Content { to, sent, heard, end, safe, priority, text, facts }.packet());
+        let (sent, facts) = (self.now, Facts { everywhere: self.past.everywhere, ..self.facts });
+        let terms = if matches!(text, Text::Behind { .. }) { self.past.terms.clone() } else { Vec::new() };
+        self.packets.push(Content { to, sent, heard, end, safe, priority, text, facts, terms }.packet());
     }
 
     /// The packets for others. They may be lost, or come late, but not twice in another order.
@@ -516,6 +534,12 @@ impl Group {
         let entries = log.entries(from, u64::MAX, raft::GetEntriesContext::empty(false)).unwrap_or_default();
         let before = Position { index: from - 1, term: log.term(from - 1).unwrap_or(0) };
         (before, entries.iter().map(Entry::from).collect())
+    }
+
+    /// The facts about earlier entries, to be kept with each checkpoint.
+    #[must_use]
+    pub const fn past(&self) -> &Past {
+        &self.past
     }
 
     /// The latest vote of this member.

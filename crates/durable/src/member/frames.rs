@@ -3,11 +3,11 @@
 
 use crate::log::{KIND_ENTRY, Pending};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use postroad_cluster::{Entry, Kind, MemberId, Members, Position, Vote};
+use postroad_cluster::{Entry, Group, Kind, MemberId, Members, Past, Position, Vote};
 use postroad_engine::StepBytes;
 use postroad_journal::Lsn;
 use postroad_record::FramePlace;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::VecDeque;
 
 /// The identity of a member.
@@ -31,6 +31,14 @@ pub(crate) struct MemberFrame {
     pub(crate) before: Position,
     pub(crate) members: Members,
     pub(crate) vote: Vote,
+    #[serde(deserialize_with = "if_there")]
+    pub(crate) past: Past,
+}
+
+/// Reads the last field of a frame, which older versions don't write and pass over.
+#[expect(clippy::unnecessary_wraps, reason = "serde asks for this signature")]
+fn if_there<'d, D: Deserializer<'d>, T: Deserialize<'d> + Default>(from: D) -> Result<T, D::Error> {
+    Ok(T::deserialize(from).unwrap_or_default())
 }
 
 /// The first frame of an entry.
@@ -43,12 +51,16 @@ pub(crate) struct EntryFrame {
     /// Frames with steps that follow.
     pub(crate) steps: u32,
     pub(crate) context: Bytes,
+    /// The last entry that was known to be on the disks of all members.
+    #[serde(deserialize_with = "if_there")]
+    pub(crate) everywhere: u64,
 }
 
 impl EntryFrame {
-    pub(crate) fn of(entry: &Entry, steps: usize, safe: u64) -> Self {
+    pub(crate) fn of(entry: &Entry, steps: usize, group: &Group) -> Self {
         let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-        Self { at: entry.at, kind: entry.kind, safe, steps, context: entry.context.clone() }
+        let (safe, everywhere) = (group.safe(), group.past().everywhere);
+        Self { at: entry.at, kind: entry.kind, safe, steps, context: entry.context.clone(), everywhere }
     }
 
     /// A new entry replaces what another leader made of it and of those behind.
@@ -151,5 +163,20 @@ impl GroupFrames {
             latest = Some(number);
         }
         latest
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_of_older_versions_lack_the_last_field() {
+        let old = [9, 2, 0, 8, 1, 0];
+        let mut frame: EntryFrame = postcard::from_bytes(&old).unwrap();
+        assert_eq!((frame.safe, frame.everywhere), (8, 0));
+        frame.everywhere = 7;
+        assert_eq!(encoded(&frame), [&old[..], &[7]].concat());
+        assert_eq!(postcard::from_bytes(&encoded(&frame)), Ok(frame));
     }
 }

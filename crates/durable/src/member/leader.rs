@@ -95,13 +95,13 @@ impl<R> DurableEngine<R> {
         self.replica.as_mut().ok_or(Unchanged::Busy)?.group.amend(settings.into())
     }
 
-    /// Ends the membership of another member.
+    /// Ends the membership of another member, if most of the other voters have answered since the time `asked`.
     ///
     /// # Errors
     /// [`Unchanged`] if that can't be done now, or there is no such member.
-    pub fn remove_member(&mut self, member: MemberId) -> Result<(), Unchanged> {
+    pub fn remove_member(&mut self, member: MemberId, asked: u64) -> Result<(), Unchanged> {
         let replica = self.replica.as_mut().ok_or(Unchanged::Busy)?;
-        replica.group.remove(member)
+        replica.group.remove(member, asked)
     }
 
     /// Lets another member lead: this one, or the one that has most. Flush nothing and hand out nothing from here on, but call
@@ -134,6 +134,7 @@ impl<R> DurableEngine<R> {
             bodies: Vec::new(),
             at: replica.group.end(),
             members: replica.group.members().clone(),
+            past: replica.group.past().clone(),
             identity: replica.identity.clone(),
             _hold: self.log.hold_segments(),
         })

@@ -2,7 +2,7 @@
 
 use crate::member::frames::{EntryFrame, Followed, MemberFrame, put_step};
 use bytes::{Bytes, BytesMut};
-use postroad_cluster::{Entry, Saved, Vote};
+use postroad_cluster::{Entry, Past, Saved, Vote};
 use postroad_record::FramePlace;
 use std::collections::VecDeque;
 
@@ -13,6 +13,7 @@ pub(crate) struct Found {
     pub(crate) member: Option<MemberFrame>,
     vote: Option<Vote>,
     safe: u64,
+    past: Past,
     entries: VecDeque<FoundEntry>,
     /// Frames with steps that belong to what was found before.
     passed: u32,
@@ -43,6 +44,7 @@ impl Found {
     pub(crate) fn member(&mut self, frame: MemberFrame) {
         self.safe = frame.at.index;
         self.vote = Some(frame.vote);
+        self.past = frame.past.clone();
         self.member = Some(frame);
     }
 
@@ -55,6 +57,7 @@ impl Found {
     pub(crate) fn entry(&mut self, frame: EntryFrame) {
         self.passed = 0;
         self.safe = self.safe.max(frame.safe);
+        self.past.everywhere = self.past.everywhere.max(frame.everywhere);
         if self.entries.back().is_some_and(|last| !last.is_whole()) {
             self.entries.pop_back();
         }
@@ -114,6 +117,7 @@ impl Found {
             safe: self.safe,
             before: frame.before,
             entries,
+            past: self.past,
         };
         Some(Resumed { frame, saved, steps })
     }

@@ -86,14 +86,14 @@ impl Replica {
     }
 
     fn write(&mut self, entry: &Entry, log: &mut Log) -> Result<(), DurableError> {
-        let (index, known) = (entry.at.index, self.group.safe());
+        let index = entry.at.index;
         if let Some((_, steps)) = self.own.pop_front_if(|(own, _)| *own == index) {
-            log.push(EntryFrame::of(entry, steps.len(), known).pending(true));
+            log.push(EntryFrame::of(entry, steps.len(), &self.group).pending(true));
             steps.into_iter().for_each(|step| log.push(Pending::Step(step)));
             return Ok(());
         }
         let steps = steps_of(entry.data.clone()).ok_or(DurableError::Entry(index))?;
-        log.push(EntryFrame::of(entry, steps.len(), known).pending(true));
+        log.push(EntryFrame::of(entry, steps.len(), &self.group).pending(true));
         for (number, payload) in steps.into_iter().enumerate() {
             log.push(Pending::Followed(Followed { index, number, payload }));
         }
@@ -122,7 +122,14 @@ impl Replica {
     /// The frame with the identity of this member, behind a state that holds the entries up to `at`.
     pub(crate) fn frame(&self, at: Position, before: Position) -> MemberFrame {
         let (identity, members) = (self.identity.clone(), self.group.members().clone());
-        MemberFrame { identity, at, before, members, vote: self.group.vote() }
+        MemberFrame {
+            identity,
+            at,
+            before,
+            members,
+            vote: self.group.vote(),
+            past: self.group.past().clone(),
+        }
     }
 
     /// The frames that must stand behind a checkpoint whose state holds the entries up to `at`: recovery begins
@@ -134,7 +141,7 @@ impl Replica {
         for entry in entries {
             let index = entry.at.index;
             let steps = steps_of(entry.data.clone()).ok_or(DurableError::Entry(index))?;
-            behind.push(EntryFrame::of(&entry, steps.len(), self.group.safe()).pending(false));
+            behind.push(EntryFrame::of(&entry, steps.len(), &self.group).pending(false));
             let again = steps.into_iter().enumerate();
             behind.extend(again.map(|(number, payload)| Pending::Again(Followed { index, number, payload })));
         }

@@ -4,7 +4,7 @@
 use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE};
 use crate::member::frames::{Identity, MemberFrame, encoded};
 use bytes::Bytes;
-use postroad_cluster::{Members, Position, Vote};
+use postroad_cluster::{Members, Past, Position, Vote};
 use postroad_engine::{Loaded, Wanted};
 use postroad_journal::{
     AppendError, Appended, BatchWriter, Checkpoint, Disk, Error, Journal, JournalId, Keeper, Label, LogId,
@@ -48,6 +48,7 @@ pub struct StateCopy {
     pub(crate) bodies: Vec<StoredBody>,
     pub(crate) at: Position,
     pub(crate) members: Members,
+    pub(crate) past: Past,
     pub(crate) identity: Identity,
     /// Until it is dropped the journal keeps the messages.
     pub(crate) _hold: Arc<()>,
@@ -101,7 +102,14 @@ impl StateCopy {
     pub fn end(&self, me: u64) -> Vec<u8> {
         let identity = Identity { me, ..self.identity.clone() };
         let (at, members) = (self.at, self.members.clone());
-        encoded(&MemberFrame { identity, at, before: at, members, vote: Vote::default() })
+        encoded(&MemberFrame {
+            identity,
+            at,
+            before: at,
+            members,
+            vote: Vote::default(),
+            past: self.past.clone(),
+        })
     }
 }
 

@@ -1,10 +1,14 @@
 //! `postroad member`: the machines of a cluster.
 
-use super::api::{ApiArgs, Path};
-use super::failure::Outcome;
+use super::api::{Api, ApiArgs, Path};
+use super::failure::{Failure, Outcome};
 use super::print::{self, Column, member};
 use clap::{Args, Subcommand};
-use serde_json::Map;
+use serde_json::{Map, Value};
+use std::time::{Duration, Instant};
+
+/// How long the members may take to have a leader again.
+const ELECTION: Duration = Duration::from_secs(10);
 
 /// The members of a cluster: one broker on several machines
 ///
@@ -58,18 +62,12 @@ impl MemberCommand {
         let path = Path::of("members");
         match self.verb {
             Verb::List => {}
-            Verb::Lead { member } => {
-                api.post(&path.name(&member.to_string()).word("lead"), Map::new())?;
-                return print::line(&format!("member {member} leads"));
-            }
+            Verb::Lead { member } => return lead(&api, member),
             Verb::RotateSecret => {
                 api.post(&path.word("secret"), Map::new())?;
                 return print::line("all members have a new secret, and the old one is refused");
             }
-            Verb::Remove { member } => {
-                api.delete(&path.name(&member.to_string()))?;
-                return print::line(&format!("member {member} removed"));
-            }
+            Verb::Remove { member } => return remove(&api, member),
         }
         let items = api.list(&path)?;
         if api.json {
@@ -80,5 +78,54 @@ impl MemberCommand {
             &items,
             "this broker is no cluster: another machine joins with 'postroad serve --join HOST'",
         )
+    }
+}
+
+/// Asks for a hand-over, and says who won the election.
+fn lead(api: &Api, member: u64) -> Outcome {
+    let path = Path::of("members").name(&member.to_string()).word("lead");
+    begun(api, || api.post(&path, Map::new()).map(drop))?;
+    let members =
+        next_list(api).map_err(|failure| failure.and(&format!(". Member {member} may still take over")))?;
+    match members.iter().find(|one| one["role"] == "leader").and_then(|leader| leader["member"].as_u64()) {
+        Some(leader) if leader != member => {
+            Err(Failure::failed(format!("member {member} did not take over: member {leader} leads"))
+                .with_advice("try again"))
+        }
+        _ => print::line(&format!("member {member} leads")),
+    }
+}
+
+/// Asks for a removal. Without a clear answer the list of the members tells.
+fn remove(api: &Api, member: u64) -> Outcome {
+    let is_answered = begun(api, || api.delete(&Path::of("members").name(&member.to_string())).map(drop))?;
+    if !is_answered && !next_list(api).is_ok_and(|members| members.iter().all(|one| one["member"] != member))
+    {
+        return Err(Failure::failed(format!(
+            "the removal of member {member} was not confirmed, and may still take effect [OUTCOME_UNKNOWN]"
+        ))
+        .with_advice("'postroad member list' says whether it did, as soon as the cluster has a leader"));
+    }
+    print::line(&format!("member {member} removed"))
+}
+
+/// Asks for a change. Whether the answer came; an error says that nothing was changed.
+fn begun(api: &Api, ask: impl FnOnce() -> Outcome) -> Outcome<bool> {
+    // From here on a broken connection means a leader that has ended, not a wrong address.
+    api.list(&Path::of("members"))?;
+    match ask() {
+        Err(failure) if matches!(failure.code(), "" | "OUTCOME_UNKNOWN") => Ok(false),
+        asked => asked.map(|()| true),
+    }
+}
+
+/// The members, as soon as a leader lists them.
+fn next_list(api: &Api) -> Outcome<Vec<Value>> {
+    let began = Instant::now();
+    loop {
+        match api.list(&Path::of("members")) {
+            Err(_) if began.elapsed() < ELECTION => std::thread::sleep(Duration::from_millis(50)),
+            listed => return listed,
+        }
     }
 }

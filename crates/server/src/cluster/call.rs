@@ -3,7 +3,7 @@
 use crate::tls::Certificates;
 use crate::wire::Wire;
 use axum::body::Body;
-use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
@@ -21,6 +21,8 @@ pub(crate) const SECRET: HeaderName = HeaderName::from_static("postroad-cluster"
 pub(crate) const MEMBER: HeaderName = HeaderName::from_static("postroad-member");
 /// Its facts, as JSON.
 pub(crate) const INFO: HeaderName = HeaderName::from_static("postroad-info");
+/// The number of the process that takes a connection for packets.
+pub(crate) const PROCESS: HeaderName = HeaderName::from_static("postroad-process");
 /// Bytes of an answer at most that is no state.
 pub(super) const LONGEST_ANSWER: usize = 64 * 1024;
 /// The protocol of the client for whom it asks.
@@ -67,13 +69,13 @@ pub(crate) async fn ask(
     answered.map_err(|_| "no answer in time".to_owned())?.map_err(|error| error.to_string())
 }
 
-/// Asks the member at a URL for a connection that is no more HTTP's.
+/// Asks the member at a URL for a connection that is no more HTTP's. Gives it with the headers of the answer.
 pub(crate) async fn upgrade(
     url: &str,
     certificates: &Certificates,
     path: &str,
     headers: impl IntoIterator<Item = (HeaderName, String)>,
-) -> Result<TokioIo<Upgraded>, String> {
+) -> Result<(TokioIo<Upgraded>, HeaderMap), String> {
     let mut request =
         Request::get(path).header(header::CONNECTION, "upgrade").header(header::UPGRADE, "postroad");
     for (name, value) in headers {
@@ -85,7 +87,9 @@ pub(crate) async fn upgrade(
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Err(reason(answer).await);
     }
-    hyper::upgrade::on(answer).await.map(TokioIo::new).map_err(|error| error.to_string())
+    let headers = answer.headers().clone();
+    let upgraded = hyper::upgrade::on(answer).await.map_err(|error| error.to_string())?;
+    Ok((TokioIo::new(upgraded), headers))
 }
 
 /// The reason that a refusal gives.

@@ -1,5 +1,6 @@
 //! The facts that a member tells of itself when it joins or connects, and whether two members can work together.
 
+use crate::cluster::twins::Process;
 use postroad_cluster::PROTOCOL;
 use postroad_config::{Config, SecurityMode};
 use postroad_durable::member::FORMAT;
@@ -22,6 +23,9 @@ pub(crate) struct MemberInfo {
     /// The port of each AMQP listener at the host of `address`, and whether it has TLS.
     #[serde(default)]
     pub(super) amqp: Vec<(u16, bool)>,
+    /// Tells this process from another one on a copy of its folder.
+    #[serde(default)]
+    pub(crate) process: Process,
 }
 
 /// Why another machine can't be a member beside this one.
@@ -51,6 +55,7 @@ impl MemberInfo {
             level: postroad_durable::LEVEL,
             secure,
             amqp: Vec::new(),
+            process: Some(uuid::Uuid::new_v4().as_u64_pair().0),
         }
     }
 

@@ -2,12 +2,13 @@
 
 use crate::clock::Clock;
 use crate::cluster::damage::{Lacking, Spares};
+use crate::cluster::requests::{Change, Changed, Requests};
 use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, Common};
 use crate::engine_loop::EngineLoopError;
 use crate::mailbox::EffectSender;
 use bytes::Bytes;
-use postroad_cluster::{Fault, Group, MemberId, Position, Progress, TICK_MS, Unchanged};
+use postroad_cluster::{Fault, Group, MemberId, Position, Progress, TICK_MS};
 use postroad_durable::DurableEngine;
 use postroad_durable::member::StateCopy;
 use postroad_engine::Wanted;
@@ -31,12 +32,8 @@ pub(crate) enum FromMember {
     },
     /// A large packet of this member is coming in.
     Receiving(MemberId),
-    /// Somebody wants to join who is reached at this URL, and reads records up to this level.
-    Admit(String, u8, Changed),
-    /// Another member is to lead. The answer comes when it was told.
-    Lead(MemberId, Changed),
-    /// A member is to be one no more. The answer comes when a majority knows that.
-    Remove(MemberId, Changed),
+    /// Change the members, or their leader.
+    Change(Change, Changed),
     /// A member needs the whole state.
     Copy(oneshot::Sender<StateCopy>),
     /// Change what the members have in common. The answer comes when a majority has the change.
@@ -54,9 +51,6 @@ pub(crate) enum FromMember {
     /// List the members.
     List(oneshot::Sender<Vec<MemberView>>),
 }
-
-/// The way back for the member that a change was about, or for the refusal.
-pub(crate) type Changed = oneshot::Sender<Result<MemberId, Unchanged>>;
 
 /// A member, as operators see it.
 #[derive(Clone, Debug, Serialize)]
@@ -80,6 +74,8 @@ pub(crate) struct MemberView {
     level: Option<u8>,
     /// Whether it counts other events than the leader.
     pub(crate) differs: bool,
+    /// The machine of a second process that calls in its name.
+    pub(crate) twin: Option<std::net::IpAddr>,
     /// Known of the leader only.
     #[serde(flatten)]
     pub(crate) concerns: Concerns,
@@ -124,6 +120,7 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             version,
             level,
             differs,
+            twin: transport.twin(member),
             concerns: Concerns::default(),
         }
     };
@@ -141,10 +138,7 @@ pub(crate) struct LeaderTasks {
     known: BTreeMap<MemberId, String>,
     /// The level of the records, as of the last turn.
     level: Option<u8>,
-    /// The member that is to lead, and the channel that waits for the answer.
-    successor: Option<(MemberId, Changed)>,
-    /// The same for a member that joins or leaves.
-    changing: Option<(MemberId, Changed)>,
+    requests: Requests,
     amendments: VecDeque<(Amendment, oneshot::Sender<()>)>,
     /// The result of the amendment that is under way.
     amending: Option<(Common, oneshot::Sender<()>)>,
@@ -164,8 +158,7 @@ impl LeaderTasks {
             copies: Vec::new(),
             known: BTreeMap::new(),
             level: None,
-            successor: None,
-            changing: None,
+            requests: Requests::default(),
             amendments: VecDeque::new(),
             amending: None,
             written: Vec::new(),
@@ -217,14 +210,7 @@ impl LeaderTasks {
                 }
                 Err(fault) => return Err(EngineLoopError::Member(fault)),
             },
-            FromMember::Admit(address, level, answer) => self.begun(engine.admit(&address, level), answer),
-            FromMember::Lead(member, answer) if engine.group().is_some_and(|group| group.me() == member) => {
-                let _ = answer.send(Ok(member));
-            }
-            FromMember::Lead(member, answer) => self.successor = Some((member, answer)),
-            FromMember::Remove(member, answer) => {
-                self.begun(engine.remove_member(member).map(|()| member), answer);
-            }
+            FromMember::Change(change, answer) => self.requests.push(change, clock.mono(), answer),
             FromMember::Copy(answer) => {
                 engine.flush()?;
                 // Without one who asked tries again.
@@ -298,21 +284,14 @@ impl LeaderTasks {
         }
     }
 
-    /// A change of the members is answered when a majority has it. Else the next leader could give the same number again.
-    fn begun(&mut self, change: Result<MemberId, Unchanged>, answer: Changed) {
-        match change {
-            Ok(member) => self.changing = Some((member, answer)),
-            Err(refusal) => drop(answer.send(Err(refusal))),
-        }
-    }
-
-    /// Hands over, if an operator has asked for that or another member is better suited; whether this one is to lead no more.
-    pub(crate) async fn hand_over_if_asked(
+    /// Changes the members as operators have asked, and hands over if they want that or another member is better suited. Whether
+    /// this one is to lead no more.
+    pub(crate) async fn change_members(
         &mut self,
         engine: &mut DurableEngine<EffectSender>,
         clock: Clock,
     ) -> bool {
-        let (asked, answer) = self.successor.take().unzip();
+        let (asked, answer) = self.requests.advance(engine, clock.mono()).unzip();
         let Some(member) = asked.or_else(|| engine.group()?.successor()) else { return false };
         let begun = engine.hand_over(Some(member));
         if begun.is_ok() {
@@ -325,9 +304,11 @@ impl LeaderTasks {
             self.hand_over(engine, clock).await;
         }
         if let Some(answer) = answer {
-            let is_told = engine.group().is_some_and(Group::has_handed_over);
-            // The asker may have gone.
-            let _ = answer.send(begun.and_then(|member| is_told.then_some(member).ok_or(Unchanged::Busy)));
+            // A member that was not told may win the election all the same: then the outcome is unknown.
+            if begun.is_err() || engine.group().is_some_and(Group::has_handed_over) {
+                // The asker may have gone.
+                let _ = answer.send(begun);
+            }
         }
         begun.is_ok()
     }
@@ -359,6 +340,7 @@ impl LeaderTasks {
                 () = wait => {}
             }
         }
+        self.requests.refuse_waiting();
         // The packets leave on another thread.
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
     }
@@ -383,15 +365,6 @@ impl LeaderTasks {
         }
         self.transport.send(packets);
         self.tell_written(group);
-        if let Some((member, answer)) =
-            self.changing.take_if(|_| group.leading().is_some() && !group.is_changing())
-        {
-            match group.members().addresses.get(&member) {
-                Some(address) => tracing::info!(member, address, "a new member joins the cluster"),
-                None => tracing::info!(member, "a member was removed from the cluster"),
-            }
-            let _ = answer.send(Ok(member));
-        }
         // Under another leader that entry may be another one.
         // Its messages are read from this disk, which may be the slowest.
         let is_safe =

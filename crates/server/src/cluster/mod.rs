@@ -6,7 +6,8 @@
 //! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
 //! do with the others), `transport` (packets between members), `relay` (clients of a follower), `join` and `state` (how a member gets its state),
 //! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
-//! `secrets` (how they know each other), `damage` (messages that the leader can't read).
+//! `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
+//! `twins` (two processes as one member).
 
 mod call;
 mod common;
@@ -16,22 +17,25 @@ mod info;
 mod join;
 mod lead;
 mod relay;
+mod requests;
 mod roles;
 mod secrets;
 mod state;
 mod transport;
+mod twins;
 
-pub(crate) use call::{INFO, MEMBER, SECRET, SPEAKS};
+pub(crate) use call::{INFO, MEMBER, PROCESS, SECRET, SPEAKS};
 pub(crate) use common::{Amendment, Common};
 pub(crate) use damage::{Lacking, MESSAGES, repair};
 pub(crate) use info::MemberInfo;
 pub(crate) use join::{advertised, join};
-pub(crate) use lead::{Changed, FromMember, LeaderTasks, MemberView};
+pub(crate) use lead::{FromMember, LeaderTasks, MemberView};
 pub(crate) use relay::RELAY;
+pub(crate) use requests::Change;
 pub(crate) use roles::Node;
 pub(crate) use secrets::Secrets;
 pub(crate) use state::{STATE, send_state};
-pub(crate) use transport::{PACKETS, Transport};
+pub(crate) use transport::{PACKETS, TWIN, Transport};
 
 use postroad_cluster::Fault;
 

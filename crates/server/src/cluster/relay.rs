@@ -106,7 +106,7 @@ impl Relay {
                     () = self.is_deposed(&leader) => Err("another one leads".to_owned()),
                 };
                 match connected {
-                    Ok(stream) => return Some((leader, stream)),
+                    Ok((stream, _)) => return Some((leader, stream)),
                     Err(error) => tracing::debug!(%peer, leader, error, "a client can't be passed on yet"),
                 }
                 tokio::time::sleep(REST).await;
@@ -213,9 +213,10 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
         request.extensions().get::<Visitor>().filter(|_| request.uri().path().starts_with("/api/")).cloned();
     // A WebSocket goes through as bytes, too.
     let client = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
+    let only_reads = request.method().is_safe();
     let answered = tokio::select! {
         answered = call::ask(&leader, &relay.certificates, request) => answered,
-        () = relay.is_given_up(&leader) => Err("another one leads, and what was asked for may have been done".into()),
+        () = relay.is_given_up(&leader) => Err("another one leads".into()),
     };
     match answered {
         Ok(mut answer) => {
@@ -242,9 +243,15 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
             }
             answer.map(Body::new)
         }
-        Err(error) => {
+        Err(error) if only_reads => {
             unavailable("UNAVAILABLE", &format!("the leader of the cluster can't be reached: {error}"))
         }
+        Err(error) => unavailable(
+            "OUTCOME_UNKNOWN",
+            &format!(
+                "the leader of the cluster did not answer ({error}). The request may have been done: look before you ask again"
+            ),
+        ),
     }
 }
 

@@ -33,8 +33,8 @@ const LEAVE: Duration = Duration::from_secs(10);
 /// How long a member waits that could not fetch the state.
 const REST: Duration = Duration::from_millis(500);
 
-/// The file that says why the member in a data folder must not go on. Only one leader knows that a member has lost entries; under
-/// the next one that member could vote.
+/// The file that says why the member in a data folder must not go on. Perhaps only one other member knows that it has lost entries;
+/// without that one it could vote.
 const RETIRED: &str = "retired.txt";
 
 /// A member of a cluster in this process.
@@ -62,8 +62,11 @@ impl Node<'_> {
             return Err(MemberError::Retired(why.to_owned()).into());
         }
         let ended = self.roles(first);
-        if let Err(ServeError::Member(MemberError::Fault(fault @ (Fault::Lost { .. } | Fault::Removed)))) =
-            &ended
+        if let Err(
+            ServeError::Member(MemberError::Fault(fault))
+            | ServeError::Engine(EngineLoopError::Member(fault)),
+        ) = &ended
+            && matches!(fault, Fault::Lost { .. } | Fault::Forked { .. } | Fault::Removed)
             && let Err(error) = std::fs::write(&note, format!("{who}{fault}"))
         {
             tracing::error!(%error, "the data folder can't be marked: do not start this member again");

@@ -3,17 +3,19 @@
 
 use crate::ServeError;
 use crate::cluster::Common;
-use crate::cluster::call::{self, INFO, MEMBER, SECRET};
+use crate::cluster::call::{self, INFO, MEMBER, PROCESS, SECRET};
 use crate::cluster::info::MemberInfo;
 use crate::cluster::lead::FromMember;
+use crate::cluster::twins::{Process, Processes};
 use crate::link_files::LinkFiles;
 use crate::tls::Certificates;
 use crate::websocket::Upgraded;
 use bytes::{Bytes, BytesMut};
 use postroad_cluster::{MemberId, Packet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::IoSlice;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,6 +26,8 @@ use tokio::time::Instant;
 
 /// The path at which members take packets.
 pub(crate) const PACKETS: &str = "/cluster/packets";
+/// The first words of the refusal of a second process.
+pub(crate) const TWIN: &str = "another process answers as member";
 /// Packets that wait for a connection at most; others are dropped.
 const WAITING: usize = 1_024;
 /// Packets in one write at most.
@@ -64,8 +68,7 @@ struct Own {
 #[derive(Debug, Default)]
 struct Known {
     members: BTreeMap<MemberId, String>,
-    /// The members to which this one has a connection.
-    reached: BTreeSet<MemberId>,
+    processes: Processes,
     /// The latest info of each member that has connected.
     infos: BTreeMap<MemberId, MemberInfo>,
     /// Without secrets until the log is applied, so nobody is let in.
@@ -84,7 +87,7 @@ enum Order {
     Packets(Vec<Packet>),
     /// Every caller must show a secret again.
     HangUp,
-    Came(MemberId, String, Box<Upgraded>),
+    Came(MemberId, String, Process, Box<Upgraded>),
     Owner(mpsc::UnboundedSender<FromMember>),
 }
 
@@ -155,7 +158,7 @@ impl Transport {
         let known = self.own.known();
         let lines = known.members.iter().map(|(member, address)| {
             let at = if self.info().secure { String::new() } else { format!(" at {address}") };
-            let state = match known.reached.contains(member) {
+            let state = match known.processes.is_reached(*member) {
                 _ if *member == self.own.me => "is this one",
                 true => "answers",
                 false => "does not answer",
@@ -188,11 +191,34 @@ impl Transport {
         }
     }
 
+    /// Whether a caller is not the process that answers at this member's address. Its call is then noted.
+    pub(crate) fn refuses_twin(&self, member: MemberId, process: Process, from: IpAddr) -> bool {
+        let processes = &mut self.own.known().processes;
+        let is_twin = if member == self.own.me {
+            process != self.info().process
+        } else {
+            processes.is_twin(member, process)
+        };
+        if is_twin {
+            processes.refuse(member, from, Instant::now());
+        }
+        is_twin
+    }
+
+    /// The machine of a second process that keeps calling in the name of this member.
+    pub(super) fn twin(&self, member: MemberId) -> Option<IpAddr> {
+        self.own.known().processes.twin(member, Instant::now())
+    }
+
     /// A member has connected to send packets.
     pub(crate) fn came(&self, from: MemberId, info: MemberInfo, connection: Upgraded) {
-        let address = info.address.clone();
+        if from == self.own.me {
+            // This process has called its own address.
+            return;
+        }
+        let (address, process) = (info.address.clone(), info.process);
         self.own.known().infos.insert(from, info);
-        self.order(Order::Came(from, address, Box::new(connection)));
+        self.order(Order::Came(from, address, process, Box::new(connection)));
     }
 
     /// From now on packets that arrive go here.
@@ -246,10 +272,11 @@ impl Switch {
                         }
                     }
                 }
-                Order::Came(from, address, connection) => {
-                    let owner = Rc::clone(&self.owner);
+                Order::Came(from, address, process, connection) => {
+                    let (owner, own) = (Rc::clone(&self.owner), Arc::clone(&self.own));
+                    let is_twin = move || own.known().processes.is_twin(from, process);
                     let reading = tokio::task::spawn_local(async move {
-                        if let Err(error) = receive(from, *connection, &owner).await {
+                        if let Err(error) = receive(from, *connection, &owner, is_twin).await {
                             tracing::debug!(from, %error, "a member's connection is lost");
                         }
                     });
@@ -293,13 +320,18 @@ async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<Ve
             (SECRET, own.known().common.secrets.shown()),
             (INFO, serde_json::json!(own.info).to_string()),
         ];
-        let connected = call::upgrade(&address, &own.certificates, PACKETS, headers).await;
+        let connected = call::upgrade(&address, &own.certificates, PACKETS, headers.clone()).await;
+        if connected.as_ref().is_err_and(|reason| reason.starts_with(TWIN)) {
+            // If this is a copy of the leader, only this call tells the leader of it. The answer is of no use.
+            drop(call::upgrade(&own.info.address, &own.certificates, PACKETS, headers).await);
+        }
         let error = match connected {
-            Ok(stream) => {
+            Ok((stream, answer)) => {
                 if !std::mem::take(&mut told).is_empty() {
                     tracing::info!(member, address, "a member is reached again");
                 }
-                own.known().reached.insert(member);
+                let process = answer.get(PROCESS).and_then(|number| number.to_str().ok()?.parse().ok());
+                own.known().processes.connected(member, process);
                 match carry_over(stream, &mut packets).await {
                     Ok(()) => return,
                     Err(error) => error.to_string(),
@@ -307,7 +339,7 @@ async fn carry(member: MemberId, address: String, mut packets: mpsc::Receiver<Ve
             }
             Err(error) => error,
         };
-        own.known().reached.remove(&member);
+        own.known().processes.disconnected(member);
         if told.len() < REASONS && !told.contains(&error) {
             tracing::warn!(member, address, error, "a member can't be reached");
             told.push(error);
@@ -381,8 +413,14 @@ async fn moves(within: Duration, read: impl Future<Output = std::io::Result<usiz
     }
 }
 
-/// Passes on the packets of a member, and tells it now and then that they arrive.
-async fn receive(from: MemberId, connection: Upgraded, owner: &Owner) -> std::io::Result<()> {
+/// Passes on the packets of a member, and tells it now and then that they arrive. A twin that called while the member was down is
+/// cut off when the member is back.
+async fn receive(
+    from: MemberId,
+    connection: Upgraded,
+    owner: &Owner,
+    is_twin: impl Fn() -> bool,
+) -> std::io::Result<()> {
     let stream = connection.socket.attach()?;
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = BufReader::new(AsyncReadExt::chain(std::io::Cursor::new(connection.read), reader));
@@ -399,6 +437,9 @@ async fn receive(from: MemberId, connection: Upgraded, owner: &Owner) -> std::io
         loop {
             // A large packet may take long, as long as it moves.
             if told.elapsed() >= WORD {
+                if is_twin() {
+                    return Err(std::io::Error::other("another process answers at this member's address"));
+                }
                 told = Instant::now();
                 if began.elapsed() >= WORD {
                     pass_on(FromMember::Receiving(from));

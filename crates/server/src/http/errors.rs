@@ -115,6 +115,11 @@ impl ApiError {
         Self::of_http(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", "broker", message)
     }
 
+    /// A change was begun, and nobody here knows what came of it.
+    pub(super) fn outcome_unknown(message: &str) -> Self {
+        Self::of_http(StatusCode::SERVICE_UNAVAILABLE, "OUTCOME_UNKNOWN", "cluster", message)
+    }
+
     /// The engine answered with something else than was asked: a fault of ours.
     pub(super) fn odd_answer() -> Self {
         let message = "the broker gave an answer of another kind: please report this";

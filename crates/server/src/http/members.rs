@@ -4,8 +4,8 @@ use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::{App, Origin};
 use crate::cluster::{
-    Amendment, Changed, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberInfo, MemberView, PACKETS, RELAY,
-    SECRET, SPEAKS, STATE, Transport, send_state,
+    Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberInfo, MemberView, PACKETS, PROCESS,
+    RELAY, SECRET, SPEAKS, STATE, TWIN, Transport, send_state,
 };
 use crate::websocket::Upgraded;
 use axum::body::Body;
@@ -163,7 +163,8 @@ pub(super) async fn join(
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
     gate.transport.info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
-    let member = gate.ask(|answer| FromMember::Admit(info.address, info.level, answer)).await?;
+    let member =
+        gate.ask(|answer| FromMember::Change(Change::Admit(info.address, info.level), answer)).await?;
     let member = member.map_err(|refusal| match refusal {
         Unchanged::TooOld(old) => conflict(&old),
         // Each of the other reasons may pass.
@@ -178,7 +179,7 @@ pub(super) async fn lead(
     Path(member): Path<u64>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    tell(&app, member, FromMember::Lead).await
+    tell(&app, Change::Lead(member)).await
 }
 
 /// Ends the membership of another member.
@@ -187,7 +188,7 @@ pub(super) async fn remove(
     Path(member): Path<u64>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    tell(&app, member, FromMember::Remove).await
+    tell(&app, Change::Remove(member)).await
 }
 
 /// Replaces the members' secret. The old one ends only when every disk has the new one, so no member is locked out.
@@ -217,12 +218,11 @@ fn gate_of(app: &App) -> ApiResult<&MemberGate> {
     app.info.gate.as_ref().ok_or_else(|| conflict(&"this broker is no cluster, so it has no members"))
 }
 
-async fn tell(
-    app: &App,
-    member: u64,
-    order: impl FnOnce(u64, Changed) -> FromMember,
-) -> ApiResult<Json<Value>> {
-    match gate_of(app)?.ask(|answer| order(member, answer)).await? {
+async fn tell(app: &App, change: Change) -> ApiResult<Json<Value>> {
+    let answer = gate_of(app)?.answer(|answer| FromMember::Change(change, answer)).await;
+    let unknown =
+        "the members did not confirm the change, and it may still take effect: see 'postroad member list'";
+    match answer.ok_or_else(|| ApiError::outcome_unknown(unknown))? {
         Ok(member) => Ok(Json(json!({ "member": member }))),
         Err(Unchanged::Busy) => Err(busy()),
         Err(refusal) => Err(conflict(&refusal)),
@@ -284,7 +284,15 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
     if let Err(mismatch) = gate.transport.info().check(&info) {
         return conflict(&mismatch).into_response();
     }
-    upgrade(request, move |connection| gate.transport.came(from, info, connection))
+    if gate.transport.refuses_twin(from, info.process, Origin::of(&request).peer.ip()) {
+        let address = &info.address;
+        return conflict(&format!(
+            "{TWIN} {from} at {address}. If this one runs on a copy of its data folder, stop it"
+        ))
+        .into_response();
+    }
+    let process = gate.transport.info().process.map(|process| [(PROCESS, HeaderValue::from(process))]);
+    (process, upgrade(request, move |connection| gate.transport.came(from, info, connection))).into_response()
 }
 
 /// The leader asks for messages that are damaged on its disk.

@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 16] = [
+pub(crate) const CODES: [&str; 17] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -16,6 +16,7 @@ pub(crate) const CODES: [&str; 16] = [
     "MEMBER_DIFFERS",
     "MEMBER_EXPECTED",
     "MEMBER_FILE_DIFFERS",
+    "MEMBER_TWICE",
     "BROKER_SILENT",
     "LINK_CUT",
     "LINK_WARNED",
@@ -141,6 +142,13 @@ fn of_member(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         why: "Its log names the store. Back up, report this fault, and let the member join with an empty folder.".to_owned(),
         ..alarm.clone()
     });
+    let twice = view.twin.map(|machine| Alarm {
+        code: "MEMBER_TWICE".into(),
+        severity: Severity::Bad,
+        what: format!("A second process at {machine} calls as member {member}"),
+        why: format!("It runs on a copy of that member's folder, and is refused. Stop it; the member is the one at {}.", view.address),
+        ..alarm.clone()
+    });
     let differs = view.concerns.file_differs.as_ref().filter(|all| !all.is_empty()).map(|all| Alarm {
         code: "MEMBER_FILE_DIFFERS".into(),
         severity: Severity::Warn,
@@ -148,7 +156,7 @@ fn of_member(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         why: "The cluster's settings count. 'postroad config reload' replaces them by the file's.".to_owned(),
         ..alarm
     });
-    damaged.into_iter().chain(miscounts).chain(differs)
+    damaged.into_iter().chain(miscounts).chain(twice).chain(differs)
 }
 
 fn expected((peer, at): (std::net::IpAddr, WallMs), now: WallMs) -> Option<Alarm> {

@@ -19,6 +19,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("DISK_FULL", |_, _| "The disk is full: publishers are refused.".to_owned()),
     ("MEMBER_SILENT", |(count, _), _| counted(count, "member does", "members do", "not answer.")),
     ("MEMBER_EXPECTED", |_, _| "A cluster takes this broker for its member.".to_owned()),
+    ("MEMBER_TWICE", |_, _| "Two processes run as one member.".to_owned()),
     ("MEMBER_DAMAGED", |_, _| "The disk of a member is damaged.".to_owned()),
     ("MEMBER_DIFFERS", |_, _| "A member has other messages than the leader.".to_owned()),
     ("BROKER_SILENT", |(count, _), _| counted(count, "broker does", "brokers do", "not answer.")),

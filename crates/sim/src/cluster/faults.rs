@@ -171,7 +171,7 @@ pub(super) fn phantom(leader: &Broker, sabotage: Sabotage) -> Option<Group> {
     let group = leader.group().filter(|_| sabotage == Sabotage::OwnDisk)?;
     let (at, members, vote) = (group.applied(), group.members().clone(), group.vote());
     let other = *members.voters.iter().find(|voter| **voter != group.me())?;
-    Some(Group::new(other, 0, Saved { at, members, vote, safe: at.index, before: at, entries: Vec::new() }))
+    Some(Group::new(other, 0, Saved { at, members, vote, safe: at.index, before: at, ..Saved::default() }))
 }
 
 pub(super) fn answer_without_disk(phantom: &mut Group, from: MemberId, packet: &Packet) -> Vec<Packet> {
