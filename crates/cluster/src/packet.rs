@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the packets, and the first byte of each. Members of different versions don't work together.
 pub const PROTOCOL: u8 = 2;
+/// No term or index reaches this, so none overflows.
+const HIGHEST: u64 = 1 << 62;
 /// An entry of so many bytes is a piece of its own in a packet.
 const SHARED: usize = 256;
 
@@ -203,12 +205,28 @@ impl Sent {
         })
     }
 
+    /// Whether its numbers agree with each other. `raft` trusts them: it takes term 0 for its own, and for entries that it lacks.
+    fn is_possible(&self, kind: MessageType) -> bool {
+        let numbers = [self.term, self.log_term, self.index, self.commit, self.commit_term, self.reject_hint];
+        let terms = [self.log_term].into_iter().chain(self.entries.iter().map(|entry| entry.term));
+        let is_log = match kind {
+            MessageType::MsgAppend => {
+                (self.log_term > 0 || self.index == 0) && terms.chain([self.term]).is_sorted()
+            }
+            _ => self.entries.is_empty(),
+        };
+        is_log && self.term > 0 && numbers.iter().all(|number| *number < HIGHEST)
+    }
+
     /// The message for this member, from whom it says it is.
     pub(crate) fn message(self, from: MemberId, to: MemberId) -> Result<Message, Fault> {
         let misbehaved = |what: &str| Fault::Misbehaved(from, what.to_owned());
         let kind = KINDS.get(usize::from(self.kind)).ok_or_else(|| misbehaved("an unknown kind"))?;
         if self.from != from {
             return Err(misbehaved("the name of another member"));
+        }
+        if !self.is_possible(*kind) {
+            return Err(misbehaved("terms or indexes that no log has"));
         }
         let mut entries = Vec::with_capacity(self.entries.len());
         for (SentEntry { kind, term, data, context }, at) in self.entries.into_iter().zip(1..) {

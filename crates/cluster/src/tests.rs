@@ -41,6 +41,8 @@ enum Sabotage {
     Hasty,
     /// A member is put back to an old copy of its disk.
     OldCopy,
+    /// Packets are changed on their way.
+    Forged,
 }
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
@@ -136,6 +138,7 @@ impl World {
     fn new(seed: u64, sabotage: Sabotage) -> Self {
         let mut members = Members::founder("a".into());
         members.voters = vec![1, 2, 3];
+        members.addresses.extend([(2, "b".into()), (3, "c".into())]);
         let at = Position { index: 1, term: 1 };
         let saved = Saved {
             at,
@@ -547,4 +550,34 @@ fn a_removal_counts_only_answers_from_after_the_request() {
     world.calm(10);
     assert_eq!(world.group(leader).remove(stays, asked), Err(Unchanged::Needed(stays)));
     assert_eq!(world.group(leader).remove(dies, asked), Ok(()));
+}
+
+/// Such packets need the cluster's secret, and can do harm. But they must not make the consensus library panic.
+#[test]
+fn packets_with_changed_numbers_cause_no_panic() {
+    for seed in 0..400 {
+        let mut world = World::new(seed, Sabotage::Forged);
+        world.calm(45);
+        for _ in 0..25 {
+            for (_, _, packet) in &mut world.wires {
+                if world.random.one_in(8) {
+                    let mut bytes = packet.bytes().to_vec();
+                    let at = usize::try_from(world.random.below(bytes.len().min(24) as u64)).unwrap();
+                    let numbers: [&[u8]; 3] = [
+                        &[0],
+                        &world.random.below(128).to_le_bytes()[..1],
+                        &[255, 255, 255, 255, 255, 255, 255, 255, 255, 1],
+                    ];
+                    bytes.splice(
+                        at..=at,
+                        numbers[usize::try_from(world.random.below(3)).unwrap()].iter().copied(),
+                    );
+                    packet.parts = vec![bytes.into()];
+                }
+            }
+            if world.step(true).is_err() {
+                break;
+            }
+        }
+    }
 }

@@ -56,7 +56,7 @@ impl Group {
     /// If the cluster would stand still without it, or the members can't be changed now.
     pub fn remove(&mut self, member: MemberId, asked: u64) -> Result<(), Unchanged> {
         let is_fresh = |voter| self.answers.get(&voter).is_some_and(|answer| answer.heard > Some(asked));
-        self.check_leaving(member, |voter| voter == self.me || is_fresh(voter))?;
+        self.check_leaving(member, |voter| self.is_reached(voter) && (voter == self.me || is_fresh(voter)))?;
         self.change(&Change { leaves: vec![member], ..Change::default() })
     }
 

@@ -257,6 +257,12 @@ impl Group {
         }
         let answers = matches!(kind, MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse);
         if answers && self.leading() == Some(term) {
+            if message.index > last {
+                return Err(Fault::Misbehaved(
+                    from,
+                    "an answer about entries that were never sent".to_owned(),
+                ));
+            }
             self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
             self.find_place(from, end, safe);
         }
