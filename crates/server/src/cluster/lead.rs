@@ -67,7 +67,8 @@ pub(crate) struct MemberView {
     pub(crate) silent_ms: u64,
     /// Entries of the log that it lacks.
     pub(crate) behind: u64,
-    disk_full: bool,
+    /// Whether its last answer said so. A member falls silent while it can't write.
+    pub(crate) disk_full: bool,
     priority: Option<u8>,
     version: Option<String>,
     /// The highest level of records that it reads.
@@ -105,7 +106,7 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             _ if votes => "voter",
             _ => "copy",
         };
-        let (behind, disk_full) = (group.last().saturating_sub(has), reached && priority.is_none());
+        let (behind, disk_full) = (group.last().saturating_sub(has), level.is_some() && priority.is_none());
         let info = if is_own { Some(transport.info().clone()) } else { transport.info_of(member) };
         let (address, version) = (address.clone(), info.map(|info| info.version));
         MemberView {

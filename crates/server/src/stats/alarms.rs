@@ -119,7 +119,12 @@ fn silent(view: &crate::cluster::MemberView, now: WallMs) -> Option<Alarm> {
         noun: "member".into(),
         object: view.member.to_string(),
         what: format!("Member {} at {} does not answer", view.member, view.address),
-        why: "The cluster has one copy less. Start that machine, or replace it; its log and the leader's say more.".to_owned(),
+        why: if view.disk_full {
+            "The cluster has one copy less. That member's disk was full at its last answer: make room there."
+        } else {
+            "The cluster has one copy less. Start that machine, or replace it; its log and the leader's say more."
+        }
+        .to_owned(),
         since: now.saturating_sub(view.silent_ms),
         ..Alarm::default()
     })
