@@ -86,6 +86,11 @@ impl Settings for AuthoritySettings {
         let open = (pattern.contains(['*', '>'])
             || (pattern != self.queue && !pattern.is_empty() && !pattern.ends_with('.')))
         .then(|| Fault::new("queue", "is no such pattern", "write a name, NAME.> or >"));
+        let elsewhere = self.queue.contains('@').then(|| {
+            let advice =
+                "write the queue alone: the right for PAY also counts for PAY@munich and every other broker";
+            Fault::new("queue", "names a broker", advice)
+        });
         let nothing = (self.allow.is_empty() && self.deny.is_empty()).then(|| {
             Fault::new("allow", "is missing, and so is deny", "write rights such as send and receive")
         });
@@ -100,6 +105,6 @@ impl Settings for AuthoritySettings {
         });
         let own = (self.own && self.topic.is_empty())
             .then(|| Fault::new("own", "needs a topic", "name the topic below which each user has a branch"));
-        [who, both, open, nothing, misplaced, own].into_iter().flatten().collect()
+        [who, both, open, elsewhere, nothing, misplaced, own].into_iter().flatten().collect()
     }
 }
