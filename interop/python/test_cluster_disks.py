@@ -66,7 +66,7 @@ def test_the_backup_of_a_cluster_becomes_a_cluster_again(make_cluster, tmp_path)
     send(second, [1, 2, 3])
     saved = second.cli("backup", str(tmp_path / "backups"))
     assert saved.returncode == 0, saved.stderr
-    assert "3 messages" in first.cli("upgrade", "check", str(next((tmp_path / "backups").glob("2*")))).stdout
+    assert "3 messages" in first.cli("upgrade", "check", str(tmp_path / "backups")).stdout
     send(second, [4])
     for member in c.members:
         member.end()

@@ -68,7 +68,8 @@ pub(crate) struct RestoreCommand {
 /// Upgrades: whether this version can go on with the data of another one
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Example:
+Examples:
+  postroad upgrade check /backup/hamburg
   postroad upgrade check /var/lib/postroad")]
 pub(crate) struct UpgradeCommand {
     #[command(subcommand)]
@@ -79,7 +80,7 @@ pub(crate) struct UpgradeCommand {
 enum UpgradeVerb {
     /// Read the data of a stopped broker, or a backup, as a start would, and change nothing
     Check {
-        /// The data folder
+        /// A data folder, a backup, or a folder of backups: then the newest one is read
         #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
@@ -359,10 +360,13 @@ impl UpgradeCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
         let UpgradeVerb::Check { folder } = self.verb;
+        let folder = if FileDisk::holds_journal(&folder).unwrap_or_default() {
+            folder
+        } else {
+            let missing = format!("there is no data of a broker in {}, and no backup", folder.display());
+            newest(&folder)?.ok_or_else(|| Failure::failed(missing))?
+        };
         let shown = folder.display();
-        if !FileDisk::holds_journal(&folder).unwrap_or_default() {
-            return Err(Failure::failed(format!("there is no data of a broker in {shown}")));
-        }
         if folder.join(BACKUP).exists() {
             manifest(&folder)?.check_files(&folder)?;
         }
