@@ -100,6 +100,11 @@ def test_two_sites_are_linked_over_tls_by_one_pasted_line(sites):
     eventually(lambda: munich.link_state("hamburg"), "running")
     secret = (munich.data / "secrets" / "link-hamburg.password").read_text()
     assert secret.encode() not in everything_written(hamburg)
+    munich.stop()
+    munich.data = munich.data.rename(munich.folder / "moved")
+    link = munich.start().api.must("GET", "links", "hamburg")
+    assert [link["auth"]["password_file"], link["ca"]] == [f"{munich.data}/secrets/link-hamburg.{kind}" for kind in ("password", "pem")]
+    eventually(lambda: munich.link_state("hamburg"), "running")
     proves("LNK-22")
 
 

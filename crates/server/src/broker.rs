@@ -7,7 +7,7 @@ use crate::adapter::Adapters;
 use crate::clock::Clock;
 use crate::cluster::{Amendment, LeaderTasks};
 use crate::connection::{Shared, Turns};
-use crate::define::{define, exchange_users, redefine};
+use crate::define::{define, exchange_users, localise_links, redefine};
 use crate::dial::answer_dials;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
 use crate::http::{
@@ -149,6 +149,7 @@ impl Broker {
             Some(Leading { leader, gate, users }) => (Reload::default(), users, Some(leader), Some(gate)),
             None => (define(&mut engine, config, clock.now())?, Users::read(config)?, None, None),
         };
+        localise_links(&mut engine, config, clock.now())?;
         let made = exchange_users(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;

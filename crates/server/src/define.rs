@@ -2,13 +2,14 @@
 
 use crate::ServeError;
 use crate::http::{AdminError, AdminHandle};
+use crate::link_files::LinkFiles;
 use crate::login::Users;
 use crate::mailbox::EffectSender;
 use postroad_api::{Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing};
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;
 use postroad_engine::Now;
-use postroad_model::definition::{Noun, Plain, UserSettings};
+use postroad_model::definition::{LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::refusal::Refusal;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -187,6 +188,41 @@ pub(crate) fn exchange_users(
             return Ok(Users::made(users));
         }
     }
+}
+
+/// Lets the links of accepted invitations name the files of this data folder, where they name those of another machine.
+///
+/// # Errors
+/// [`ServeError::DurableEngine`] if the engine can't go on.
+pub(crate) fn localise_links(
+    engine: &mut DurableEngine<EffectSender>,
+    config: &Config,
+    now: Now,
+) -> Result<(), ServeError> {
+    let number = engine
+        .ask(now, Box::new(Request::ListDefinitions { noun: Noun::Link, after: None, limit: usize::MAX }));
+    engine.flush()?;
+    let Some(Ok(Response::Definitions { items })) = engine.take_reply_early(number) else { return Ok(()) };
+    let files = LinkFiles::of(config);
+    for DefinitionView { name, definition, made_by, .. } in items {
+        let Some(held) = LinkSettings::unwrap(&definition).filter(|_| made_by == "operator") else {
+            continue;
+        };
+        let here = files.localise(held.clone());
+        if here != *held {
+            let number = engine
+                .ask(now, Box::new(Request::PutDefinition { name: name.clone(), definition: here.wrap() }));
+            engine.flush()?;
+            if let Some(Err(refusal)) = engine.take_reply_early(number) {
+                tracing::warn!(
+                    link = name,
+                    reason = refusal.message,
+                    "a link still names the secrets of another data folder"
+                );
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The user that a definition describes.

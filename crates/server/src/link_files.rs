@@ -7,15 +7,15 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+const FOLDER: &str = "secrets";
+
 /// The folder of these files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkFiles(PathBuf);
 
 impl LinkFiles {
     pub(crate) fn of(config: &Config) -> Self {
-        Self(
-            std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone()).join("secrets"),
-        )
+        Self(std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone()).join(FOLDER))
     }
 
     /// The names of the files for a neighbour: its password, and its authorities.
@@ -63,14 +63,13 @@ impl LinkFiles {
     }
 
     /// A link names the data folder in which its invitation was accepted. Where that is another member's, or has moved, the files
-    /// of this folder count.
+    /// of this folder count, also while they are still missing here.
     pub(crate) fn localise(&self, mut link: LinkSettings) -> LinkSettings {
         let password = link.auth.as_mut().and_then(|auth| auth.password_file.as_mut());
         for (path, name) in [password, Some(&mut link.ca)].into_iter().zip(Self::names(&link.to)) {
             if let Some(path) = path
-                && Path::new(path).ends_with(&name)
+                && Path::new(path).ends_with(Path::new(FOLDER).join(&name))
                 && !Path::new(path).exists()
-                && self.0.join(&name).exists()
             {
                 *path = self.path(&name);
             }
