@@ -3,6 +3,7 @@
 import re
 
 from harness import eventually, proves
+from harness.mqtt import Device
 
 
 def test_a_message_is_followed_over_joins_and_links(make_broker):
@@ -85,3 +86,31 @@ def test_a_join_that_was_made_later_did_not_take_it(broker):
     broker.join("c", "d")
     [found] = broker.api.must("GET", "explain", "message", query="?id=early")["found"]
     assert [join["taken"] for join in found["joins"]] == [False]
+
+
+def test_a_publication_is_followed_into_subscriptions_and_sessions_of_devices(broker):
+    away, here, once = (Device(broker.mqtt_port, name, clean=False, expiry=60) for name in ("away", "here", "once"))
+    for device, qos in ((away, 1), (here, 1), (once, 2)):
+        device.connect()
+        device.subscribe("line/#", qos=qos)
+    away.leave()
+    program = broker.connect("program").receiver("topic://line/+")
+    with broker.connect("audit") as client:
+        client.receiver("topic://line/#", name="all", durable=True)
+    broker.connect("shop").sender("topic://line/4").send("x", id="m-1", durable=True)
+    program.accept(1)
+    here.receive(), once.receive()
+
+    def said(id):
+        return sorted(re.sub(r", [^,\n]* ago|^\w+: | as event \d+", "", line) for line in broker.cli("explain", "message", id).stdout.splitlines())
+
+    eventually(lambda: said("m-1"), [
+        "client 'here' got it from 'line/4' and accepted it", "client 'once' got it from 'line/4' and accepted it",
+        "client 'program' got it from 'line/4' and accepted it", "client 'shop' sent it to 'line/4'",
+        "subscription 'all' of client 'audit' has it, on topic 'line/4': it is there",
+        "the MQTT session of client 'away' has it, on topic 'line/4': it is there",
+    ])
+    once.publish("line/5", "y", UserProperty=("message-id", "m-2"), retain=True)
+    eventually(lambda: "client 'once' sent it to 'line/5'" in said("m-2"))
+    assert "the store of retained publications has it, on topic 'line/5': it is there" in said("m-2")
+    proves("EXP-5", "EXP-6")

@@ -20,7 +20,7 @@ pub use network::{LinkOrder, NetworkRequest, RestingView, RouteView};
 pub use overview::{
     Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity,
 };
-pub use past::{Custody, DeletedRequest, DeletedView, ReturnView};
+pub use past::{Custody, DeletedRequest, DeletedView, PublicationView, ReturnView, SearchPlace};
 pub use request::{ConsoleRequest, ObjectChange, Page, Request, Resend, RightOn, Selection, StoreKind};
 pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};

@@ -68,3 +68,23 @@ pub struct ReturnView {
     /// The client's action, such as "released it".
     pub how: &'static str,
 }
+
+/// Where a search for publications goes on. The default is its beginning.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct SearchPlace {
+    /// The engine's number for a store.
+    pub store: u64,
+    /// The page within that store.
+    pub page: Option<String>,
+}
+
+/// A publication that is kept for subscribers.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct PublicationView {
+    /// The subscription, session or store that has it, for people.
+    pub holder: String,
+    /// Its topic.
+    pub topic: Arc<str>,
+    /// Its event there.
+    pub event: crate::EventView,
+}

@@ -421,6 +421,13 @@ pub enum ConsoleRequest {
         /// The event.
         event: EventId,
     },
+    /// Looks through a part of the subscriptions, sessions and retained publications.
+    Publications {
+        /// A selector.
+        filter: String,
+        /// Where the answer before said to go on.
+        from: crate::SearchPlace,
+    },
     /// Asks about deleted stores.
     Deleted(crate::DeletedRequest),
     /// Asks for figures that change all the time.

@@ -183,6 +183,13 @@ pub enum Response {
     Counted(Counts),
     /// The clients that have or had a message.
     Custody(crate::Custody),
+    /// Publications that a search has found.
+    Publications {
+        /// Those of this part.
+        items: Vec<crate::PublicationView>,
+        /// Where the search goes on; `None` at its end.
+        next: Option<crate::SearchPlace>,
+    },
     /// Deleted stores that can be brought back.
     Kept {
         /// In the order of their deletion.

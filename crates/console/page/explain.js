@@ -41,7 +41,8 @@ const Joins = ({ joins }) => joins.length > 0 && html`<table class="fates"><tbod
 /** Everything that happened at one broker, in the order of its clock. */
 function happened({ broker, found, history }) {
   const stored = found.map(f => [f.arrived, html`<${Step} time=${f.arrived}>
-    ${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored it as ${count(f.event)}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
+    ${f.topic ? html`${capital(line(f.name))} has it, on topic <b>${line(f.topic)}</b>`
+      : html`${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored it as ${count(f.event)}`}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
   // Each store that has the message knows the same returns.
   const returns = new Map(found.flatMap(f => f.returns.map((r, i) => [`${i} ${r.time} ${r.client}`, r])));
   const returned = [...returns.values()].map(r => [r.time, html`<${Step} time=${r.time} colour="var(--warn-mark)">
@@ -83,7 +84,7 @@ const QUESTIONS = {
 /** The message itself. Who may not browse its store sees only its way. */
 function Content({ place: { at, kind, name, event } }) {
   const path = query(`/${kind}s/${enc(name)}/browse`, { from: event, to: event });
-  const message = useLive(() => ask(path, { at }), `${at} ${path}`, 0).data?.items[0];
+  const message = useLive(async () => kind !== 'topic' && ask(path, { at }), `${at} ${path}`, 0).data?.items?.[0];
   return message && html`<${Message} message=${message}/>`;
 }
 

@@ -39,7 +39,7 @@ impl Engine {
         self.browse_events(key, name, selection, page)
     }
 
-    fn browse_events(
+    pub(super) fn browse_events(
         &self,
         key: StoreKey,
         name: &str,

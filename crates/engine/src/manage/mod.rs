@@ -14,6 +14,7 @@ mod links;
 mod network;
 mod object_changes;
 mod objects;
+mod publications;
 mod routes;
 pub(crate) mod rules;
 mod scheduled;
@@ -165,6 +166,7 @@ impl Engine {
                 let store = self.state().store_key(kind, &name)?;
                 Response::Custody(self.broker.clients.custody(self.state(), store, event))
             }
+            ConsoleRequest::Publications { filter, from } => publications::search(self, filter, from)?,
             ConsoleRequest::Deleted(request) => deleted::answer(self, request)?,
             ConsoleRequest::Count(request) => self.count(request),
             ConsoleRequest::CloseClient { number, by } => self.close_client(number, &by)?,

@@ -92,6 +92,7 @@ impl Engine {
             request,
             Request::BrowseStore { .. }
                 | Request::BrowseObject { .. }
+                | Request::Console(crate::admin::ConsoleRequest::Publications { .. })
                 | Request::ListScheduled { .. }
                 | Request::Resend { .. }
         );

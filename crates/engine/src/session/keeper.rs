@@ -19,7 +19,7 @@ use postroad_model::report::ReportOptions;
 use postroad_record::{Extra, Record, SessionChange, SessionKey, Will};
 
 /// The link of a session's queue, as its adapter knows it.
-pub(super) const LINK: LinkNo = LinkNo(1);
+pub const LINK: LinkNo = LinkNo(1);
 /// Sessions that are looked at in one turn after a restart, or when their time comes.
 const AT_ONCE: usize = 256;
 /// From so many takeovers on, each within so many milliseconds of the last, two devices seem to have one client id.

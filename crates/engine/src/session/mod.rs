@@ -18,6 +18,7 @@ mod keeper;
 mod subscribe;
 
 pub use ask::{Granted, OpenSession, SessionAsk, SessionEvent, Subscription};
+pub use keeper::LINK as SESSION_LINK;
 pub(crate) use keeper::SessionKeeper;
 
 use crate::command::{ConnId, ConsumerKey};

@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The channel of publications that filters match. Nobody finds it by its name.
-pub(crate) const TOPICS: &str = "$topics";
+pub const TOPICS: &str = "$topics";
 /// The channel of retained publications, the latest of each topic. Nobody finds it by its name.
 pub(crate) const RETAINED: &str = "$retained";
 /// Where the ids in `$topics` begin. In the queue of a subscription, those of retained publications are lower, and so come

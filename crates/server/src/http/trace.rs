@@ -13,8 +13,8 @@ use crate::stats;
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{
-    ConsoleRequest, EventView, JoinView, NetworkRequest, Page, Request, Response, ReturnView, Selection,
-    StoreKind,
+    ConsoleRequest, EventView, JoinView, NetworkRequest, Page, PublicationView, Request, Response,
+    ReturnView, SearchPlace, Selection, StoreKind,
 };
 use postroad_model::id::EventId;
 use postroad_selector::Selector;
@@ -28,6 +28,8 @@ use tokio::time::Instant;
 const WITHIN: Duration = Duration::from_secs(4);
 /// Events of one store that are told.
 const FOUND: usize = 10;
+/// Subscriptions that are told.
+const SUBSCRIPTIONS: usize = 100;
 
 /// `?id=&in=&trace=`.
 #[derive(Debug, Deserialize)]
@@ -101,14 +103,17 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
             unfinished.push(store.1);
         }
     }
+    let (kept, has_all_kept) =
+        if only.is_none() { publications(app, id, until).await? } else { (Vec::new(), true) };
+    found.extend(kept);
     let name = &app.info.name;
     let (history, wanted) = (app.info.statistics.history.clone(), id.to_owned());
     let Past { since, mut passages, omitted } =
         tokio::task::spawn_blocking(move || history.of(&wanted)).await.map_err(|_| ApiError::odd_answer())?;
     // The engine knows more about the clients that hold or returned a stored message.
-    passages.retain(|one| {
-        found.is_empty() || !matches!(one.party.operation, Operation::Deliver) || is_consumed(one)
-    });
+    let is_stored = found.iter().any(|item| item.get("topic").is_none());
+    passages
+        .retain(|one| !is_stored || !matches!(one.party.operation, Operation::Deliver) || is_consumed(one));
     let ago = |time| stats::age(app.info.statistics.now().saturating_sub(time));
     let mut text: Vec<_> =
         passages.iter().map(|one| format!("{name}: {}, {} ago", told(one), ago(one.time))).collect();
@@ -129,7 +134,10 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
         let names = unfinished.join(", ");
         text.push(format!("{name}: not looked through to the end: {names}. Name one with --in"));
     }
-    let complete = unfinished.is_empty();
+    if !has_all_kept {
+        text.push(format!("{name}: more subscriptions may have it"));
+    }
+    let complete = unfinished.is_empty() && has_all_kept;
     let history: Vec<Value> = passages.iter().map(step).collect();
     Ok(json!({
         "broker": name, "found": found, "history": history, "history_since": since, "complete": complete,
@@ -153,14 +161,15 @@ fn step(passage: &Passage) -> Value {
         Operation::Deliver => "delivered",
     };
     json!({
-        "time": time, "what": what, "peer": party.peer, "address": party.address, "text": told(passage),
+        "time": time, "what": what, "peer": party.peer, "address": passage.address(), "text": told(passage),
         "outcome": outcome.map(|(Ok(word) | Err(word))| word), "failed": matches!(outcome, Some(Err(_))),
     })
 }
 
 /// The same for people.
-fn told(Passage { party, outcome, .. }: &Passage) -> String {
-    let (peer, address) = (&party.peer, &party.address);
+fn told(passage: &Passage) -> String {
+    let Passage { party, outcome, .. } = passage;
+    let (peer, address) = (&party.peer, passage.address());
     let what = match party.operation {
         Operation::Store if address.is_empty() => format!("client '{peer}' sent it"),
         Operation::Store => format!("client '{peer}' sent it to '{address}'"),
@@ -180,6 +189,34 @@ fn told(Passage { party, outcome, .. }: &Passage) -> String {
     }
 }
 
+/// The selector for a message id.
+fn selector(id: &str) -> String {
+    // Libraries of JMS show ids with this prefix, and some send them without it.
+    let bare = id.strip_prefix("ID:").unwrap_or(id).replace('\'', "''");
+    format!("JMSMessageID IN ('{bare}', 'ID:{bare}')")
+}
+
+/// The places where the message is kept for subscribers of topics, as [`described`] gives them, and whether all were looked at.
+async fn publications(app: &App, id: &str, until: Instant) -> ApiResult<(Vec<Value>, bool)> {
+    let (mut found, mut place) = (Vec::new(), Some(SearchPlace::default()));
+    while let Some(from) = place.take_if(|_| found.len() < SUBSCRIPTIONS && Instant::now() <= until) {
+        let request = Request::Console(ConsoleRequest::Publications { filter: selector(id), from });
+        let Response::Publications { items, next } = app.admin.request(request).await? else {
+            return Err(ApiError::odd_answer());
+        };
+        found.extend(items.into_iter().map(|PublicationView { holder, topic, event }| {
+            let state = state(&event, false);
+            json!({
+                "kind": "topic", "name": holder, "topic": topic, "event": event.id, "arrived": event.arrived, "origin": event.origin,
+                "state": state, "passed": [], "held_by": [], "returns": [], "joins": [],
+                "text": [format!("{holder} has it, on topic '{topic}': {state}")],
+            })
+        }));
+        place = next;
+    }
+    Ok((found, place.is_none()))
+}
+
 /// The events of a store that have the id, and whether all were looked at.
 async fn search(
     app: &App,
@@ -187,9 +224,7 @@ async fn search(
     id: &str,
     until: Instant,
 ) -> ApiResult<(Vec<EventView>, bool)> {
-    // Libraries of JMS show ids with this prefix, and some send them without it.
-    let bare = id.strip_prefix("ID:").unwrap_or(id).replace('\'', "''");
-    let filter = Some(format!("JMSMessageID IN ('{bare}', 'ID:{bare}')"));
+    let filter = Some(selector(id));
     let (mut found, mut after) = (Vec::new(), None);
     while found.len() < FOUND {
         if Instant::now() > until {

@@ -18,6 +18,8 @@ enum Entry {
         party: Arc<Party>,
         number: u64,
         id: u64,
+        /// The topic or queue, where the link does not name it.
+        address: Option<Arc<str>>,
     },
     Ended {
         party: Arc<Party>,
@@ -33,6 +35,7 @@ impl Entry {
             + match self {
                 // The last entry of a link pays for its names.
                 Self::Ended { party, last: u64::MAX, .. } => 128 + party.address.len() + party.peer.len(),
+                Self::Begun { address: Some(address), .. } => 32 + address.len(),
                 _ => 0,
             }
     }
@@ -58,6 +61,14 @@ pub(crate) struct Passage {
     /// `None` while it is open.
     pub(crate) outcome: Option<Outcome>,
     number: u64,
+    address: Option<Arc<str>>,
+}
+
+impl Passage {
+    /// The queue, channel or topic; empty if it is unknown.
+    pub(crate) fn address(&self) -> &str {
+        self.address.as_ref().unwrap_or(&self.party.address)
+    }
 }
 
 /// The history of one message.
@@ -79,7 +90,7 @@ impl History {
         for entry in &ring.entries {
             match entry {
                 Entry::Time(then) => time = *then,
-                Entry::Begun { party, number, id } if *id == wanted => {
+                Entry::Begun { party, number, id, address } if *id == wanted => {
                     if past.passages.len() == TOLD {
                         past.passages.remove(TOLD / 2);
                         past.omitted += 1;
@@ -89,6 +100,7 @@ impl History {
                         party: Arc::clone(party),
                         outcome: None,
                         number: *number,
+                        address: address.clone(),
                     });
                 }
                 Entry::Begun { .. } => {}
@@ -122,11 +134,18 @@ impl Recorder {
         Self { history, limit, fresh: Vec::new(), time: now }
     }
 
-    pub(super) fn begin(&mut self, now: u64, party: &Arc<Party>, number: u64, id: &str) {
+    pub(super) fn begin(
+        &mut self,
+        now: u64,
+        party: &Arc<Party>,
+        number: u64,
+        id: &str,
+        address: Option<Arc<str>>,
+    ) {
         if std::mem::replace(&mut self.time, now) != now {
             self.fresh.push(Entry::Time(now));
         }
-        self.fresh.push(Entry::Begun { party: Arc::clone(party), number, id: hash(id) });
+        self.fresh.push(Entry::Begun { party: Arc::clone(party), number, id: hash(id), address });
     }
 
     pub(super) fn end(&mut self, party: &Arc<Party>, (first, last): (u64, u64), outcome: Outcome) {
@@ -182,7 +201,7 @@ mod tests {
         let mut recorder = Recorder::new(history.clone(), 30 * size_of::<Entry>(), 0);
         let party = Arc::new(Party { operation: Operation::Deliver, address: "q".into(), peer: "c".into() });
         for number in 1..=100 {
-            recorder.begin(number, &party, number, &format!("ID:order-number-{number}"));
+            recorder.begin(number, &party, number, &format!("ID:order-number-{number}"), None);
             recorder.end(&party, (0, number - 1), Ok("accepted"));
             recorder.flush();
         }

@@ -7,7 +7,8 @@ use super::otlp::Exporter;
 use crate::login::since_1970;
 use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_engine::{
-    Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, Publication, Settlement,
+    Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, ProducerTarget,
+    Publication, SESSION_LINK, SessionAsk, SessionEvent, Settlement, TOPICS,
 };
 use postroad_model::message::{Incoming, Message};
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,6 +121,8 @@ pub(super) struct Tracer {
     now: Option<u64>,
     /// Browsers that wait for their answer. They take nothing, so they are not followed.
     browsers: BTreeSet<Place>,
+    /// The addresses of producers that wait for their answer. That names no topic.
+    targets: BTreeMap<Place, String>,
     peers: BTreeMap<ConnId, Arc<str>>,
     links: BTreeMap<Place, Link>,
     handles: BTreeMap<Handle, Place>,
@@ -135,6 +138,7 @@ impl Tracer {
             recorded: 0,
             now: None,
             browsers: BTreeSet::new(),
+            targets: BTreeMap::new(),
             peers: BTreeMap::new(),
             links: BTreeMap::new(),
             handles: BTreeMap::new(),
@@ -159,6 +163,14 @@ impl Tracer {
             Command::OpenConsumer { conn, link, spec } if spec.browse => {
                 self.browsers.insert((*conn, Lane::Link(*link)));
             }
+            Command::OpenProducer {
+                conn,
+                link,
+                target: ProducerTarget::Address(address) | ProducerTarget::Heard(address),
+            } => {
+                self.targets.insert((*conn, Lane::Link(*link)), address.name.clone());
+            }
+            Command::Session { ask, .. } => self.session(ask),
             Command::Connect { conn, client } => drop(self.peers.insert(*conn, client.id.as_str().into())),
             Command::Link { conn, neighbour } => {
                 drop(self.peers.insert(*conn, neighbour.hello.name.as_str().into()));
@@ -196,11 +208,25 @@ impl Tracer {
         }
     }
 
+    /// Messages of QoS 2 come and are accepted by commands of their session.
+    fn session(&mut self, ask: &SessionAsk) {
+        match ask {
+            SessionAsk::Publish { producer, tag, message, .. } => self.came(*producer, *tag, message, false),
+            SessionAsk::Receive { consumer, tag, .. } if !self.is_idle() => {
+                if let Some(&place) = self.handles.get(&Handle::Consumer(*consumer)) {
+                    self.end(place, (*tag, *tag), Ok("accepted"));
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn came(&mut self, producer: ProducerKey, tag: u64, message: &Incoming, settled: bool) {
         if (message.message_id.is_some() || self.exporter.is_some())
             && let Some(&place) = self.handles.get(&Handle::Producer(producer))
         {
-            self.begin(place, tag, &message.message, settled);
+            let to = || message.to.as_deref().map(|to| to.strip_prefix("topic://").unwrap_or(to).into());
+            self.begin(place, tag, &message.message, settled, to);
         }
     }
 
@@ -209,11 +235,21 @@ impl Tracer {
         let at = |link: &LinkNo| (conn, Lane::Link(*link));
         match effect {
             Effect::Published { .. } if self.is_idle() => {}
-            Effect::LinkRefused { link, .. } => drop(self.browsers.remove(&at(link))),
+            Effect::LinkRefused { link, .. } => {
+                self.browsers.remove(&at(link));
+                self.targets.remove(&at(link));
+            }
+            Effect::Session { event, .. } => {
+                if let SessionEvent::Consuming { consumer, .. } = **event {
+                    self.attach(at(&SESSION_LINK), Operation::Deliver, "", Some(Handle::Consumer(consumer)));
+                }
+            }
             Effect::ConsumerOpened { link, resolved, .. }
                 if self.browsers.remove(&at(link)) && resolved.is_queue => {}
             Effect::ProducerOpened { link, producer, resolved, .. } => {
                 let address = resolved.as_ref().map_or("", |resolved| &resolved.address);
+                let topic = self.targets.remove(&at(link)).filter(|_| address == TOPICS);
+                let address = topic.as_deref().unwrap_or(address);
                 self.attach(at(link), Operation::Store, address, Some(Handle::Producer(*producer)));
             }
             Effect::FlowOpened { link, producer, .. } => {
@@ -222,7 +258,7 @@ impl Tracer {
             Effect::ConsumerOpened { link, consumer, resolved, .. } => self.attach(
                 at(link),
                 Operation::Deliver,
-                &resolved.address,
+                if resolved.address.starts_with(TOPICS) { "" } else { &resolved.address },
                 Some(Handle::Consumer(*consumer)),
             ),
             Effect::AttachFlow { attach, request, .. } => {
@@ -239,14 +275,15 @@ impl Tracer {
                 self.end(at(link), (*first, *last), outcome);
             }
             Effect::Deliver(delivery) => {
-                self.begin(at(&delivery.link), delivery.tag, &delivery.message, delivery.settled);
+                let topic = || delivery.annotations.topic.clone();
+                self.begin(at(&delivery.link), delivery.tag, &delivery.message, delivery.settled, topic);
             }
             Effect::Transfer(transfer) => {
                 let place = (conn, Lane::Flow(transfer.attach));
                 let Some(link) = self.links.get_mut(&place) else { return };
                 let number = link.next;
                 link.next += 1;
-                self.begin(place, number, &transfer.message, false);
+                self.begin(place, number, &transfer.message, false, || None);
             }
             _ => {}
         }
@@ -257,6 +294,7 @@ impl Tracer {
         while let Some((&place, _)) = self.links.range(all.clone()).next() {
             self.detach(place);
         }
+        self.targets.extract_if(all.clone(), |_, _| true).for_each(drop);
         self.browsers.extract_if(all, |_| true).for_each(drop);
         self.peers.remove(&conn);
     }
@@ -278,13 +316,23 @@ impl Tracer {
         }
     }
 
-    fn begin(&mut self, place: Place, number: u64, message: &Message, settled: bool) {
+    /// `address` gives the message's own address, which counts on links that have none.
+    fn begin(
+        &mut self,
+        place: Place,
+        number: u64,
+        message: &Message,
+        settled: bool,
+        address: impl FnOnce() -> Option<Arc<str>>,
+    ) {
         let id = message.message_id().and_then(ValueRef::as_str);
         if let (Some(id), Some(recorder)) = (id, &mut self.recorder)
             && let Some(link) = self.links.get_mut(&place)
         {
             self.recorded += usize::from(!std::mem::replace(&mut link.is_recorded, true));
-            recorder.begin(*self.now.get_or_insert_with(since_1970), &link.party, number, id);
+            let is_client = matches!(link.party.operation, Operation::Store | Operation::Deliver);
+            let address = (is_client && link.party.address.is_empty()).then(address).flatten();
+            recorder.begin(*self.now.get_or_insert_with(since_1970), &link.party, number, id, address);
             if settled {
                 recorder.end(&link.party, (number, number), Ok("sent settled"));
             }
