@@ -522,7 +522,11 @@ fn members_are_upgraded_one_by_one_whatever_fails() {
 
         assert!(matches!(world.leading().admit("4", 0), Err(Unchanged::TooOld(_))));
         let old = read(Arc::new(world.members[&3].disk.kill()), setup(seed, 0), |_| ());
-        assert!(matches!(old, Err(OpenError::Level(_))));
+        // The level stands in the last checkpoint, or in an entry behind it.
+        match old.and_then(|reading| reading.follow(world.now)) {
+            Ok(mut opened) => assert!(matches!(opened.follower.flush(), Err(DurableError::Level(_)))),
+            Err(error) => assert!(matches!(error, OpenError::Level(_))),
+        }
     }
 }
 
