@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::LoginRequest;
 use postroad_model::refusal::Refusal;
-use postroad_stomp::{Frame, Version, decode};
+use postroad_stomp::{Decoder, Frame, Version};
 use postroad_wire::{Budget, Outgoing, Output, Share};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -64,8 +64,9 @@ pub struct Adapter {
     pub(crate) user: String,
     /// The broker chose the client id.
     pub(crate) is_nameless: bool,
-    /// Bytes of the input that hold no whole frame.
-    searched: usize,
+    decoder: Decoder,
+    /// No chunk of the output holds more than one frame.
+    frames_apart: bool,
     unfinished: Share,
     /// Frames that are not carried out yet.
     waiting: VecDeque<Frame>,
@@ -101,7 +102,8 @@ impl Adapter {
             waiting: VecDeque::new(),
             user: String::new(),
             is_nameless: false,
-            searched: 0,
+            decoder: Decoder::default(),
+            frames_apart: false,
             out: Vec::new(),
             tail: BytesMut::new(),
             sending: Sending::default(),
@@ -121,25 +123,13 @@ impl Adapter {
         }
         while self.stage.takes_frames() {
             let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
-            // A frame ends with NUL. One that comes in many pieces is not read again for each.
-            if self.searched > 0
-                && bytes.len() < limit
-                && bytes.get(self.searched..).is_some_and(|new| !new.contains(&0))
-            {
-                self.searched = bytes.len();
-                break;
-            }
-            self.searched = 0;
-            match decode(bytes, self.version, limit) {
+            match self.decoder.decode(bytes, self.version, limit) {
                 Ok(Some(frame)) if self.stage.is_known() => {
                     self.waiting.push_back(frame);
                     self.proceed(commands);
                 }
                 Ok(Some(frame)) => self.on_connect(&frame, commands),
-                Ok(None) => {
-                    self.searched = bytes.len();
-                    break;
-                }
+                Ok(None) => break,
                 Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
             }
         }
@@ -238,6 +228,11 @@ impl Adapter {
         self.proceed(commands);
     }
 
+    /// From now on each frame is one chunk of the output, or three: head, body and end. A WebSocket makes one message of each frame.
+    pub const fn keep_frames_apart(&mut self) {
+        self.frames_apart = true;
+    }
+
     /// Adds a frame to the output; its length.
     pub(crate) fn write(&mut self, frame: &Frame) -> usize {
         let before = self.tail.len();
@@ -248,7 +243,11 @@ impl Adapter {
             return length;
         }
         frame.encode(self.version, &mut self.tail);
-        self.tail.len() - before
+        let length = self.tail.len() - before;
+        if self.frames_apart {
+            self.out.push(self.tail.split().freeze());
+        }
+        length
     }
 
     /// Adds a frame that brings no message.

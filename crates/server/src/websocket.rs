@@ -1,8 +1,9 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
+use crate::adapter::Adapter;
 use crate::connection::{self, Shared};
-use crate::listener::Connections;
+use crate::listener::{Connections, keep_backlog_out};
 use crate::pieces::{PIECE, Pieces};
 use crate::stream::Stream;
 use crate::wire::{Detached, Wire};
@@ -65,6 +66,9 @@ pub(crate) async fn accept(
                 Ok(stream) => stream,
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
+            if let Some(socket) = stream.socket() {
+                keep_backlog_out(socket, protocol);
+            }
             let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
             arrival.certify(origin.certified, &mut adapter, &shared.logins);
@@ -79,6 +83,9 @@ pub(crate) async fn accept(
                     }
                 };
                 return connections.leave(conn);
+            }
+            if let Adapter::Stomp(adapter) = &mut adapter {
+                adapter.keep_frames_apart();
             }
             let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
             let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;
