@@ -52,11 +52,11 @@ pub(super) fn search(engine: &Engine, filter: String, from: SearchPlace) -> Resu
 
 /// The stores from a number on; `None` in the place of one that does not exist or belongs to a channel.
 fn stores(state: &State, from: u64) -> impl Iterator<Item = (u64, Option<StoreKey>)> {
-    let first = ObjectKey(u32::try_from(from.saturating_sub(SUBSCRIPTIONS)).unwrap_or(u32::MAX));
+    let first = ObjectKey(from.saturating_sub(SUBSCRIPTIONS));
     let queues = state.backlogs.range(first..).map(|(object, &queue)| {
         let of_topics =
             state.objects.get(object).is_some_and(|object| Some(object.store) == state.topics.log);
-        (SUBSCRIPTIONS + u64::from(object.0), of_topics.then_some(queue))
+        (SUBSCRIPTIONS + object.0, of_topics.then_some(queue))
     });
     let own = [(RETAINED, state.topics.retained_log()), (LOG, state.topics.log)];
     own.into_iter().chain(queues).filter(move |(number, _)| *number >= from)
