@@ -202,9 +202,16 @@ impl Work {
         self.mono_timers.insert((mono, task));
     }
 
-    /// Schedules a task for a wall-clock time in milliseconds.
-    pub(crate) fn wake_at_wall(&mut self, wall: WallMs, task: Task) {
+    /// Schedules a task for a wall-clock time in milliseconds, in place of the time `before`. Clients choose these times, and
+    /// timers that stayed would add up for years.
+    pub(crate) fn move_wall_timer(&mut self, task: Task, before: WallMs, wall: WallMs) {
+        self.end_wall_timer(task, before);
         self.wall_timers.insert((wall, task));
+    }
+
+    /// Removes the timer of a task for a wall-clock time, if there is one.
+    pub(crate) fn end_wall_timer(&mut self, task: Task, wall: WallMs) {
+        self.wall_timers.remove(&(wall, task));
     }
 
     /// Schedules a task for when further steps are durable.

@@ -1,7 +1,7 @@
 //! What is remembered of clients that speak MQTT.
 
 use bytes::Bytes;
-use postroad_model::id::WallMs;
+use postroad_model::id::{EventId, WallMs};
 use serde::{Deserialize, Serialize};
 
 /// The number of a session within one broker's log; never given twice.
@@ -65,6 +65,13 @@ pub enum SessionChange {
     Will {
         /// The message.
         will: Option<Box<Will>>,
+    },
+    /// A filter was added while earlier publications were still stored. It does not hold for those.
+    Since {
+        /// The topic filter.
+        filter: String,
+        /// The first event of `$topics` for which it holds.
+        event: EventId,
     },
 }
 

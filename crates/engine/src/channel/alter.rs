@@ -2,6 +2,7 @@
 
 use crate::channel::named_object::ObjectName;
 use crate::channel::page_counts::PageCounts;
+use crate::channel::reader::{ReaderKey, Who};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::work::Task;
@@ -55,6 +56,16 @@ impl Storage {
 }
 
 impl State {
+    /// The last event for which a filter holds that a reader had before; 0 if there is none.
+    pub(super) fn earlier_filters_end(&self, key: ReaderKey) -> EventId {
+        let reader = &self.readers[key];
+        let latest = match reader.who {
+            Who::Join(join) => self.joins.get(&join).and_then(|join| join.old_filters.back()),
+            Who::Object(_) | Who::Volatile => reader.earlier.last(),
+        };
+        latest.map_or(0, |(up_to, _)| *up_to)
+    }
+
     /// The queue of a shared object is called after it.
     fn name_backlog(&mut self, key: ObjectKey) {
         let Some(object) = self.objects.get(&key) else { return };

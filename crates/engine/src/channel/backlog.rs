@@ -1,6 +1,6 @@
 //! Backlog counts: views of named objects. How many events an object owes has to be counted, and they may be millions: that
 //! goes in pieces, so that a look at the broker holds nobody up. What a selector lets pass can't be
-//! told without the message: a backlog_count waits for those that are on disk, and what came of whole pages is kept ([`crate::page_counts`]),
+//! told without the message: a count waits for those that are on disk, and what came of whole pages is kept ([`crate::page_counts`]),
 //! so that they are read once.
 
 use crate::admin::{ObjectView, Response};
@@ -67,7 +67,7 @@ struct PageCount {
     before: u64,
 }
 
-/// How far a backlog_count came.
+/// How far a count came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     /// To its end.
@@ -105,7 +105,7 @@ impl Broker {
         Ok(None)
     }
 
-    /// Does a piece of a backlog_count; whether there is more to do now.
+    /// Does a piece of a count; whether there is more to do now.
     pub(crate) fn go_on_counting(&mut self, number: u64) -> bool {
         let Some(mut backlog_count) = self.reads.backlog_counts.remove(&number) else { return false };
         let progress = self.count_on(number, &mut backlog_count);

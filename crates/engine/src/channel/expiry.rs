@@ -2,6 +2,7 @@
 //! 3.5.6).
 
 use crate::broker::Broker;
+use crate::channel::named_object::Object;
 use crate::channel::reader::{ReaderKey, Who};
 use crate::command::ConnId;
 use crate::work::Task;
@@ -9,16 +10,24 @@ use postroad_model::id::ObjectKey;
 use postroad_model::settings::ExpiryPolicy;
 use postroad_record::{MadeBy, Owner};
 
+impl Object {
+    /// Its time begins to run at this monotonic time; false if it is none that expires.
+    pub(crate) fn begin_expiry(&mut self, now: u64) -> bool {
+        let expires = self.settings.expiry_policy != ExpiryPolicy::Never && self.made_by == MadeBy::FirstUse;
+        if expires {
+            self.unused_since = Some(now);
+        }
+        expires
+    }
+}
+
 impl Broker {
     /// The time of a subscription begins to run, if it is one that expires. With no time it ends now.
     pub(crate) fn begin_expiry(&mut self, object: ObjectKey) {
         let now = self.storage.state.now.mono;
-        let state = &mut self.storage.state.objects[&object];
-        if state.settings.expiry_policy == ExpiryPolicy::Never || state.made_by != MadeBy::FirstUse {
-            return;
+        if self.storage.state.objects[&object].begin_expiry(now) {
+            self.lapse(object);
         }
-        state.unused_since = Some(now);
-        self.lapse(object);
     }
 
     /// Ends a subscription that nobody has used for as long as it was to wait.

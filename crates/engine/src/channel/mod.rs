@@ -150,6 +150,7 @@ impl Broker {
                 None => filtered.keys(&mut wanting),
             }
             wanting.extend(channel.readers.plain.iter().copied());
+            slow.extend(&channel.readers.changing);
             self.storage.state.note_offer(key, id);
             for &reader in &wanting {
                 self.offer(reader, id);
@@ -405,9 +406,10 @@ impl Storage {
         self.work.schedule(Task::Trim(key));
     }
 
-    /// The reader leaves the tail, and looks for itself at what comes from `id` on.
+    /// The reader leaves the tail, and looks for itself at what comes from `id` on, unless that is before its beginning.
     pub(crate) fn look_later(&mut self, key: ReaderKey, id: EventId) {
-        let Some(who) = self.state.readers.get(key).map(|reader| reader.who) else { return };
+        let reader = self.state.readers.get(key).filter(|reader| id >= reader.begin);
+        let Some(who) = reader.map(|reader| reader.who) else { return };
         self.fall_behind(key, id);
         self.work.schedule(match who {
             Who::Join(join) => Task::Join(join),
@@ -420,7 +422,7 @@ impl Storage {
         if let Some(Who::Join(join)) = self.state.readers.get(key).map(|reader| reader.who)
             && let Some(join) = self.state.joins.get_mut(&join)
         {
-            join.offers_seen += 1;
+            join.offers_seen = join.offers_seen.saturating_add(1);
         }
         self.state.leave_tail(key);
         if let Some(reader) = self.state.readers.get_mut(key) {
@@ -431,15 +433,20 @@ impl Storage {
 
     /// Puts a reader that has looked at everything into the index of readers at the tail.
     pub(crate) fn reach_tail(&mut self, key: ReaderKey) {
+        let earlier_up_to = self.state.earlier_filters_end(key);
         let reader = &mut self.state.readers[key];
         reader.position = Position::Tail;
-        let (store, filter, who) = (reader.store, reader.filter.clone(), reader.who);
+        let (store, filter, who, begin) = (reader.store, reader.filter.clone(), reader.who, reader.begin);
         let by_topic = reader.topics.is_some();
         let channel = self.state.stores[store].expect_channel_mut();
-        let offers = channel.offers;
+        // What comes before its beginning is not kept back by its filter.
+        let offers = channel.offers.saturating_add(begin.saturating_sub(channel.offered + 1));
         match filter {
             // The index of topics finds this reader.
             _ if by_topic => {}
+            _ if earlier_up_to > channel.offered => {
+                channel.readers.changing.insert(key);
+            }
             Some(filter) => {
                 channel.readers.filtered.insert(&filter, key);
             }
@@ -523,6 +530,9 @@ impl State {
             self.count_kept_back(join, store);
         }
         let Some(channel) = self.store_mut(store).and_then(|s| s.channel_mut()) else { return };
+        if channel.readers.changing.remove(&key) {
+            return;
+        }
         match filter {
             Some(filter) => {
                 channel.readers.filtered.remove(&filter, &key);

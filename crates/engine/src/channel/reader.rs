@@ -220,7 +220,7 @@ impl Reader {
     /// It goes on at an event, and looks again at what it owes from there on. It has no consumer.
     pub(crate) fn move_to(&mut self, low: EventId, done: Vec<IdRange>) {
         self.waits_for = self.waits_for.max((low < self.begin).then(|| self.begin - 1));
-        self.begin = self.begin.min(low);
+        self.begin = low;
         self.position = Position::Behind(low);
         self.pending.clear();
         self.returned.clear();
@@ -347,6 +347,8 @@ pub(crate) struct Readers {
     pub plain: BTreeSet<ReaderKey>,
     /// At the tail, with a filter.
     pub filtered: postroad_selector::SelectorIndex<ReaderKey>,
+    /// At the tail, with an earlier filter that holds for events yet to be offered. Each looks for itself at the next one.
+    pub changing: BTreeSet<ReaderKey>,
     /// The lowest need of each reader that has one.
     pub needs: BTreeSet<(EventId, ReaderKey)>,
     /// Those of them that are joins'.

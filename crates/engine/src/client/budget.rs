@@ -28,7 +28,8 @@ impl Broker {
         }
         let Some(conn) = self.clients.conns.get(&conn) else { return Ok(()) };
         let links = (conn.consumers.len() + conn.producers.len()) as u64;
-        if links * LINK + conn.selectors.bytes() + new > all / 4 {
+        let temporaries = conn.temporaries.len() as u64;
+        if links * LINK + temporaries * STORE + conn.selectors.bytes() + new > all / 4 {
             return Err(too_much("one connection", all / 4));
         }
         Ok(())

@@ -15,7 +15,7 @@ impl Broker {
     /// Stores a message where its address leads.
     ///
     /// # Errors
-    /// The refusal of the queue or the channel, for its size or for want of room. Then nothing has changed.
+    /// The refusal of the queue or the channel, for its size, for want of room, or of a command without a sender. Then nothing has changed.
     pub(crate) fn post(
         &mut self,
         placed: Placed,
@@ -31,6 +31,16 @@ impl Broker {
         if !state.is_wanted(store, topic.as_ref()) {
             // As any publication that nobody subscribes to (TT-3).
             return Ok(());
+        }
+        let before = extra.transit.take();
+        let (from, user) = before.map_or((None, None), |old| (old.from.clone(), old.user.clone()));
+        let is_command = state.takes_commands(target);
+        if is_command && user.is_none() && state.knows_users() {
+            let text = format!(
+                "'{}' takes commands only from users, and none has sent this message to it",
+                store.name
+            );
+            return Err(Refusal::new(Code::NotAuthorized, store.name.to_string(), text));
         }
         let max_expiry = topic.as_ref().map_or(0, |topic| topic.max_expiry);
         let facts = &Facts { expires: state.capped(facts.expires, max_expiry), ..facts.clone() };
@@ -50,11 +60,11 @@ impl Broker {
         let values = state.values_for_room(store, message, &copy);
         self.make_room(target, durable, &values)?;
         self.storage.prove_identity(target);
-        let before = extra.transit.take();
-        extra.transit = envelope.map(|envelope| {
-            let (from, user) = before.map_or((None, None), |old| (old.from.clone(), old.user.clone()));
-            Arc::new(Transit { from, user, ..Transit::clone(&envelope) })
-        });
+        extra.transit = match envelope {
+            Some(envelope) => Some(Arc::new(Transit { from, user, ..Transit::clone(&envelope) })),
+            // A command may do what its sender may do.
+            None => is_command.then(|| Arc::new(Transit { user, ..Transit::default() })),
+        };
         let body = self.storage.state.bodies.take_in(sent);
         self.store_event(target, body, facts, Some(Arc::new(extra)).filter(|extra| !extra.is_empty()));
         Ok(())

@@ -179,12 +179,8 @@ impl Broker {
         let id = store.next_id;
         let durable = store.keeps_on_disk(facts.durable || facts.stays_on_disk);
         let is_queue = store.is_queue();
-        let numbered_in_memory = !durable && !store.in_memory && id >= store.reserved_below;
-        if numbered_in_memory {
-            self.storage.record(Record::IdsReserved { store: key, below: id + RESERVED_IDS }, true);
-            let step = self.storage.work.step_under_way();
-            let store = &mut self.storage.state.stores[key];
-            store.last_after = store.last_after.max(step);
+        if !durable && !store.in_memory && id >= store.reserved_below {
+            self.storage.reserve_ids(key);
         }
         if durable {
             self.storage.write_body(body, is_queue);
@@ -223,6 +219,15 @@ impl Broker {
 }
 
 impl Storage {
+    /// Reserves the next ids of a store for events that are not written, so that a restart does not give them again.
+    #[cold]
+    pub(crate) fn reserve_ids(&mut self, key: StoreKey) {
+        let below = self.state.stores[key].next_id + RESERVED_IDS;
+        self.record(Record::IdsReserved { store: key, below }, true);
+        let store = &mut self.state.stores[key];
+        store.last_after = store.last_after.max(self.work.step_under_way());
+    }
+
     /// Writes the bytes of a message into the step under way, once. `in_queue` says that a queue takes it.
     pub(crate) fn write_body(&mut self, body: BodyId, in_queue: bool) {
         if self.state.bodies.on_disk(body) {

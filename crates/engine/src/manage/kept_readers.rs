@@ -179,6 +179,8 @@ fn restore_object(
     storage.record(Record::ObjectMoved { object, low, done }, true);
     storage.record(Record::Suspected { place: Place::Object(object), up_to }, true);
     storage.work.schedule(Task::Feed(storage.state.objects[&object].reader));
-    storage.work.schedule(Task::LapseAll);
+    if storage.state.objects[&object].begin_expiry(storage.state.now.mono) {
+        storage.work.schedule(Task::Lapse(object));
+    }
     warning
 }

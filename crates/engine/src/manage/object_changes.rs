@@ -131,6 +131,10 @@ impl Broker {
         if object.name == new {
             return Ok(());
         }
+        if object.settings.topics.is_some() {
+            let text = format!("'{}' has the name of its subscription: define another one", object.name);
+            return Err(Refusal::new(Code::NotSupported, object.name.clone(), text));
+        }
         if state.find_object(object.store, &Owner::Native, &new).is_some() {
             let text = format!("there is a named object '{new}' already: choose another name");
             return Err(Refusal::new(Code::ObjectExists, new, text));

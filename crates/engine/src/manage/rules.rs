@@ -24,6 +24,8 @@ const AGAIN_MS: u64 = 60_000;
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     all: Vec<Rule>,
+    /// The dead-letter queue that the ids below belong to.
+    queue: Option<StoreKey>,
     /// The first dead letter that was not looked at.
     next: EventId,
     /// For each one that waits: which rule comes next, how often that was tried, and when it is due.
@@ -48,6 +50,13 @@ impl Rules {
         Self { all: rules.collect(), ..Self::default() }
     }
 
+    /// Begins anew if the dead-letter queue is another one than before: its ids begin anew, too.
+    fn follow(&mut self, queue: StoreKey) {
+        if self.queue != Some(queue) {
+            *self = Self { all: std::mem::take(&mut self.all), queue: Some(queue), ..Self::default() };
+        }
+    }
+
     fn wait(&mut self, id: EventId, place: (usize, u32), due: u64) {
         self.waiting.insert(id, (place, due));
         self.due.insert((due, id));
@@ -69,6 +78,7 @@ impl Engine {
         let Some(&queue) = self.state().queues.get(&*name).filter(|_| !self.rules.all.is_empty()) else {
             return false;
         };
+        self.rules.follow(queue);
         for _ in 0..AT_ONCE {
             if self.storage().work.is_step_long() {
                 return true;

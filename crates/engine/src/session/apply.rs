@@ -1,7 +1,7 @@
 //! Changes of sessions by records, and the records of a checkpoint.
 
 use crate::channel::reader::ReaderKey;
-use crate::session::{Session, Sessions, memory_of};
+use crate::session::{Filter, Session, Sessions, memory_of};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::work::Task;
@@ -25,7 +25,8 @@ impl Storage {
                     sessions.by_client.remove(&session.client);
                     sessions.due.remove(&(session.watched, key));
                     sessions.bytes -= session.will_bytes();
-                    sessions.no_local -= session.filters.values().filter(|options| options.no_local).count();
+                    sessions.no_local -=
+                        session.filters.values().filter(|held| held.options.no_local).count();
                     sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
                 }
             }
@@ -43,10 +44,12 @@ impl Storage {
 
     fn add_filter(&mut self, key: SessionKey, filter: &str, options: FilterOptions) {
         let Some(session) = self.state.sessions.all.get_mut(&key) else { return };
-        let before = session.filters.insert(filter.to_owned(), options);
+        let before = session.filters.remove(filter);
+        let since = before.map_or(0, |before| before.since);
+        session.filters.insert(filter.to_owned(), Filter { options, since });
         let no_local = &mut self.state.sessions.no_local;
         *no_local = *no_local + usize::from(options.no_local)
-            - usize::from(before.is_some_and(|before| before.no_local));
+            - usize::from(before.is_some_and(|before| before.options.no_local));
         if before.is_none() {
             self.state.sessions.bytes += memory_of(filter);
             self.file_session_filter(key, filter, true);
@@ -56,7 +59,7 @@ impl Storage {
     fn drop_filter(&mut self, key: SessionKey, filter: &str) {
         let session = self.state.sessions.all.get_mut(&key);
         let Some(before) = session.and_then(|session| session.filters.remove(filter)) else { return };
-        self.state.sessions.no_local -= usize::from(before.no_local);
+        self.state.sessions.no_local -= usize::from(before.options.no_local);
         self.state.sessions.bytes -= memory_of(filter);
         self.file_session_filter(key, filter, false);
     }
@@ -125,6 +128,12 @@ impl Session {
             SessionChange::Owes { id } => drop(self.owed.insert(id)),
             SessionChange::Completed { id } => drop(self.owed.remove(&id)),
             SessionChange::Will { will } => self.will = will,
+            SessionChange::Since { filter, event } => {
+                if let Some(held) = self.filters.remove(&filter) {
+                    self.filters.insert(filter, Filter { since: event, ..held });
+                    self.latest_since = self.latest_since.max(event);
+                }
+            }
             // They change more than the session.
             SessionChange::Begun { .. }
             | SessionChange::Ended
@@ -140,8 +149,11 @@ impl Session {
         if self.left != 0 {
             say(SessionChange::Left { at: self.left });
         }
-        for (filter, &options) in self.filters.iter() {
+        for (filter, &Filter { options, since }) in self.filters.iter() {
             say(SessionChange::Subscribed { filter: filter.clone(), options });
+            if since != 0 {
+                say(SessionChange::Since { filter: filter.clone(), event: since });
+            }
         }
         for (&id, &checksum) in &self.taken {
             say(SessionChange::Taken { id, checksum });

@@ -107,7 +107,7 @@ impl<'a> SessionKeeper<'a> {
             conn.stops_when_full = open.stops_when_full;
         }
         let Some(state) = self.session(session) else { return };
-        let filters = state.filters.iter().map(|(filter, options)| (filter.clone(), *options)).collect();
+        let filters = state.filters.iter().map(|(filter, held)| (filter.clone(), held.options)).collect();
         let owed = state.owed.iter().copied().collect();
         self.tell(conn, SessionEvent::Opened { present, filters, owed });
         self.consume(conn, session);
@@ -309,8 +309,8 @@ impl<'a> SessionKeeper<'a> {
         if let Some(&(at, _)) = sessions.due.first()
             && (at < sessions.timer || sessions.timer <= now.wall)
         {
-            sessions.timer = at;
-            self.broker.storage.work.wake_at_wall(at, Task::Sessions);
+            let before = std::mem::replace(&mut sessions.timer, at);
+            self.broker.storage.work.move_wall_timer(Task::Sessions, before, at);
         }
     }
 

@@ -23,7 +23,7 @@ pub(crate) use keeper::SessionKeeper;
 
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
-use postroad_model::id::{ObjectKey, WallMs};
+use postroad_model::id::{EventId, ObjectKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{FilterOptions, Owner, SessionKey, Will};
 use postroad_topics::FilterMap;
@@ -63,6 +63,14 @@ impl Sessions {
     }
 }
 
+/// What a session has under a topic filter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Filter {
+    options: FilterOptions,
+    /// The first event of `$topics` for which it holds; 0 if no earlier one was stored.
+    since: EventId,
+}
+
 /// What is remembered of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Session {
@@ -72,7 +80,9 @@ pub(crate) struct Session {
     expiry: u32,
     /// When it lost its connection; 0: it has one, or had one when the broker ended.
     left: WallMs,
-    filters: FilterMap<FilterOptions>,
+    filters: FilterMap<Filter>,
+    /// The highest `since` that one of them has had.
+    latest_since: EventId,
     /// Packet ids of messages of QoS 2 that the client has not released, with their checksums.
     taken: BTreeMap<u16, u32>,
     /// Packet ids that the broker has to release.
@@ -135,7 +145,7 @@ impl Session {
 
 impl State {
     /// The filters of a client's session.
-    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&FilterMap<FilterOptions>> {
+    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&FilterMap<Filter>> {
         let Owner::Client(client) = owner else { return None };
         Some(&self.sessions.all.get(self.sessions.by_client.get(client)?)?.filters)
     }

@@ -4,7 +4,7 @@ use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
 use crate::session::ask::{Granted, SessionEvent, Subscription};
 use crate::session::keeper::{LINK, SessionKeeper};
-use crate::session::{OBJECT, Session};
+use crate::session::{Filter, OBJECT, Session};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
 use postroad_model::address::{Address, Kind};
@@ -13,7 +13,7 @@ use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::name::check_topic_filter;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, RedeliverySettings};
-use postroad_record::{FilterOptions, MadeBy, Owner, SessionChange, SessionKey, StoredEvent};
+use postroad_record::{MadeBy, Owner, SessionChange, SessionKey, StoredEvent};
 
 /// Filters that one session may have.
 const FILTERS: usize = 5_000;
@@ -78,8 +78,19 @@ impl SessionKeeper<'_> {
         }
         self.make_queue((conn, key), filter)?;
         self.change(key, change);
+        if is_new && let Some(event) = self.behind_stored(key) {
+            self.change(key, SessionChange::Since { filter: filter.clone(), event });
+        }
         let queue = self.queue_of(key).filter(|_| wants_retained);
         Ok(queue.and_then(|queue| self.add_retained(key, queue, filter)))
+    }
+
+    /// The id of the next publication, if earlier ones are stored that a session may yet look at, now or after a restart.
+    fn behind_stored(&mut self, key: SessionKey) -> Option<EventId> {
+        let state = self.state();
+        let object = state.objects.get(&state.session_object(state.sessions.all.get(&key)?)?)?;
+        let log = state.store(object.store)?;
+        log.log.first_from(object.begin).map(|_| log.next_id)
     }
 
     pub(super) fn unsubscribe(&mut self, (conn, key): (ConnId, SessionKey), id: u16, filters: Vec<String>) {
@@ -179,10 +190,10 @@ impl State {
             return false;
         }
         let is_own = extra.publisher.as_ref() == Some(client);
-        let wants = |options: FilterOptions| {
-            !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
+        let wants = |Filter { options, since }| {
+            since <= event.id && !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
         };
-        session.wants_all(is_own) || session.filters.matching(topic).any(wants)
+        session.wants_all(event.id, is_own) || session.filters.matching(topic).any(wants)
     }
 
     /// Whether so many messages wait for a client that those of QoS 0 are left out.
@@ -197,8 +208,8 @@ impl State {
 }
 
 impl Session {
-    /// Whether its options leave out nothing just now.
-    fn wants_all(&self, is_own: bool) -> bool {
-        self.conn.is_some() && !is_own
+    /// Whether all its filters hold for an event, and their options leave out nothing just now.
+    fn wants_all(&self, id: EventId, is_own: bool) -> bool {
+        self.conn.is_some() && !is_own && self.latest_since <= id
     }
 }

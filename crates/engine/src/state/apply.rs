@@ -207,7 +207,10 @@ impl Storage {
                 }
                 self.note_channel(store);
             }
-            Record::StoreDeleted { store } => self.state.drop_store(store),
+            Record::StoreDeleted { store } => {
+                self.end_timers(store);
+                self.state.drop_store(store);
+            }
             Record::StoreUndeleted { store, name } => self.apply_undeleted(store, &name),
             Record::StoreUidRenewed { store, uid, from } => {
                 self.state.stores.renew_identity(store, uid, from);
@@ -310,6 +313,7 @@ impl Storage {
                 let reader = self.state.readers.insert(|_| {
                     let at = Position::Behind(cursor.saturating_add(1));
                     let mut reader = Reader::new(source, Who::Join(join), at);
+                    reader.begin = cursor.saturating_add(1);
                     reader.filter = settings.filter.as_deref().and_then(|text| Selector::parse(text).ok());
                     reader
                 });

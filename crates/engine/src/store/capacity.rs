@@ -311,8 +311,8 @@ impl Storage {
     pub(crate) fn watch_expiry(&mut self, key: StoreKey, at: WallMs) {
         let store = &mut self.state.stores[key];
         if store.expiry_timer == 0 || at < store.expiry_timer {
-            store.expiry_timer = at;
-            self.work.wake_at_wall(at, Task::Expire(key));
+            let before = std::mem::replace(&mut store.expiry_timer, at);
+            self.work.move_wall_timer(Task::Expire(key), before, at);
         }
     }
 

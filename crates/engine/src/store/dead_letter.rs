@@ -188,7 +188,7 @@ impl Broker {
         true
     }
 
-    /// Tries again what could not be dead-lettered or dead-lettered; whether there is more to try.
+    /// Tries again what could not be dead-lettered; whether there is more to try.
     pub(crate) fn unblock(&mut self, key: StoreKey) -> bool {
         let store = &self.storage.state.stores[key];
         let waiting = store.queue().map_or(&store.stuck_expired, |queue| &queue.blocked);

@@ -109,7 +109,7 @@ pub(crate) struct Store {
     pub stuck_expired: BTreeSet<EventId>,
     /// Messages that wait for their delivery time (QU-9).
     pub schedule: Schedule,
-    /// Where a retry of what could not be dead-lettered or dead-lettered goes on.
+    /// Where a retry of what could not be dead-lettered goes on.
     pub retry_from: EventId,
     /// Messages that came from other brokers, by the last one on their way.
     pub came_from: BTreeMap<BrokerId, Arrived>,

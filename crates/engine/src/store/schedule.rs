@@ -205,7 +205,7 @@ impl Broker {
         let needed = self.storage.state.is_needed(store);
         let extra = event
             .extra
-            .map(|extra| extra_when_due(store, Arc::unwrap_or_clone(extra)))
+            .map(|extra| extra_when_due(&self.storage.state, store, Arc::unwrap_or_clone(extra)))
             .filter(|extra| !extra.is_empty());
         // Its message must not go between the two records.
         self.storage.state.bodies.hold(event.body, false);
@@ -307,9 +307,16 @@ impl Storage {
     fn watch_schedule(&mut self, key: StoreKey, at: WallMs) {
         let store = &mut self.state.stores[key];
         if store.schedule.timer == 0 || at < store.schedule.timer {
-            store.schedule.timer = at;
-            self.work.wake_at_wall(at, Task::Due(key));
+            let before = std::mem::replace(&mut store.schedule.timer, at);
+            self.work.move_wall_timer(Task::Due(key), before, at);
         }
+    }
+
+    /// Removes the timers of a store that goes.
+    pub(crate) fn end_timers(&mut self, key: StoreKey) {
+        let Some(store) = self.state.store(key) else { return };
+        self.work.end_wall_timer(Task::Expire(key), store.expiry_timer);
+        self.work.end_wall_timer(Task::Due(key), store.schedule.timer);
     }
 
     /// Applies a record about messages that wait for their time.
@@ -401,8 +408,9 @@ impl State {
 
 /// The facts that an event keeps of those noted when its message was taken: the same as for a message that is
 /// published now.
-fn extra_when_due(store: &Store, extra: Extra) -> Extra {
-    let is_left_out = store.channel().is_some_and(|channel| channel.readers.no_local > 0);
+fn extra_when_due(state: &State, store: &Store, extra: Extra) -> Extra {
+    let is_left_out =
+        store.channel().is_some_and(|channel| channel.readers.no_local > 0) || state.has_no_local_topics();
     let is_recognised = store.publisher_dedupe() == PublisherDedupe::MessageId;
     Extra {
         publisher: extra.publisher.filter(|_| is_left_out),

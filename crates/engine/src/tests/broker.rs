@@ -6,7 +6,7 @@ use crate::command::{
     TxnEnd, TxnNo,
 };
 use crate::effect::{Annotations, Delivery, Effect, Output, Publication, Resolved, Step, StepBytes, Wanted};
-use crate::{Engine, Loaded, Now, ProducerTarget};
+use crate::{Engine, Loaded, Now, OpenSession, ProducerTarget, SessionAsk};
 use bytes::Bytes;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
@@ -430,7 +430,7 @@ impl Broker {
             return self.linked.push_back(effect);
         }
         match effect {
-            Effect::Connected { .. } => {}
+            Effect::Connected { .. } | Effect::Session { .. } => {}
             Effect::ConnectRefused { conn, .. } => {
                 self.refused_conns.insert(conn.0);
             }
@@ -544,6 +544,14 @@ impl Broker {
             sole: false,
         };
         self.send(Command::Connect { conn: ConnId(conn), client });
+        conn
+    }
+
+    /// Opens the MQTT session of a client, which outlives its connection by so many seconds.
+    pub(super) fn open_session(&mut self, client: &str, expiry: u32) -> ConnId {
+        let conn = ConnId(self.conn(client));
+        let open = OpenSession { clean: false, expiry, will: None, stops_when_full: false };
+        self.send(Command::Session { conn, ask: Box::new(SessionAsk::Open(Box::new(open))) });
         conn
     }
 

@@ -465,3 +465,15 @@ proptest! {
         continue_with(&mut broker, &format!("stored q = {}\nscheduled q =", wanted.join(" ")));
     }
 }
+
+#[test]
+fn a_delayed_publication_does_not_come_back_to_a_client_that_leaves_out_its_own() {
+    check(
+        "channel a/b
+         consume A topic://a/# no_local conn=X
+         publish topic://a/b 1{delay=100} by=X
+         publish topic://a/b 2{delay=100} by=Y
+         wait 100
+         got A = 2",
+    );
+}

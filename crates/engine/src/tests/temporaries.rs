@@ -6,7 +6,7 @@ use crate::admin::{Request, StoreKind};
 use crate::command::{CloseMode, Command, ConsumerSource, ConsumerSpec, Leftover, Settlement};
 use crate::{ConnId, Lifetime, LinkNo, ProducerTarget, TemporaryNode};
 use postroad_model::address::Address;
-use postroad_model::settings::QueueSettings;
+use postroad_model::settings::{BrokerSettings, QueueSettings};
 use postroad_testkit::proves;
 
 /// A temporary queue as JMS clients ask for it.
@@ -213,4 +213,23 @@ fn a_consumer_of_a_connection_that_is_not_there_is_refused() {
     let spec = Box::new(ConsumerSpec::new(source));
     broker.send(Command::OpenConsumer { conn: ConnId(99), link: LinkNo(0), spec });
     assert_eq!(consumers(&broker), 1);
+}
+
+#[test]
+fn temporary_queues_of_one_connection_leave_room_for_others() {
+    let mut broker = Broker::with(BrokerSettings { client_memory: 256 << 10, ..Broker::settings() });
+    let target = ProducerTarget::Temporary(private(Lifetime::OnNoMessages));
+    let refusal = (0..100).find_map(|_| {
+        let name = match broker.producer("a", target.clone()) {
+            Ok(name) => name,
+            Err(refusal) => return Some(refusal),
+        };
+        broker.publish(&name, Draft::new("stays").incoming());
+        let producer = broker.producers.remove(&name).unwrap().key.unwrap();
+        broker.send(Command::CloseProducer { producer });
+        None
+    });
+    let refusal = refusal.unwrap();
+    assert!(refusal.message.contains("one connection"), "{refusal}");
+    broker.producer("b", target).unwrap();
 }

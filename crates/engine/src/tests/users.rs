@@ -4,7 +4,7 @@ use super::Draft;
 use super::broker::{Broker, Fate};
 use super::network::Network;
 use super::script::{attempted, check, continue_with};
-use crate::admin::{Request, Resend, Response, Selection};
+use crate::admin::{Request, Resend, Response, Selection, StoreKind};
 use crate::{ConsumerSource, ConsumerSpec, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Definition, LinkSettings, Right};
@@ -174,4 +174,39 @@ fn a_join_of_a_neighbour_fills_a_queue_only_if_its_user_may() {
     net.wait(60_000);
     net.settle();
     continue_with(&mut net.brokers[1], "stored PAYROLL = 1 2");
+}
+
+#[test]
+fn a_report_is_no_command() {
+    let mut broker = check("queue OWN\nstream Sport");
+    allow(&mut broker, &[("OWN", &[Right::Send]), ("Sport", &[Right::Send])], &[]);
+    let target = ProducerTarget::Address(Address::parse("OWN?report=coa+full", None).unwrap());
+    let producer = broker.producer("C", target).unwrap();
+    // Everybody may give this command, so only its refusal leaves a dead letter.
+    let data = postroad_rfh::command(postroad_rfh::Version::Two, "RegPub", &[("Topic", "a")], true);
+    let draft = Draft { data: Some(data), reply_to: Some("Sport".into()), ..Draft::default() };
+    broker.publish(&producer, draft.incoming());
+    continue_with(&mut broker, "view DLQ depth=1\nretry 1\nview DLQ depth=1");
+}
+
+#[test]
+fn a_command_that_is_retried_has_the_rights_of_its_sender() {
+    let mut broker = check("stream Sport\nconsume A topic://Sport/a");
+    let send: &[Right] = &[Right::Send];
+    allow(&mut broker, &[("Sport", send)], &[(BASE_TOPIC, &[Right::Receive])]);
+    continue_with(&mut broker, "command Sport Publish Topic=a data=1\nretry\nview DLQ depth=1\ngot A =");
+    allow(&mut broker, &[("Sport", send)], &[(BASE_TOPIC, &[Right::Send, Right::Receive])]);
+    continue_with(&mut broker, "retry\nview DLQ depth=0\ngot A = 1");
+}
+
+#[test]
+fn an_answer_is_no_command() {
+    let mut broker = check("stream Sport\nconsume A topic://Sport/a");
+    allow(&mut broker, &[("Sport", &[Right::Send])], &[(BASE_TOPIC, &[Right::Receive])]);
+    // The answer to a command that failed repeats it.
+    continue_with(&mut broker, "command Sport Publish Topic=a data=1 reply=Sport\ngot A =");
+    let (kind, name) = (StoreKind::Queue, "DLQ".to_owned());
+    let all = |page| Request::BrowseStore { kind, name: name.clone(), selection: Selection::default(), page };
+    let letters = broker.browse(all).unwrap().into_iter().filter_map(|event| event.dead_letter);
+    assert_eq!(letters.map(|letter| letter.reason).collect::<Vec<_>>(), ["NOT_AUTHORIZED"]);
 }

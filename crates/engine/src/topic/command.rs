@@ -92,6 +92,11 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let address = Address::parse(to, None)?;
         let placed = self.storage.place(&address, Intent::Put)?;
+        if self.storage.state.takes_commands(placed.store) {
+            // An answer repeats a command that failed, and would be carried out without its sender.
+            let text = format!("'{to}' takes commands: name another queue for answers");
+            return Err(Refusal::new(Code::NotAuthorized, to, text));
+        }
         let response = postroad_rfh::response(command, &outcome.failures, outcome.some_done);
         let correlation_id = message.message_id().map(id_of);
         let whole = Whole {

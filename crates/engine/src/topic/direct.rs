@@ -6,11 +6,8 @@ use crate::channel::reader::{Position, ReaderKey};
 use crate::client::publish::Facts;
 use crate::storage::Storage;
 use postroad_model::id::{BodyId, EventId, StoreKey};
-use postroad_record::{Extra, Record, StoredEvent};
+use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
-
-/// Ids that one record reserves.
-const RESERVED: u64 = 65_536;
 
 impl Storage {
     /// Puts a new publication into the queues of its subscriptions. False if it has to go through `$topics`: then `extra` stays.
@@ -70,8 +67,7 @@ impl Storage {
     fn number_directly(&mut self, log: StoreKey) -> EventId {
         let id = self.state.stores[log].next_id;
         if id >= self.state.stores[log].reserved_below {
-            self.record(Record::IdsReserved { store: log, below: id + RESERVED }, true);
-            self.state.stores[log].last_after = self.work.step_under_way();
+            self.reserve_ids(log);
         }
         self.state.stores[log].next_id = id + 1;
         self.state.note_offer(log, id);

@@ -49,7 +49,12 @@ pub(crate) fn offer(storage: &mut Storage, log: StoreKey, first: EventId, reader
         if storage.work.is_step_long() || storage.state.index_memory.is_full() {
             storage.fall_behind(key, first);
             storage.work.schedule(Task::Feed(key));
-        } else if storage.state.wants_besides_topic(key, &run[0].event) && !storage.state.is_own(key, first) {
+        } else if !storage.state.wants_besides_topic(key, &run[0].event) {
+            // A session may have got its filter in the middle of the run.
+            if storage.state.wants_besides_topic(key, &run[run.len() - 1].event) {
+                storage.look_later(key, first);
+            }
+        } else if !storage.state.is_own(key, first) {
             storage.fill_run(key, queue, run);
         }
     }

@@ -200,6 +200,8 @@ pub(super) fn samples() -> Vec<Record> {
         name: "B".into(),
         id: postroad_model::id::BrokerId([7; 16]),
     });
+    let change = SessionChange::Since { filter: "cmd/#".into(), event: 5 };
+    records.push(Record::Session { session: SessionKey(3), change });
     records
 }
 
