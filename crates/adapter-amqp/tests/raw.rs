@@ -309,11 +309,16 @@ fn outcomes_that_are_repeated_ask_nothing_more_of_the_engine() {
     let state = Some(DeliveryState::Accepted);
     let accepted = Disposition { role: Role::Receiver, last: Some(19), state, ..Disposition::default() };
     put(&mut frame, 0, &accepted, &[]);
-    (0..3_000).for_each(|_| bytes.extend_from_slice(&frame));
+    (0..200).for_each(|_| bytes.extend_from_slice(&frame));
     let mut commands = Vec::new();
     world.clients[a].adapter.input(1_000, &mut bytes, &mut commands);
     assert!(bytes.is_empty(), "all of it is taken");
     assert!((1..=20).contains(&commands.len()), "{} commands", commands.len());
+    // There is an end to it.
+    (0..200).for_each(|_| bytes.extend_from_slice(&frame));
+    world.clients[a].adapter.input(1_000, &mut bytes, &mut commands);
+    world.run();
+    assert!(world.clients[a].frames().contains(&"end"));
 }
 
 #[test]

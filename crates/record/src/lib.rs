@@ -730,7 +730,7 @@ impl Record {
     #[must_use]
     pub const fn level(&self) -> u8 {
         match self {
-            Self::Level { .. } | Self::Counted { .. } => 1,
+            Self::Level { .. } | Self::Counted { .. } | Self::Met { .. } => 1,
             _ => 0,
         }
     }

@@ -70,11 +70,12 @@ impl Storage {
     /// The link that a neighbour belongs to; one that called and is not known gets a link of its own.
     pub(super) fn place_neighbour(&mut self, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
         self.state.check_neighbour(&neighbour.hello)?;
-        self.state.check_id(neighbour)?;
         if let Some(call) = &neighbour.call {
+            self.state.check_id(neighbour)?;
             return self.state.called_link(call, neighbour);
         }
         check_login(neighbour, self.state.may_link(&neighbour.user))?;
+        self.state.check_id(neighbour)?;
         let hello = &neighbour.hello;
         let Some(key) = self.state.waiting_link(hello)? else { return self.make_link_for(hello) };
         let Some(link) = self.state.links.table.get(&key) else { return Ok(key) };
@@ -91,11 +92,10 @@ impl Storage {
     /// Keeps on disk which broker a link leads to.
     pub(super) fn remember_neighbour(&mut self, key: LinkKey, hello: &Hello) {
         let link = &self.state.links.table[&key];
-        if link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id)) {
-            self.record(
-                Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id },
-                true,
-            );
+        let is_new = link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id));
+        let met = Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id };
+        if is_new && met.level() <= self.state.level {
+            self.record(met, true);
         }
     }
 

@@ -24,9 +24,6 @@ impl Engine {
         self.state().check_changeable(noun, name)?;
         let created = self.define(name, definition, MadeBy::Operator)?;
         if noun == Noun::Link {
-            // Also where nothing changes: who starts a link that runs has seen its warnings.
-            let links = self.storage().state.links.table.values_mut();
-            links.filter(|link| *link.name == *name).for_each(|link| link.warnings.clear());
             self.follow_settings(name);
         }
         self.state().definition_response(noun, name, created)

@@ -115,6 +115,8 @@ impl Engine {
         let mut link = links.names.get(name).and_then(|key| links.table.get_mut(key));
         if let Some(link) = &mut link {
             link.is_draining = false;
+            // Also those of a link that runs already.
+            link.warnings.retain(|_, _| !enabled);
         }
         if let Some(link) = link.filter(|link| enabled && link.conn.is_none()) {
             link.call_now();

@@ -248,12 +248,10 @@ fn queued_commands_search_no_more_retained_publications_than_a_connection() {
     (0..400)
         .for_each(|n| attempt(&mut broker, &format!("command Sport Publish Topic=r/{n} PubOpt=RetainPub")));
     // A level behind a # is tried at each level of each topic.
-    let search = format!(" Topic=#{}", "/x".repeat(8)).repeat(200);
-    let delete = format!("command Sport DeletePub{search} reply=R");
-    continue_with(
-        &mut broker,
-        &format!("{delete}\n{delete}\nwait 10000\n{delete}\ngot A = ok warning:2479 ok"),
-    );
+    let delete =
+        |count| format!("command Sport DeletePub{} reply=R", " Topic=#/x/x/x/x/x/x/x/x".repeat(count));
+    let script = format!("{}\n{}\nwait 10000\n{0}\ngot A = ok warning:2479 ok", delete(200), delete(79));
+    continue_with(&mut broker, &script);
 }
 
 #[test]
