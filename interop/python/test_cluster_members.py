@@ -188,8 +188,8 @@ def test_members_log_in_and_talk_with_tls(make_cluster, make_broker, tmp_path, m
     trust = ssl.create_default_context(cafile=tmp_path / "tls" / "ca.pem")
     files = f'[tls]\ncertificate = "{tmp_path}/tls/broker.pem"\nkey = "{tmp_path}/tls/broker.key"\nca = "{tmp_path}/tls/ca.pem"\n'
 
-    def configure(member, join=(), users=USERS, tls=True):
-        member.configure(("tls = true\n" if tls else "") + f'{files}{users}[cluster]\nadvertise = "localhost"\njoin = {list(join)}\n')
+    def configure(member, join=(), users=USERS, tls=True, name="localhost"):
+        member.configure(("tls = true\n" if tls else "") + f'{files}{users}[cluster]\nadvertise = "{name}"\njoin = {list(join)}\n')
         member.api.root, member.api.tls, member.api.login = f"https://localhost:{member.http_port}", trust, ("admin", "a long password")
         return member
 
@@ -206,6 +206,7 @@ def test_members_log_in_and_talk_with_tls(make_cluster, make_broker, tmp_path, m
     log_in("admin", "a long password")
     assert "would let everybody in" in last_words(configure(second, join, users=""))
     assert "without TLS" in last_words(configure(second, join, tls=False))
+    assert "certificate renew --host other.example" in last_words(configure(second, join, name="other.example"))
     assert first.api.must("GET", "members")["items"] == []
     c = make_cluster(members=[first, configure(second, join).start(), configure(third, join).start()])
     login = {"user": "admin", "password": "a long password"}

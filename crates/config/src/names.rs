@@ -106,8 +106,10 @@ impl<'f> Names<'f> {
     pub(crate) fn explain(&self, written: &str, intent: Intent) -> Result<Explanation, Refusal> {
         let address = Address::parse(written, None)?;
         let mut explanation = postroad_resolver::explain(self, &Ask::new(&address, intent));
-        if let Ok(Place::Away { xmitq, .. }) = &explanation.result {
+        if let Ok(Place::Away { xmitq, broker, .. }) = &explanation.result {
             let guessed = self.neighbours.values().filter(|leads| leads.is_guess && leads.xmitq == *xmitq);
+            // A transmission queue that the link names is served whoever the neighbour is.
+            let guessed = guessed.filter(|leads| leads.link == *broker || leads.link == *xmitq);
             let note = |Leads { link, .. }: &Leads| {
                 format!(
                     "link {link} has no 'to': this is right if the broker at its other end is named {link}"

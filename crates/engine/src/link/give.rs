@@ -323,8 +323,7 @@ impl Storage {
             code = %Code::SenderRegressed, %to, given = flow.sent, neighbour_has = stored,
             "this broker has an older state than its neighbour: was it restored from a copy? Its messages are sent again"
         );
-        let text =
-            "this broker was restored from an old copy: messages that it had sent before are sent again";
+        let text = "this broker was restored from an old copy: messages that it had sent before are sent again, and the neighbour drops those that it remembers";
         self.state.links.warn(conn, Concern::OldCopy, text.to_owned());
         let flow = &self.state.links.outflows[key];
         let (now, attach, before) = (self.state.now.mono, self.state.attach_of(key), flow.refused.clone());

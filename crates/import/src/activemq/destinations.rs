@@ -96,6 +96,8 @@ impl Importer<'_> {
             self.virtual_topics.push(VirtualTopic { topics, prefix });
         }
         if explicit.is_empty() {
+            let note = "a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs 'postroad join create TOPIC QUEUE'";
+            self.reading.note(broker, Fate::Changed, note);
             self.virtual_topics
                 .push(VirtualTopic { topics: "VirtualTopic.>".to_owned(), prefix: "Consumer.*".to_owned() });
         }

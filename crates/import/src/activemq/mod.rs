@@ -99,6 +99,7 @@ struct Importer<'o> {
     virtual_topics: Vec<destinations::VirtualTopic>,
     queues: BTreeSet<String>,
     channels: BTreeSet<String>,
+    topic_objects: BTreeSet<String>,
     /// Links by name, with the line of each.
     links: BTreeMap<String, (usize, LinkSettings)>,
     /// Names with which brokers log in at each other.
@@ -123,6 +124,7 @@ impl<'o> Importer<'o> {
             virtual_topics: Vec::new(),
             queues: BTreeSet::new(),
             channels: BTreeSet::new(),
+            topic_objects: BTreeSet::new(),
             links: BTreeMap::new(),
             link_users: BTreeSet::new(),
             is_reachable: false,

@@ -4,7 +4,7 @@ use super::Importer;
 use crate::Fate;
 use crate::document::{Head, file_name, group_name};
 use crate::xml::{Element, Known, children, tag};
-use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right};
+use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right, TopicSettings};
 use postroad_model::name::{check_object_name, normalise_channel_name};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,6 +159,16 @@ impl Importer<'_> {
         }
     }
 
+    /// Defines what rights for a topic stand at; its name. A channel would do, but it gets nothing from other brokers.
+    fn topic_object(&mut self, topic: &str) -> Result<String, String> {
+        let name = normalise_channel_name(topic);
+        if self.topic_objects.insert(name.clone()) {
+            let base = TopicSettings::default();
+            self.out.define(Head::Topic, &name, &base, &base).map_err(|refusal| refusal.message)?;
+        }
+        Ok(name)
+    }
+
     fn entry(&mut self, entry: Element<'_>) -> Result<(), String> {
         let [queue, topic, read, write] = ["queue", "topic", "read", "write"]
             .map(|name| self.reading.text(entry, name).unwrap_or_default());
@@ -169,10 +179,10 @@ impl Importer<'_> {
             "" => topic,
             ">" => BASE_TOPIC.to_owned(),
             pattern if pattern.contains(['*', '>', ',']) => {
-                return Err("levels of topics are split by '/' here: write an [[authority]] for each topic"
+                return Err("levels of topics are split by '/' here: write a [[topic]] and an [[authority]] for each topic"
                     .to_owned());
             }
-            name => self.topic(name).map(|_| normalise_channel_name(name))?,
+            name => self.topic_object(name)?,
         };
         let mut allowed: BTreeMap<&str, Vec<Right>> = BTreeMap::new();
         for (list, rights) in [(&write, &[Right::Send][..]), (&read, &[Right::Receive, Right::Browse])] {

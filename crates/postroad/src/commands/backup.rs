@@ -17,9 +17,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path as FilePath, PathBuf};
 use std::time::SystemTime;
+
+/// Bytes that are written, or left as a hole, together.
+const BLOCK: usize = 256 << 10;
 
 /// The journal's control file.
 const CONTROL: &str = "control";
@@ -235,7 +238,7 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
             shared += segment.used;
             continue;
         }
-        let mut file = new_file(&target)?;
+        let file = new_file(&target)?;
         let mut at = 0;
         while at < segment.used {
             let from = path.clone().name(&segment.number.to_string()).query("from", &at.to_string());
@@ -243,7 +246,12 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
             if piece.is_empty() {
                 return Err(Failure::failed("the broker's answer ended too early").with_advice("try again"));
             }
-            file.write_all(&piece).map_err(|error| unusable(&target, &error))?;
+            // The end of a segment that a crash left is mostly zeros, which need no room.
+            for (block, at) in piece.chunks(BLOCK).zip((at..).step_by(BLOCK)) {
+                if block.iter().any(|byte| *byte != 0) {
+                    file.write_all_at(block, at).map_err(|error| unusable(&target, &error))?;
+                }
+            }
             at += piece.len() as u64;
         }
         file.set_len(segment.size)
@@ -331,7 +339,7 @@ impl RestoreCommand {
         let (from, to) = (backup.display(), data.display());
         let Some(name) = self.beside else {
             print::note(
-                "Links made by 'link accept' need the folder 'secrets' of the old data folder, or a new invitation.",
+                "If this broker has links made by 'link accept', they need the folder 'secrets' of the old data folder, or a new invitation.",
             );
             return print::line(&format!(
                 "{to} holds what {from} holds: start the broker '{}' with its configuration and this data_dir",

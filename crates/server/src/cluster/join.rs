@@ -9,7 +9,7 @@ use crate::http::{Joined, Joining};
 use crate::tls::Certificates;
 use crate::{ServeError, StorageError};
 use axum::body::Body;
-use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::http::{HeaderValue, Request, StatusCode, Uri, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::BytesMut;
@@ -18,6 +18,7 @@ use postroad_cluster::{MemberId, Vote};
 use postroad_config::{Config, Protocol, member_url};
 use postroad_durable::member::{Identity, StateWriter};
 use postroad_journal::FileDisk;
+use postroad_tls::Vouching;
 use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,6 +104,7 @@ async fn ask_everywhere(
         if address == contact.url && contacts.iter().any(|other| other.url != address) {
             continue;
         }
+        check_certificate(config, &address)?;
         let joining = Joining { info: MemberInfo::new(config, address), found_at: contact.url.clone() };
         let why = match ask_to_join(contact, &joining, certificates).await {
             Ok(joined) => match fetch_first(config, contact, certificates, joined).await? {
@@ -122,6 +124,18 @@ async fn ask_everywhere(
         tokio::time::sleep(REST).await;
     }
     Err(MemberError::Refused(String::new(), "no address was given".to_owned()).into())
+}
+
+/// Refuses to become a member that the others could not call. Where they trust the system's authorities, only they can tell.
+fn check_certificate(config: &Config, address: &str) -> Result<(), MemberError> {
+    let (Some(certificate), Some(ca)) = (&config.tls.certificate, &config.tls.ca) else { return Ok(()) };
+    let url = address.parse::<Uri>().ok().filter(|url| url.scheme_str() == Some("https"));
+    let Some(host) = url.as_ref().and_then(Uri::host).map(|host| host.trim_matches(['[', ']'])) else {
+        return Ok(());
+    };
+    let vouching = Vouching::read(certificate, ca).map_err(|error| error.to_string());
+    let checked = vouching.and_then(|vouching| vouching.authority_for(host).map(drop));
+    checked.map_err(|why| MemberError::Certificate { host: host.to_owned(), why })
 }
 
 /// Fetches the state as a new member. While its own entry is not on a majority of the disks there is none to be had.

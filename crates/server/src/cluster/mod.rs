@@ -56,6 +56,17 @@ pub enum MemberError {
     /// The cluster refused the request to join.
     #[error("{0} refuses the request to join: {1}")]
     Refused(String, String),
+    /// The other members would not believe this machine's certificate.
+    #[error(
+        "this machine does not join, because the other members would not believe its certificate at {host}: {why}. Add the host with \
+         'postroad certificate renew --host {host}', or set [cluster] advertise to a name that the certificate has"
+    )]
+    Certificate {
+        /// Where they would call it.
+        host: String,
+        /// What they would find.
+        why: String,
+    },
     /// An address of a member is none.
     #[error("'{0}' is no address of a member: {1}")]
     Address(String, String),
