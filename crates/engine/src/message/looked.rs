@@ -22,8 +22,6 @@ const COPY: u64 = 64;
 
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
-/// Publications of a turn that many subscriptions get ahead of the line of `$topics`.
-const WIDE: u64 = 4;
 /// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
 const SORTING: u64 = 64 * TURN;
 
@@ -36,7 +34,7 @@ pub(crate) struct Looked {
     quick_until: Cell<Option<u64>>,
     /// Messages that were sent to consumers.
     sent: Cell<u64>,
-    /// Publications that went to many subscriptions at once.
+    /// Copies of publications that went to many subscriptions at once.
     wide: Cell<u64>,
     /// The cost of the subscriptions that were found for new publications.
     sorted: Cell<u64>,
@@ -109,9 +107,9 @@ impl Bodies {
         self.looked.sorted.get() + self.looked.in_turn.get() >= SORTING
     }
 
-    /// Whether one more publication may go to many subscriptions at once.
-    pub(crate) fn may_go_wide(&self) -> bool {
-        self.looked.wide.replace(self.looked.wide.get() + 1) < WIDE
+    /// Whether one more publication may go to many subscriptions at once, where a turn may make so many such copies.
+    pub(crate) fn may_go_wide(&self, readers: usize, most: u64) -> bool {
+        self.looked.wide.replace(self.looked.wide.get() + readers as u64) < most
     }
 
     /// Whether others are to have their turn.

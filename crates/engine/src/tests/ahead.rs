@@ -53,6 +53,22 @@ fn a_burst_for_many_subscribers_holds_up_only_those_who_want_it() {
 }
 
 #[test]
+fn a_small_burst_for_a_team_goes_ahead_of_a_large_one() {
+    let mut broker = crowd_and_innocents();
+    (0..30).for_each(|n| continue_with(&mut broker, &format!("consume T{n} topic://team/# conn=T{n}")));
+    continue_with(&mut broker, "publish topic://team/y 1");
+    publish_without_turn(&mut broker, "topic://t/x", "3..900");
+    publish_without_turn(&mut broker, "topic://team/y", "901..1000");
+    let last = broker.consumers["T29"].consumer.unwrap();
+    let is_served = |_: &usize| {
+        broker.engine.run(broker.now, TASKS);
+        broker.engine.broker.clients.consumers[last].sent == 101
+    };
+    let turns = (1..10_000).find(is_served).unwrap();
+    assert!(turns <= 5, "{turns} turns");
+}
+
+#[test]
 fn nothing_goes_ahead_of_publications_whose_subscriptions_were_not_looked_for() {
     let mut broker = crowd_and_innocents();
     // As in the middle of a very large commit.

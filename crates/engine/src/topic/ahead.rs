@@ -9,8 +9,11 @@ use postroad_model::id::{EventId, StoreKey};
 
 /// So many subscriptions always get a publication at once.
 pub(super) const FEW: usize = 16;
-/// More of them get it at once only a few times in a turn: the line serves them better, in runs. So many never do.
-const TOO_MANY: usize = 4_096;
+/// More of them get it at once until a turn has made so many copies for them: the line serves them better, in runs.
+const COPIES: u64 = 1_024;
+/// The same while so many events wait in the line.
+const COPIES_PAST_LONG_LINE: u64 = 16_384;
+const LONG_LINE: u64 = 64;
 /// The cost of one selector that is evaluated at once, and of all for one publication.
 const ONE_SELECTOR: u64 = 4 << 10;
 const ALL_SELECTORS: u64 = 256 << 10;
@@ -24,14 +27,16 @@ pub(crate) fn offer(storage: &mut Storage, log: StoreKey, id: EventId) {
     let mut readers = storage.state.readers_of_topic(log, id);
     let matching = readers.len();
     storage.state.bodies.note_sorted(matching);
-    let is_sorted = storage.state.stores[log].expect_channel().offered > storage.state.topics.unsorted;
+    let offered = storage.state.stores[log].expect_channel().offered;
+    let is_sorted = offered > storage.state.topics.unsorted;
     readers.retain(|&key| {
         let reader = &mut storage.state.readers[key];
         let is_free = is_sorted && is_free(reader);
         reader.waits_for = (!is_free).then_some(id);
         is_free
     });
-    let may_all = readers.len() <= FEW || (readers.len() < TOO_MANY && storage.state.bodies.may_go_wide());
+    let copies = if id - offered > LONG_LINE { COPIES_PAST_LONG_LINE } else { COPIES };
+    let may_all = readers.len() <= FEW || storage.state.bodies.may_go_wide(readers.len(), copies);
     let (mut served, mut looks_left) = (0, ALL_SELECTORS);
     for key in readers {
         if may_all && serve(storage, key, id, &mut looks_left) {
