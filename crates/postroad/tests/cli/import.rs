@@ -74,11 +74,13 @@ fn the_account_says_what_became_of_each_line() {
     let import = |more: &[&str]| run(&[&["import", "activemq", &source], more].concat(), &[]);
     let account = text(&import(&["--check", "--properties", &path(&folder, "env")]).stdout);
     let expected = "line 1: broker '${host}' brokerName=\"${host}\": taken over: [broker] name\n\
+                    line 1: broker '${host}': changed: a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs \
+                    'postroad join create TOPIC QUEUE'\n\
                     line 2: sslContext: no counterpart: write what is in its key store into tls/broker.pem and tls/broker.key\n\
-                    1 taken over, 0 changed, 1 no counterpart, 0 not needed\n";
+                    1 taken over, 1 changed, 1 no counterpart, 0 not needed\n";
     assert_eq!(account, expected);
     let json: serde_json::Value = serde_json::from_slice(&import(&["--check", "--json"]).stdout).unwrap();
-    assert_eq!((json[1]["line"].as_u64(), json[1]["fate"].as_str()), (Some(2), Some("missing")));
+    assert_eq!((json[2]["line"].as_u64(), json[2]["fate"].as_str()), (Some(2), Some("missing")));
 
     assert_eq!(import(&["--out", &config]).status.code(), Some(0));
     let again = import(&["--out", &config]);
