@@ -321,6 +321,19 @@ def test_a_sender_from_an_old_copy_doubles_nothing(hand_over, make_broker):
     proves("addressing:63", "LNK-9")
 
 
+def test_a_sender_that_is_put_back_twice_does_not_blame_its_neighbour(hand_over):
+    a = hand_over.a
+    hand_over.send(*range(5))
+    hand_over.finish(*range(5))
+    old = copy_of(a)
+    for life in "first", "second", "third":
+        hand_over.send(life)
+        hand_over.finish(life)
+        warning = a.show("links", "B")["warning"]
+        assert warning.startswith("this broker was restored") or life == "first", warning
+        go_back(a, old)
+
+
 def test_a_receiver_from_an_old_copy_names_what_it_lacks(hand_over):
     a, b = hand_over.a, hand_over.b
     hand_over.send(1)

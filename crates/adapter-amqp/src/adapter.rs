@@ -312,9 +312,12 @@ impl Adapter {
                     Role::Sender => self.attach_producer(link, session, &attach, commands),
                     Role::Receiver => self.attach_consumer(link, session, &attach, commands),
                 }
-                self.count_loose_links();
+                self.loose_link_came();
             }
-            Event::Detach { link, closed, .. } => self.on_detach(link, closed, commands),
+            Event::Detach { link, closed, .. } => {
+                self.on_detach(link, closed, commands);
+                self.loose_links_went(false);
+            }
             Event::TransactedDropped { state, .. } => {
                 self.spoil_dropped(transaction_of(Some(&state)), commands);
             }
@@ -322,7 +325,10 @@ impl Adapter {
                 self.report_link(&error);
                 self.on_link_failed(link, commands);
             }
-            Event::End { session, .. } => self.on_end(session, commands),
+            Event::End { session, .. } => {
+                self.on_end(session, commands);
+                self.loose_links_went(true);
+            }
             Event::SessionFailed { session, error } => {
                 self.report_session(&error);
                 self.on_end(session, commands);

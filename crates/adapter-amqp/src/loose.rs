@@ -9,45 +9,55 @@ use std::sync::Arc;
 
 /// Bytes that such a link takes at most, with its name and an unfinished order.
 const COST: usize = 3 * 1024;
-/// So many of them never count, and so many attaches at least come between two counts.
+/// So many of them never count, and so many attaches and detaches at least come between two counts.
 const FEW: usize = 16;
 
 /// The memory of one connection for such links.
 #[derive(Debug)]
 pub(crate) struct Loose {
     share: Share,
-    attaches_to_count: usize,
+    changes_to_count: usize,
 }
 
 impl Loose {
     pub(crate) fn new(budget: &Arc<Budget>) -> Self {
-        Self { share: Share::of(budget), attaches_to_count: FEW }
+        Self { share: Share::of(budget), changes_to_count: FEW }
     }
 }
 
 impl Adapter {
-    /// The client has attached a link. Now and then the loose ones are counted, and the connection ends if there is no room for them.
-    pub(crate) fn count_loose_links(&mut self) {
-        self.loose.attaches_to_count -= 1;
-        if self.loose.attaches_to_count > 0 {
-            return;
+    /// The client has attached a link. The connection ends if there is no room for its loose ones.
+    pub(crate) fn loose_link_came(&mut self) {
+        let Err(loose) = self.count_loose_links(false) else { return };
+        let text = format!(
+            "the broker has no room for {loose} links that are coordinators, or wait for your detach: answer each detach"
+        );
+        let (address, client) = self.who();
+        tracing::warn!(
+            address,
+            client,
+            links = loose,
+            "a client keeps too many links that carry nothing, and is disconnected"
+        );
+        self.shut_down(with_reason(condition::RESOURCE_LIMIT_EXCEEDED, "LIMIT_REACHED", &text));
+    }
+
+    /// The client has detached a link, or ended a session with any number of them.
+    pub(crate) fn loose_links_went(&mut self, is_session: bool) {
+        // A client that answers is not sent away, however many links the broker has ended.
+        let _ = self.count_loose_links(is_session);
+    }
+
+    /// Counts them, if that is due. The error is their number, where there is no room for them.
+    fn count_loose_links(&mut self, is_due: bool) -> Result<(), usize> {
+        self.loose.changes_to_count -= 1;
+        if self.loose.changes_to_count > 0 && !is_due {
+            return Ok(());
         }
         let all = self.amqp.link_count();
         // A count looks at all links.
-        self.loose.attaches_to_count = FEW.max(all / 8);
+        self.loose.changes_to_count = FEW.max(all / 8);
         let loose = all.saturating_sub(self.links.known_to_engine());
-        if !self.loose.share.resize(loose.saturating_sub(FEW) * COST) {
-            let text = format!(
-                "the broker has no room for {loose} links that are coordinators, or wait for your detach: answer each detach"
-            );
-            let (address, client) = self.who();
-            tracing::warn!(
-                address,
-                client,
-                links = loose,
-                "a client keeps too many links that carry nothing, and is disconnected"
-            );
-            self.shut_down(with_reason(condition::RESOURCE_LIMIT_EXCEEDED, "LIMIT_REACHED", &text));
-        }
+        if self.loose.share.resize(loose.saturating_sub(FEW) * COST) { Ok(()) } else { Err(loose) }
     }
 }

@@ -730,7 +730,10 @@ impl Record {
     #[must_use]
     pub const fn level(&self) -> u8 {
         match self {
-            Self::Level { .. } | Self::Counted { .. } | Self::Met { .. } => 1,
+            Self::Level { .. }
+            | Self::Counted { .. }
+            | Self::Met { .. }
+            | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
             _ => 0,
         }
     }

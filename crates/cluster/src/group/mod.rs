@@ -251,7 +251,8 @@ impl Group {
             // A leader names no entry that this member has not confirmed.
             return Err(Fault::Lost { confirmed: message.commit, last });
         }
-        if !self.agrees(from, forks::named(&message), safe)? {
+        // The packet may be newer than its message, and its `safe` be about other entries.
+        if !self.agrees(from, forks::named(&message), message.commit)? {
             // `raft` would confirm these entries, because it has safe ones with their numbers.
             return Ok(());
         }

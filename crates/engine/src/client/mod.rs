@@ -43,8 +43,8 @@ pub(crate) struct Clients {
     /// Producers that get no credit because the messages held take as much memory as they may.
     pub(crate) starved: BTreeSet<ProducerKey>,
     returns: returns::Returns,
-    /// Retained publications that queued commands have searched, and since when.
-    pub(crate) searched_by_commands: (usize, u64),
+    /// Retained publications that the queued commands of each user have searched, and since when.
+    pub(crate) searched_by_commands: BTreeMap<String, (usize, u64)>,
 }
 
 impl Clients {

@@ -27,6 +27,8 @@ const RETRY_MS: (u64, u64) = (100, 30_000);
 const MAX_FAREWELLS: usize = 100_000;
 /// Numbers that a crash may have taken back from this broker: those of messages that were not on disk.
 const MAX_SKIPPED: u64 = 1 << 40;
+/// No flow comes to a higher number. A neighbour that names one is asked to forget its numbers.
+const HIGHEST_BELIEVED: u64 = 1 << 60;
 
 impl Engine {
     /// Something happened on a flow to a neighbour.
@@ -330,7 +332,9 @@ impl Storage {
         self.work.emit(Step(0), Effect::DetachFlow { conn, attach, forget: false });
         self.state.links.attaches.remove(&attach);
         self.record(Record::Answered { flow: key, stored: 0 }, true);
-        self.record(Record::FlowMade { flow: key, queue, to, target, sent: 0, told: 0 }, true);
+        // Numbers go on behind the neighbour's. Else the next restore would find it behind, and take it for the old copy.
+        let sent = if stored <= HIGHEST_BELIEVED { stored } else { 0 };
+        self.record(Record::FlowMade { flow: key, queue, to, target, sent, told: 0 }, true);
         // Not at once: a neighbour may claim it again and again.
         let delay = before.map_or(RETRY_MS.0, |before| (before.delay * 2).min(RETRY_MS.1));
         let reason = "the neighbour has more than this broker gave away".to_owned();

@@ -224,7 +224,9 @@ impl Intake<'_> {
     /// A message without a way becomes a dead letter of the broker that found out.
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
-        let transit = carried.transit.clone();
+        // A retry must not run a command as the user whom the neighbour names.
+        let transit =
+            carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
         let event = self.broker.storage.state.arriving_event(queue, message, carried, transit);
         let taken = self.dead_letter(&event, queue, refusal);
         self.broker.storage.state.bodies.release(event.body, false);

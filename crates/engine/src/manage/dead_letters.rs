@@ -173,7 +173,10 @@ fn topic_from_link(event: &StoredEvent) -> Option<&str> {
 impl Broker {
     /// Lets such a publication arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
     fn arrive_after_all(&mut self, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
-        let extra = Extra { dead: None, ..letter.extra.as_deref().cloned().unwrap_or_default() };
+        let mut extra = letter.extra.as_deref().cloned().unwrap_or_default();
+        if extra.dead.take().is_some_and(|dead| dead.reason == Code::ForgedOrigin.as_str()) {
+            extra.origin = None;
+        }
         match self.arrive(store, &mut StoredEvent { id: 0, extra: Some(extra.into()), ..letter.clone() }) {
             Arrival::Stored(_) | Arrival::Known { .. } => Ok(()),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),

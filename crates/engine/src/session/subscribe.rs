@@ -13,7 +13,7 @@ use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::name::check_topic_filter;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, RedeliverySettings};
-use postroad_record::{MadeBy, Owner, SessionChange, SessionKey, StoredEvent};
+use postroad_record::{MadeBy, Owner, Record, SessionChange, SessionKey, StoredEvent};
 
 /// Filters that one session may have.
 const FILTERS: usize = 5_000;
@@ -79,7 +79,10 @@ impl SessionKeeper<'_> {
         self.make_queue((conn, key), filter)?;
         self.change(key, change);
         if is_new && let Some(event) = self.behind_stored(key) {
-            self.change(key, SessionChange::Since { filter: filter.clone(), event });
+            let change = SessionChange::Since { filter: filter.clone(), event };
+            if (Record::Session { session: key, change: change.clone() }).level() <= self.state().level {
+                self.change(key, change);
+            }
         }
         let queue = self.queue_of(key).filter(|_| wants_retained);
         Ok(queue.and_then(|queue| self.add_retained(key, queue, filter)))

@@ -112,7 +112,7 @@ impl Broker {
             let filter = self.storage.state.filter_named(asked.command.version, stream, name)?;
             let topics = Subject::Topic(before_wildcards(&filter).to_owned());
             self.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
-            self.charge_command(&filter)?;
+            self.charge_command(user_of(asked), &filter)?;
             self.forget_retained_of(user_of(asked), &filter);
             Ok(())
         })
@@ -141,7 +141,8 @@ impl Broker {
         self.storage.state.topics_to_subscribe(&settings.filter)?;
         self.storage.queue_to_fill(&settings.to)?;
         if !options.new_only {
-            self.charge_command(&settings.filter)?;
+            self.storage.state.check_room_for_retained(&settings.filter)?;
+            self.charge_command(&settings.user, &settings.filter)?;
         }
         let log = self.storage.topic_log();
         if let Some(before) = self.storage.state.find_object(log, &Owner::Native, &name) {
@@ -162,7 +163,8 @@ impl Broker {
 
     fn request_update(&mut self, registered: Registered, _: Options) -> Result<(), Refusal> {
         let object = self.storage.state.registered_object(&registered.name)?;
-        self.charge_command(&registered.settings.filter)?;
+        self.storage.state.check_room_for_retained(&registered.settings.filter)?;
+        self.charge_command(&registered.settings.user, &registered.settings.filter)?;
         if self.deliver_retained(object) == 0 {
             let filter = registered.settings.filter;
             let text = format!("no publication is retained for '{filter}'");

@@ -31,16 +31,16 @@ impl Broker {
     /// `LIMIT_REACHED`, if the connection has searched too much before.
     pub(crate) fn charge_retained(&mut self, conn: ConnId, filter: &str) -> Result<(), Refusal> {
         let Some(conn) = self.clients.conns.get_mut(&conn) else { return Ok(()) };
+        self.storage.state.check_room_for_retained(filter)?;
         self.storage.state.charge_search(&mut conn.searched, "this connection has", filter)
     }
 
-    /// The same for a queued command. All of them count as one connection.
-    pub(super) fn charge_command(&mut self, filter: &str) -> Result<(), Refusal> {
-        self.storage.state.charge_search(
-            &mut self.clients.searched_by_commands,
-            "queued commands have",
-            filter,
-        )
+    /// Counts the search of a queued command. All commands of a user count as one connection.
+    pub(super) fn charge_command(&mut self, user: &str, filter: &str) -> Result<(), Refusal> {
+        // Without logins anybody can say any name.
+        let user = if self.storage.state.knows_users() { user } else { "" };
+        let searched = self.clients.searched_by_commands.entry(user.to_owned()).or_default();
+        self.storage.state.charge_search(searched, "queued commands have", filter)
     }
 
     /// Keeps a publication in place of the one that its topic has now.
@@ -100,6 +100,14 @@ impl Storage {
 }
 
 impl State {
+    /// Refuses copies of several retained publications while memory is short.
+    pub(super) fn check_room_for_retained(&self, filter: &str) -> Result<(), Refusal> {
+        if self.index_memory.is_full() && self.topics.candidates(filter).nth(1).is_some() {
+            return Err(self.index_memory.refusal(filter));
+        }
+        Ok(())
+    }
+
     /// Adds a search to those that somebody has made since some time, unless that is too much.
     fn charge_search(
         &self,
@@ -107,9 +115,6 @@ impl State {
         who: &str,
         filter: &str,
     ) -> Result<(), Refusal> {
-        if self.index_memory.is_full() && self.topics.candidates(filter).nth(1).is_some() {
-            return Err(self.index_memory.refusal(filter));
-        }
         if self.now.mono >= since.saturating_add(LOOKS_MS) {
             (*spent, *since) = (0, self.now.mono);
         }

@@ -155,6 +155,11 @@ impl ContextCommand {
             Verb::Use { name } => {
                 all.in_use = name;
                 let url = all.choose(None)?.map(|context| context.url);
+                if let Ok(other) = std::env::var("POSTROAD_URL") {
+                    print::note(&format!(
+                        "warning: in this shell commands still go to {other}: unset POSTROAD_URL"
+                    ));
+                }
                 format!("commands go to {}", url.as_deref().unwrap_or("the broker on this machine"))
             }
             Verb::Delete { name } => {

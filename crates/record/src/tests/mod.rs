@@ -62,7 +62,8 @@ fn each_record_has_the_level_of_the_release_that_brought_it() {
     const FIRST: [u8; crate::LEVEL as usize] = [60];
     for record in samples() {
         let level = FIRST.partition_point(|first| *first <= encoded(&record)[0]);
-        assert_eq!(usize::from(record.level()), level, "{}", samples::name(&record));
+        let is_since = matches!(record, Record::Session { change: crate::SessionChange::Since { .. }, .. });
+        assert_eq!(usize::from(record.level()), level.max(is_since.into()), "{}", samples::name(&record));
     }
 }
 

@@ -40,7 +40,7 @@ class GuidesTest extends JmsTest {
     static String sendAndReceive(String url) {
         ConnectionFactory factory = new JmsConnectionFactory(url);
         try (JMSContext context = factory.createContext()) {
-            Queue queue = context.createQueue("orders");
+            Queue queue = context.createQueue("orders.eu");
             context.createProducer().send(queue, "hello");
             return context.createConsumer(queue).receiveBody(String.class, 10_000);
         }
