@@ -88,6 +88,8 @@ def test_light_load_takes_the_shortest_way(mesh, consumed_at_e):
         mesh.await_routes("B", queue, **ALL)
         before = mesh.crossed("BE", "BA", "BC", "AF", "CD", "FE", "DE")
         one_at_a_time(sender, receiver, 300)
+        # The neighbour's word that it has the last one may come after the message itself.
+        eventually(lambda: mesh.crossed("BE")[0] - before[0] >= 300)
         after = mesh.crossed("BE", "BA", "BC", "AF", "CD", "FE", "DE")
     assert [now - then for now, then in zip(after, before)] == [300, 0, 0, 0, 0, 0, 0]
     proves("network:5.3", "NET-301")

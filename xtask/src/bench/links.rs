@@ -253,7 +253,9 @@ fn long_limit(bench: &Bench, megabits: Option<u32>) -> Result<f64, String> {
         if let Some(complaint) = load.complaint {
             return Err(format!("the forwarder behind the long line: {complaint}"));
         }
-        load.number("/received_per_second").ok_or_else(|| "the forwarder has no rate".to_owned())
+        load.number("/received_per_second")
+            .filter(|rate| *rate > 0.0)
+            .ok_or_else(|| "the forwarder has no rate".to_owned())
     })?
 }
 
