@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// Bytes that such a link takes at most, with its name and an unfinished order.
 const COST: usize = 3 * 1024;
-/// So many of them never count, and so many attaches and detaches at least come between two counts.
+/// Loose links that never count; also the least number of attaches and detaches between two counts.
 const FEW: usize = 16;
 
 /// The memory of one connection for such links.

@@ -439,7 +439,7 @@ impl Storage {
         let (store, filter, who, begin) = (reader.store, reader.filter.clone(), reader.who, reader.begin);
         let by_topic = reader.topics.is_some();
         let channel = self.state.stores[store].expect_channel_mut();
-        // What comes before its beginning is not kept back by its filter.
+        // Events before its beginning are not kept back by its filter.
         let offers = channel.offers.saturating_add(begin.saturating_sub(channel.offered + 1));
         match filter {
             // The index of topics finds this reader.

@@ -63,7 +63,7 @@ impl Sessions {
     }
 }
 
-/// What a session has under a topic filter.
+/// The options and the start of a session's topic filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Filter {
     options: FilterOptions,

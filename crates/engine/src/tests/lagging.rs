@@ -82,7 +82,7 @@ fn subscribe_without_turn(broker: &mut Broker, conn: ConnId, filter: &str) {
 #[test]
 fn a_new_filter_of_a_session_gets_no_earlier_publications() {
     for (later, crashes) in [("", false), ("", true), ("101 102", false), ("101 102", true)] {
-        // So many subscribers, that publications wait in the line.
+        // Enough subscribers to make publications wait in the line.
         let mut broker = Broker::new();
         (0..100).for_each(|n| continue_with(&mut broker, &format!("consume C{n} topic://t/# conn=C{n}")));
         let conn = broker.open_session("device", 3_600);

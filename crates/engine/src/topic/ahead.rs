@@ -7,7 +7,7 @@ use crate::storage::Storage;
 use crate::view::View;
 use postroad_model::id::{EventId, StoreKey};
 
-/// So many subscriptions always get a publication at once.
+/// The number of subscriptions that always get a publication at once.
 pub(super) const FEW: usize = 16;
 /// More of them get it at once until a turn has made so many copies for them: the line serves them better, in runs.
 const COPIES: u64 = 1_024;

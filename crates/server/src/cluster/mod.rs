@@ -64,7 +64,7 @@ pub enum MemberError {
     Certificate {
         /// Where they would call it.
         host: String,
-        /// What they would find.
+        /// The fault that they would find.
         why: String,
     },
     /// An address of a member is none.
