@@ -17,7 +17,7 @@ use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_engine::{Client, Command, ConnId, Effect};
-use postroad_model::login::{self, Login, LoginRequest};
+use postroad_model::login::{self, ANONYMOUS, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
 use std::collections::BTreeMap;
@@ -27,8 +27,6 @@ use std::sync::Arc;
 const CLOGGED_FROM: usize = 256 * 1024;
 /// Bytes of a client's container-id.
 const MAX_CLIENT_ID: usize = 1_024;
-/// The user of a client that gave no name.
-const ANONYMOUS: &str = "anonymous";
 
 /// How far the client has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

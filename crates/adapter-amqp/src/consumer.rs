@@ -256,9 +256,11 @@ impl Adapter {
         settled: bool,
         commands: &mut Vec<Command>,
     ) {
-        let Some(no) = self.links.number(id) else { return };
-        let Some((consumer, attached)) = self.links.get_mut(no).and_then(Link::consumer_mut) else { return };
-        let txn = transaction_of(state);
+        let (txn, link) =
+            (transaction_of(state), self.links.number(id).and_then(|no| self.links.get_mut(no)));
+        let Some((consumer, attached)) = link.and_then(Link::consumer_mut) else {
+            return self.spoil_dropped(txn, commands);
+        };
         let within = txn.and_then(|_| plain(state));
         let outcome = match within.as_ref().or(state.filter(|_| txn.is_none())) {
             None | Some(DeliveryState::Received { .. }) if !settled => return,

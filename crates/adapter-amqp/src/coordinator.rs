@@ -29,6 +29,8 @@ pub(crate) struct Coordinator {
     partial: BytesMut,
     /// Deliveries that the client may begin in all.
     granted: u64,
+    /// The operator was told of an order that can't be read.
+    is_reported: bool,
 }
 
 /// An order of a client to the coordinator.
@@ -140,14 +142,23 @@ impl Adapter {
             return;
         }
         let message = coordinator.partial.split();
-        let (conn, link, tag) = (self.conn, no, piece.delivery);
-        match Order::read(&message) {
+        let (conn, link, tag, order) = (self.conn, no, piece.delivery, Order::read(&message));
+        let is_reported = coordinator.is_reported;
+        coordinator.is_reported |= order.is_err();
+        match order {
             Ok(Order::Declare) => commands.push(Command::Declare { conn, link, tag }),
             Ok(Order::Discharge { txn, end }) => {
+                if end == TxnEnd::Commit && self.links.has_half_sent(txn) {
+                    let text = "the commit came before the last frame of one of its messages";
+                    let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
+                    commands.push(Command::Spoil { conn, txn, refusal });
+                }
                 commands.push(Command::Discharge { conn, link, tag, txn, end });
             }
             Err(error) => {
-                self.report_rejected(&error);
+                if !is_reported {
+                    self.report_rejected(&error);
+                }
                 self.answer_order(no, tag, DeliveryState::Rejected { error: Some(error) });
             }
         }

@@ -46,7 +46,7 @@ mod staging;
 
 pub use adapter::Adapter;
 pub use config::{AdapterConfig, DeadLetterCompat, DeadLetterView};
-pub use peer::Outgoing;
+pub use peer::Dialled;
 pub use postroad_model::login::{Login, LoginRequest};
 pub use refusal::amqp_error;
 pub use staging::Staging;

@@ -6,7 +6,7 @@ use crate::peer::Inflow;
 use crate::producer::Producer;
 use crate::reception::Reception;
 use postroad_amqp::{LinkId, SessionId};
-use postroad_engine::{CloseMode, ConsumerKey, LinkNo, ProducerKey};
+use postroad_engine::{CloseMode, ConsumerKey, LinkNo, ProducerKey, TxnNo};
 
 /// One link.
 #[derive(Debug)]
@@ -174,6 +174,12 @@ impl Links {
         let is_known =
             |link: &&Link| matches!(link.held, Held::Asked | Held::Producer(_) | Held::Consumer(_));
         self.slots.iter().flatten().filter(is_known).count()
+    }
+
+    /// Whether a message of this transaction is half sent on one of them.
+    pub(crate) fn has_half_sent(&self, txn: TxnNo) -> bool {
+        let is_within = |link: &Link| matches!(&link.end, End::Producer(it) if it.reception.is_within(txn));
+        self.slots.iter().flatten().any(is_within)
     }
 
     /// The numbers of all links of a session, or of all links.

@@ -2,6 +2,7 @@
 //! detach the client has not answered.
 
 use crate::adapter::Adapter;
+use crate::peer::Peer;
 use crate::refusal::with_reason;
 use postroad_amqp_codec::error::condition;
 use postroad_wire::{Budget, Share};
@@ -57,7 +58,8 @@ impl Adapter {
         let all = self.amqp.link_count();
         // A count looks at all links.
         self.loose.changes_to_count = FEW.max(all / 8);
-        let loose = all.saturating_sub(self.links.known_to_engine());
+        let outflows = self.peer.as_deref().map_or(0, Peer::outflow_count);
+        let loose = all.saturating_sub(self.links.known_to_engine() + outflows);
         if self.loose.share.resize(loose.saturating_sub(FEW) * COST) { Ok(()) } else { Err(loose) }
     }
 }

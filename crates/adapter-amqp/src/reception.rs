@@ -129,6 +129,11 @@ impl Piece {
 }
 
 impl Reception {
+    /// Whether a message of this transaction has begun, and is not whole.
+    pub(crate) fn is_within(&self, txn: TxnNo) -> bool {
+        self.partial.is_some() && self.txn == Some(txn)
+    }
+
     /// Takes a piece.
     pub(crate) fn take(&mut self, piece: &Piece, staging: &Arc<Staging>) -> Taken {
         self.begun = self.begun.max(piece.delivery + 1);

@@ -5,7 +5,7 @@
 mod support;
 
 use bytes::{Buf, Bytes, BytesMut};
-use postroad_adapter_amqp::{Adapter, Outgoing};
+use postroad_adapter_amqp::{Adapter, Dialled};
 use postroad_amqp::{AcceptSasl, Config, Connection, Event, InitiateSasl, OpenReply, Output};
 use postroad_amqp_codec::composite::encode_fields;
 use postroad_amqp_codec::message::Message;
@@ -89,10 +89,10 @@ impl Pair {
                 password: "secret".into(),
             },
         );
-        let outgoing = Outgoing { call, hello: *hello, settings, host: "other".into(), login };
+        let dialled = Dialled { call, hello: *hello, settings, host: "other".into(), login };
         let [caller, called] =
             [at, 1 - at].map(|at| (self.brokers[at].config(), self.brokers[at].now().mono));
-        let caller = Adapter::call(conn, caller.0, outgoing, "other:5672".into(), caller.1);
+        let caller = Adapter::call(conn, caller.0, dialled, "other:5672".into(), caller.1);
         let called = Adapter::new(conn, called.0, "caller:4711".into(), called.1);
         for (at, adapter) in [(at, caller), (1 - at, called)] {
             let (input, output) = (BytesMut::new(), BytesMut::new());
@@ -423,14 +423,14 @@ fn answered_by(reply: OpenReply, name: &str) -> String {
         direction: Direction::Both,
         time: 0,
     };
-    let outgoing = Outgoing {
+    let dialled = Dialled {
         call: Call { link: "B".into(), number: 1 },
         hello,
         settings: std::sync::Arc::default(),
         host: "other".into(),
         login: InitiateSasl::Anonymous { trace: String::new() },
     };
-    let mut caller = Adapter::call(ConnId(1), world().config(), outgoing, "other:5672".into(), 0);
+    let mut caller = Adapter::call(ConnId(1), world().config(), dialled, "other:5672".into(), 0);
     let sasl = AcceptSasl { anonymous: true, plain: false, skip: true };
     let mut other = Connection::accept(Config { container_id: name.into(), ..Config::default() }, sasl, 0);
     let (mut commands, mut reply) = (Vec::new(), Some(reply));

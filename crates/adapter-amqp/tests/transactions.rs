@@ -105,6 +105,19 @@ fn what_the_engine_never_sees_spoils_a_commit_too() {
 }
 
 #[test]
+fn a_commit_before_the_last_frame_of_a_message_rolls_back() {
+    let mut world = world();
+    let a = world.connect("a");
+    let orders = world.sender(a, "orders");
+    let txns = coordinator(&mut world, a);
+    let txn = declare(&mut world, a, txns, 1);
+    let head = Delivery { state: Some(within(&txn, None)), more: true, ..Delivery::default() };
+    world.send_as(a, orders, &head, &text("x"));
+    let answer = discharge(&mut world, a, txns, &txn, false);
+    assert_eq!(answer, "txns#1 rejected amqp:transaction:rollback TXN_ROLLED_BACK");
+}
+
+#[test]
 fn bad_orders_are_refused_and_harm_nobody() {
     let mut world = world();
     let (a, b) = (world.connect("a"), world.connect("b"));

@@ -7,14 +7,12 @@ use crate::refusal::reason_of;
 use bytes::Bytes;
 use postroad_convert::Draft;
 use postroad_engine::{Client, Command, FilterOptions, OpenSession, SessionAsk, Will};
-use postroad_model::login::{Login, LoginRequest, Password};
+use postroad_model::login::{ANONYMOUS, Login, LoginRequest, Password};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{
     AckKind, ConnAck, Connect, DecodeError, Disconnect, Packet, Properties, Version, reason,
 };
 
-/// The user of a client that gave no name.
-const ANONYMOUS: &str = "anonymous";
 /// Bytes of a client id.
 const MAX_CLIENT_ID: usize = 1_024;
 /// Topic aliases in each direction.

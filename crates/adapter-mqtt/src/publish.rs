@@ -88,12 +88,10 @@ impl Publishing {
         self.aliases.values().map(String::len).sum()
     }
 
-    /// An id that no other message has: 64 bits of this start's randomness and the connection, and a number on it.
+    /// An id for the next message that has none.
     pub(crate) fn message_id(&mut self, seed: u64, conn: ConnId) -> [u8; 16] {
         self.numbered += 1;
-        // An odd factor gives each connection another number.
-        let begin = seed.wrapping_add(conn.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        (u128::from(begin) << 64 | u128::from(self.numbered)).to_be_bytes()
+        postroad_convert::message_id(seed, conn.0, self.numbered)
     }
 
     /// Sends the engine what it takes.

@@ -7,7 +7,7 @@ use crate::message::QUEUES;
 use crate::refusal::reason_for_filter;
 use postroad_engine::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
-    SessionAsk, Sharing, Subscription,
+    SessionAsk, Sharing, Subscription, is_elsewhere,
 };
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::EventId;
@@ -30,6 +30,8 @@ pub(crate) struct Subscribing {
     answers: SmallMap<u16, Vec<Option<u8>>>,
     /// The filter of each link, and the answer that waits for it.
     links: BTreeMap<LinkNo, (String, Option<(u16, usize)>)>,
+    /// The link of each of these filters.
+    by_filter: BTreeMap<String, LinkNo>,
     last_link: u32,
     /// Subscriptions of the session that could not be resumed. The client believes that it has them.
     refused: BTreeMap<String, FilterOptions>,
@@ -67,7 +69,6 @@ impl Adapter {
             answers.push(None);
             let options = FilterOptions { qos: qos as u8, no_local, retain_as_published, id: number };
             subscriptions.push(Subscription {
-                is_elsewhere: is_shared || filter.starts_with(QUEUES),
                 filter,
                 options,
                 retained: retain != Retain::DontSend,
@@ -136,8 +137,7 @@ impl Adapter {
     ) {
         self.subscribing.refused.remove(&filter);
         // A client that subscribes again only changes the options.
-        let known =
-            self.subscribing.links.iter().find(|(_, (known, _))| *known == filter).map(|(link, _)| *link);
+        let known = self.subscribing.by_filter.get(&filter).copied();
         if let Some(source) = known.and_then(|link| self.delivering.sources.get_mut(&link)) {
             source.options = granted_elsewhere(options);
             if let Some((id, at)) = answer {
@@ -160,6 +160,7 @@ impl Adapter {
         let source = self.delivering.sources.get_or_default(link);
         source.options = granted_elsewhere(options);
         source.queue = filter.starts_with(QUEUES).then(|| filter.clone());
+        self.subscribing.by_filter.insert(filter.clone(), link);
         self.subscribing.links.insert(link, (filter, answer));
         commands.push(Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) });
     }
@@ -183,6 +184,7 @@ impl Adapter {
         let Some(((filter, answer), source)) = self.subscribing.links.remove(&link).zip(source) else {
             return;
         };
+        self.subscribing.by_filter.remove(&filter);
         self.report_filter(&filter, refusal);
         let Some((id, at)) = answer else {
             self.subscribing.refused.insert(filter, source.options);
@@ -232,9 +234,7 @@ impl Adapter {
         for (filter, _) in ended {
             self.delivering.filters.remove(filter);
             self.subscribing.refused.remove(filter);
-            let link =
-                self.subscribing.links.iter().find(|(_, (known, _))| known == filter).map(|(link, _)| *link);
-            let Some(link) = link else { continue };
+            let Some(link) = self.subscribing.by_filter.remove(filter) else { continue };
             self.answer_link(link, self.delivering.sources.get(&link).map_or(0, |source| source.options.qos));
             self.delivering.flush(commands);
             self.subscribing.links.remove(&link);
@@ -267,10 +267,6 @@ impl Adapter {
 /// QoS 2 needs a session that remembers packet ids, and these messages belong to none.
 fn granted_elsewhere(options: FilterOptions) -> FilterOptions {
     FilterOptions { qos: options.qos.min(QoS::AtLeastOnce as u8), ..options }
-}
-
-fn is_elsewhere(filter: &str) -> bool {
-    filter.starts_with(SHARED) || filter.starts_with(QUEUES)
 }
 
 /// How to read `$share/GROUP/FILTER` or `$queue/NAME`.

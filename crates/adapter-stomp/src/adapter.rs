@@ -211,7 +211,7 @@ impl Adapter {
             Effect::ConsumerOpened { link, consumer, .. } => self.subscribed(link, consumer, commands),
             Effect::Drained { link, .. } => self.browsed(link),
             Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
-                self.subscriptions.all.remove(&link);
+                self.subscriptions.remove(link);
                 self.answered(Answer::Link(link));
             }
             Effect::LinkRefused { link, refusal, .. } => {

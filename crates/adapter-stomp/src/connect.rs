@@ -1,14 +1,13 @@
 //! Versions, login, heart-beats, and the end of the connection.
 
 use crate::adapter::{Adapter, Progress};
+use crate::receipts::MAX_NAME;
 use crate::send::Sending;
 use bytes::Bytes;
 use postroad_engine::{Client, CloseMode, Command, ProducerTarget};
-use postroad_model::login::{Farewell, Login, LoginRequest, Password};
+use postroad_model::login::{ANONYMOUS, Farewell, Login, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};
 
-/// The user of a client that gave no name.
-const ANONYMOUS: &str = "anonymous";
 /// How often the broker shows that it is there at most, and wants to hear the client, in milliseconds.
 const BEAT_MS: u64 = 1_000;
 
@@ -90,6 +89,10 @@ impl Adapter {
         self.version = version;
         self.beats.agree(frame.header("heart-beat").filter(|_| version > Version::V10));
         self.client = frame.header("client-id").unwrap_or_default().to_owned();
+        if self.client.len() > MAX_NAME {
+            self.client.clear();
+            return self.fail("bad client-id", "write 1,024 bytes at most", None, commands);
+        }
         let certified = self.certified.take();
         match frame.header("login").filter(|user| !user.is_empty()).or(certified.as_deref()) {
             Some(user) => {

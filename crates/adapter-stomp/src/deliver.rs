@@ -8,6 +8,7 @@ use crate::subscribe::{Mode, Subscription, Subscriptions};
 use postroad_convert::{Draft, id_text};
 use postroad_engine::{Command, Delivery, LinkNo, Settlement};
 use postroad_stomp::{Frame, Version};
+use std::sync::Arc;
 
 impl Adapter {
     pub(crate) fn on_delivery(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
@@ -22,16 +23,18 @@ impl Adapter {
         // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
         let is_usable =
             |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
-        let id = draft.message_id.take().map(id_text).filter(is_usable).unwrap_or_else(|| number.clone());
+        let id = draft.message_id.take().map(id_text).filter(is_usable);
         let topic = delivery.annotations.topic.as_ref().filter(|_| subscription.is_topic);
         let destination =
             topic.map_or_else(|| subscription.destination.clone(), |topic| format!("/topic/{topic}"));
         let mut frame = Frame::new("MESSAGE")
             .with("subscription", &subscription.id)
             .with("destination", destination)
-            .with("message-id", &id);
+            .with("message-id", id.as_ref().unwrap_or(&number));
         subscription.delivered += 1;
         if matches!(subscription.mode, Mode::Cumulative | Mode::Single) {
+            let id = id.map(Arc::<str>::from);
+            self.subscriptions.by_message.extend(id.clone().map(|id| (id, delivery.link, delivery.tag)));
             subscription.open.insert(delivery.tag, id);
         }
         if self.version == Version::V12 && subscription.mode != Mode::Auto {
@@ -68,14 +71,12 @@ impl Adapter {
         if last >= subscription.delivered {
             return Err(Fault::Unknown("message", id.to_owned()));
         }
-        if subscription.open.remove(&last).is_none() {
+        if !subscription.open.contains_key(&last) {
             return Ok(Progress::Done);
         }
-        let mut first = last;
-        if subscription.mode == Mode::Cumulative {
-            first = subscription.open.keys().next().map_or(last, |oldest| last.min(*oldest));
-            subscription.open = subscription.open.split_off(&last);
-        }
+        let from = if subscription.mode == Mode::Cumulative { 0 } else { last };
+        let over: Vec<_> = subscription.open.extract_if(from..=last, |_, _| true).collect();
+        let first = over.first().map_or(last, |(oldest, _)| *oldest);
         let outcome = match frame.command.as_str() {
             "ACK" => Settlement::Accepted,
             _ if is_cleared(frame, "requeue") => {
@@ -86,6 +87,7 @@ impl Adapter {
         // The receipt of a later frame confirms this one, too.
         commands.push(Command::Settle { consumer, first, last, outcome, confirm: true, txn });
         subscription.give_credit(commands);
+        self.subscriptions.forget_deliveries(link, over);
         Ok(Progress::Asked(Answer::Delivery(link, last)))
     }
 }
@@ -99,12 +101,12 @@ fn delivery_of(text: &str) -> Option<(LinkNo, u64)> {
 impl Subscriptions {
     /// The oldest delivery without an outcome that has this message-id.
     fn delivery_with(&self, id: &str, subscription: Option<&str>) -> Option<(LinkNo, u64)> {
-        let mut candidates = match subscription {
-            Some(name) => self.link_of(name).map(|link| self.all.range(link..=link))?,
-            None => self.all.range(..),
+        let (lowest, highest) = match subscription {
+            Some(name) => self.link_of(name).map(|link| (link, link))?,
+            None => (LinkNo(0), LinkNo(u32::MAX)),
         };
-        candidates.find_map(|(link, subscription)| {
-            Some((*link, *subscription.open.iter().find(|(_, known)| *known == id)?.0))
-        })
+        let id = Arc::<str>::from(id);
+        let mut found = self.by_message.range((Arc::clone(&id), lowest, 0)..=(id, highest, u64::MAX));
+        found.next().map(|&(_, link, tag)| (link, tag))
     }
 }

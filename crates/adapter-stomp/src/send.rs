@@ -46,12 +46,6 @@ impl Sending {
             .map(Some)
             .ok_or_else(|| Fault::Unknown("transaction", name.to_owned()))
     }
-
-    fn message_id(&self, seed: u64, conn: u64) -> [u8; 16] {
-        // An odd factor gives each connection another number.
-        let begin = seed.wrapping_add(conn.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        (u128::from(begin) << 64 | u128::from(self.sent + 1)).to_be_bytes()
-    }
 }
 
 impl Adapter {
@@ -64,7 +58,8 @@ impl Adapter {
         if self.make_temporary(frame, commands) {
             return Ok(Progress::Later);
         }
-        let draft = draft(frame, &self.destinations, self.sending.message_id(self.config.seed, self.conn.0))?;
+        let id = postroad_convert::message_id(self.config.seed, self.conn.0, self.sending.sent + 1);
+        let draft = draft(frame, &self.destinations, id)?;
         let message = Box::new(draft.into_incoming()?);
         self.subscribe_to_replies(frame, commands)?;
         self.sending.sent += 1;

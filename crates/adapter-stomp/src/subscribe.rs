@@ -8,7 +8,8 @@ use crate::receipts::Answer;
 use crate::send::Sending;
 use postroad_engine::{CloseMode, Command, ConsumerKey, Leftover, LinkNo};
 use postroad_stomp::Frame;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Deliveries that an ACK finishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +34,8 @@ pub(crate) struct Subscription {
     pub(crate) is_topic: bool,
     pub(crate) mode: Mode,
     pub(crate) consumer: Option<ConsumerKey>,
-    /// The message-ids of deliveries without an outcome, by their numbers.
-    pub(crate) open: BTreeMap<u64, String>,
+    /// Deliveries without an outcome by their numbers, with the message-id of those that have one of their own.
+    pub(crate) open: BTreeMap<u64, Option<Arc<str>>>,
     /// Deliveries so far, and those that the engine may make.
     pub(crate) delivered: u64,
     limit: u64,
@@ -43,6 +44,11 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
+    fn places(&self) -> impl Iterator<Item = Place> {
+        std::iter::once(Place::Destination(self.destination.clone()))
+            .chain(self.durable.clone().map(Place::Durable))
+    }
+
     /// Gives credit if enough was taken, or the client would wait for it.
     pub(crate) fn give_credit(&mut self, commands: &mut Vec<Command>) {
         let Some(consumer) = self.consumer else { return };
@@ -56,11 +62,22 @@ impl Subscription {
     }
 }
 
+/// The ways in which a client names a subscription, besides its id.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Destination(String),
+    Durable(String),
+}
+
 /// The subscriptions of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     pub(crate) all: BTreeMap<LinkNo, Subscription>,
     by_id: BTreeMap<String, LinkNo>,
+    /// Each subscription under its destination, and a durable one under its name, too.
+    by_place: BTreeSet<(Place, LinkNo)>,
+    /// Deliveries without an outcome by their own message-ids.
+    pub(crate) by_message: BTreeSet<(Arc<str>, LinkNo, u64)>,
     last: u32,
     /// The operator was told of an ACK for a message that the client does not have.
     pub(crate) is_reported: bool,
@@ -76,8 +93,29 @@ impl Subscriptions {
         self.by_id.get(id).copied()
     }
 
-    fn find(&self, is_meant: impl Fn(&Subscription) -> bool) -> Option<LinkNo> {
-        self.all.iter().find(|(_, subscription)| is_meant(subscription)).map(|(link, _)| *link)
+    fn find(&self, place: Place) -> Option<LinkNo> {
+        let found = self.by_place.range((place.clone(), LinkNo(0))..=(place, LinkNo(u32::MAX))).next();
+        found.map(|(_, link)| *link)
+    }
+
+    /// Forgets a subscription that has ended.
+    pub(crate) fn remove(&mut self, link: LinkNo) {
+        let Some(subscription) = self.all.remove(&link) else { return };
+        for place in subscription.places() {
+            self.by_place.remove(&(place, link));
+        }
+        self.forget_deliveries(link, subscription.open);
+    }
+
+    /// Takes deliveries out of the index of message-ids.
+    pub(crate) fn forget_deliveries(
+        &mut self,
+        link: LinkNo,
+        over: impl IntoIterator<Item = (u64, Option<Arc<str>>)>,
+    ) {
+        for (id, tag) in over.into_iter().filter_map(|(tag, id)| Some((id?, tag))) {
+            self.by_message.remove(&(id, link, tag));
+        }
     }
 
     /// Ends a subscription, once it has begun. It is kept until the engine answers, for messages that are finished and on their way.
@@ -131,6 +169,7 @@ impl Adapter {
         };
         let link = self.subscriptions.next_link();
         self.subscriptions.by_id.insert(id, link);
+        self.subscriptions.by_place.extend(subscription.places().map(|place| (place, link)));
         self.subscriptions.all.insert(link, subscription);
         commands.push(Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) });
         Ok(Progress::Asked(Answer::Link(link)))
@@ -143,7 +182,7 @@ impl Adapter {
         commands: &mut Vec<Command>,
     ) -> Result<(), Fault> {
         if let Some(queue) = frame.header("reply-to").filter(|name| name.starts_with(TEMP_QUEUE))
-            && self.subscriptions.find(|known| known.destination == queue).is_none()
+            && self.subscriptions.find(Place::Destination(queue.to_owned())).is_none()
         {
             self.on_subscribe(&Frame::new("SUBSCRIBE").with("destination", queue), commands)?;
         }
@@ -166,9 +205,9 @@ impl Adapter {
         let id = frame.header("id").or_else(|| frame.header("destination"));
         let (subscriptions, durable) = (&mut self.subscriptions, durable_name(frame));
         let attached = match (durable, id) {
-            (Some(_), _) => subscriptions.find(|known| known.durable.as_deref() == durable),
+            (Some(name), _) => subscriptions.find(Place::Durable(name.to_owned())),
             (None, Some(id)) => {
-                subscriptions.link_of(id).or_else(|| subscriptions.find(|known| known.destination == id))
+                subscriptions.link_of(id).or_else(|| subscriptions.find(Place::Destination(id.to_owned())))
             }
             (None, None) => return Err(Fault::Missing("id")),
         };

@@ -130,8 +130,8 @@ pub(crate) struct NumberMap<T> {
     sparse: BTreeMap<u32, T>,
 }
 
-/// Numbers below this are in the vector.
-const DENSE: u32 = 1024;
+/// Numbers below this are in the vector. It never shrinks, and each of a connection's sessions has one.
+const DENSE: u32 = 16;
 
 impl<T: Copy> NumberMap<T> {
     pub(crate) const fn new() -> Self {

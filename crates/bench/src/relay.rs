@@ -145,6 +145,10 @@ fn enter(pairs: &Pairs, sends: bool, outlet: &Outlet, credit: u32) -> usize {
         } else {
             pair.consumer = Some(outlet.clone());
             pair.credit = (credit > 0).then_some((0, credit));
+            // Over a long line the producer may be the first to arrive. One that is gone needs no credit.
+            if let Some(producer) = pair.producer.as_ref().filter(|_| credit > 0) {
+                let _ = producer.send(answer::credit(0, credit));
+            }
         }
     }
     place
@@ -198,9 +202,9 @@ impl Served {
         store: Option<UnboundedSender<Batch>>,
         presettled: bool,
     ) -> Result<(), LimitError> {
-        let (consumer, granted) = self.pair(|pair| (pair.consumer.clone(), pair.credit)).unwrap_or_default();
-        let sink = consumer.is_none();
-        let (count, credit) = granted.unwrap_or((0, if sink { SINK_CREDIT } else { 0 }));
+        let (mut consumer, granted) =
+            self.pair(|pair| (pair.consumer.clone(), pair.credit)).unwrap_or_default();
+        let (count, credit) = granted.unwrap_or((0, if consumer.is_none() { SINK_CREDIT } else { 0 }));
         self.send(answer::credit(count, credit));
         let (mut first, mut received) = (None, 0_u32);
         loop {
@@ -215,12 +219,13 @@ impl Served {
                 let id = first.wrapping_add(received);
                 let confirm = (!presettled).then(|| (self.outlet.clone(), answer::accepted(id, count)));
                 received = received.wrapping_add(count);
+                consumer = consumer.or_else(|| self.pair(|pair| pair.consumer.clone()).flatten());
                 let batch = Batch { bytes, to: consumer.clone(), confirm };
                 match &store {
                     Some(store) => drop(store.send(batch)),
                     None => batch.pass_on(),
                 }
-                if sink {
+                if consumer.is_none() {
                     self.send(answer::credit(received, SINK_CREDIT));
                 }
             }

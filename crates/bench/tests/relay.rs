@@ -54,6 +54,27 @@ async fn the_joined_one_stores_and_copies() {
 }
 
 #[tokio::test]
+async fn a_consumer_that_comes_after_its_producer_gets_its_messages() {
+    let options = start(&Storing::No).await;
+    let producer = Client::connect(&options).await.unwrap();
+    let sender = producer.sender("any", SenderOptions::default()).await.unwrap();
+    sender.ready().await.unwrap();
+    let consumer = Client::connect(&options).await.unwrap();
+    let credit = ReceiverOptions { credit: Credit::Auto(20), ..ReceiverOptions::default() };
+    let receiver = consumer.receiver("any", credit).await.unwrap();
+    // Messages that come before the consumer's credit go nowhere.
+    let sends = async {
+        for _ in 0..100_000 {
+            sender.send(&message(0)).await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = sends => panic!("nothing reaches the consumer"),
+        delivery = receiver.recv() => assert_eq!(delivery.unwrap().unwrap().message().unwrap(), message(0)),
+    }
+}
+
+#[tokio::test]
 async fn a_producer_without_a_consumer_goes_on() {
     let options = start(&Storing::No).await;
     let client = Client::connect(&options).await.unwrap();

@@ -56,11 +56,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             Poll::Pending => false,
         };
         let (finished, deadline) = self.work(cx, read);
+        // With so much to write, nothing was read and no more was fetched; nobody wakes the task for that.
+        let was_crowded = self.output.len() >= WRITE_AHEAD;
         let written = self.write(cx).map_err(|error| Over(Error::lost(&error)))?;
         if finished && written {
             return Err(Over(Error::Closed));
         }
-        Ok(self.keep_time(cx, deadline) || read)
+        Ok(self.keep_time(cx, deadline) || read || (was_crowded && self.output.len() < WRITE_AHEAD))
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {

@@ -60,7 +60,7 @@ impl Coordinator {
         }
     }
 
-    /// Makes all of a transaction true.
+    /// Makes all of a transaction true. [`Sender::flush`] its senders first: else this may overtake their messages.
     ///
     /// # Errors
     /// [`Error::Transaction`] when the broker has rolled it back, with the reason; or why the connection is gone, and then

@@ -96,6 +96,8 @@ struct Node {
     followed: State,
     leading: Option<(u64, State)>,
     paused_until: u64,
+    /// Its disk finishes no write.
+    hangs: bool,
     told: BTreeMap<u64, u64>,
 }
 
@@ -110,6 +112,7 @@ impl Node {
             followed,
             leading: None,
             paused_until: 0,
+            hangs: false,
             told: BTreeMap::new(),
         }
     }
@@ -263,7 +266,7 @@ impl World {
 
     fn sync(&mut self, me: MemberId) {
         let Some(Some(node)) = self.nodes.get_mut(&me) else { return };
-        while let Some((number, write)) = node.writes.pop_front() {
+        while let Some((number, write)) = node.writes.pop_front_if(|_| !node.hangs) {
             node.disk.put(write);
             node.group.written(number);
         }
@@ -537,6 +540,42 @@ fn a_packet_that_takes_seconds_deposes_no_leader() {
     (0..20).for_each(|_| world.step(true).unwrap());
     assert!(world.nodes[&leader].as_ref().unwrap().group.has_lease(world.now));
     assert_eq!(world.terms.len(), 1);
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_stops_confirming_and_finds_a_successor() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(100);
+    let [leader, ..] = world.roles();
+    world.nodes.get_mut(&leader).unwrap().as_mut().unwrap().hangs = true;
+    world.calm(100);
+    assert_eq!(world.group(leader).successor(), None);
+    world.calm(900);
+    let group = world.group(leader);
+    assert!(group.successor().is_some() && !group.is_far_behind());
+    let (term, megabyte) = (group.leading().unwrap(), Bytes::from(vec![0; 1 << 20]));
+    for _ in 0..65 {
+        group.propose(term, megabyte.clone()).unwrap();
+    }
+    let work = group.work().unwrap();
+    assert!(group.is_far_behind());
+    group.written(work.number);
+    assert!(!group.is_far_behind() && group.successor().is_none());
+}
+
+#[test]
+fn nothing_piles_up_at_a_follower_whose_disk_hangs() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(100);
+    let [leader, follower, _] = world.roles();
+    let mut waiting_after = |hangs, ticks| {
+        world.nodes.get_mut(&follower).unwrap().as_mut().unwrap().hangs = hangs;
+        world.calm(ticks);
+        world.nodes[&follower].as_ref().unwrap().writes.len()
+    };
+    assert_eq!(waiting_after(true, 1_000), waiting_after(true, 300));
+    assert_eq!(waiting_after(false, 200), 0);
+    assert!(world.group(follower).safe() + 20 > world.group(leader).safe() && world.terms.len() == 1);
 }
 
 #[test]

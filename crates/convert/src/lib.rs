@@ -119,3 +119,11 @@ pub enum Note {
     /// Bytes.
     Binary(Bytes),
 }
+
+/// An id that no other message has: 64 bits of this start's randomness and the connection, and a number on it.
+#[must_use]
+pub fn message_id(seed: u64, conn: u64, number: u64) -> [u8; 16] {
+    // An odd factor gives each connection another number.
+    let begin = seed.wrapping_add(conn.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    (u128::from(begin) << 64 | u128::from(number)).to_be_bytes()
+}

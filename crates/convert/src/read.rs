@@ -135,28 +135,33 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
+/// The body for other protocols. One that can't be translated, as it is nested too deeply, goes as the bytes of its sections.
 fn body_of(message: &Message) -> Body {
+    translated(message).unwrap_or_else(|| Body::Data(message.bytes().slice_ref(message.body())))
+}
+
+fn translated(message: &Message) -> Option<Body> {
     let mut reader = Reader::new(message.body());
     let mut data: Vec<Bytes> = Vec::new();
     let mut values = Vec::new();
     while !reader.is_at_end() {
         let start = reader.clone();
-        let Ok(value) = reader.descriptor().and_then(|_| ValueRef::read(&mut reader)) else { break };
+        let value = reader.descriptor().and_then(|_| ValueRef::read(&mut reader)).ok()?;
         match value {
             ValueRef::Binary(bytes) if data.is_empty() && reader.is_at_end() => {
-                return Body::Data(message.bytes().slice_ref(bytes));
+                return Some(Body::Data(message.bytes().slice_ref(bytes)));
             }
             ValueRef::Binary(bytes) => data.push(message.bytes().slice_ref(bytes)),
-            ValueRef::Text(text) => return Body::Text(text.to_owned()),
+            ValueRef::Text(text) => return Some(Body::Text(text.to_owned())),
             ValueRef::Null => {}
             _ => {
                 let mut whole = start;
                 let value = whole.descriptor().and_then(|_| Value::decode(&mut whole));
-                values.extend(value.ok().as_ref().map(json));
+                values.push(json(&value.ok()?));
             }
         }
     }
-    match (data.len(), values.len()) {
+    Some(match (data.len(), values.len()) {
         (0, 0) => Body::default(),
         (1, _) => Body::Data(data.swap_remove(0)),
         (0, 1) => Body::Text(values.swap_remove(0).to_string()),
@@ -166,5 +171,5 @@ fn body_of(message: &Message) -> Body {
             data.iter().for_each(|part| whole.extend_from_slice(part));
             Body::Data(whole.freeze())
         }
-    }
+    })
 }

@@ -75,6 +75,12 @@ fn stored(body: Sections) -> postroad_model::message::Message {
 }
 
 #[test]
+fn a_body_that_is_nested_too_deeply_goes_as_it_is() {
+    let message = stored(Sections::Value((0..40).fold(Value::Null, |inner, _| Value::List(vec![inner]))));
+    assert_eq!(Draft::of(&message).body, Body::Data(Bytes::copy_from_slice(message.body())));
+}
+
+#[test]
 fn what_jms_programs_send_is_text_bytes_or_json() {
     let map: Map = [("b", Value::Binary("hi".into())), ("n", Value::Long(5))]
         .into_iter()

@@ -25,8 +25,8 @@ pub enum DurableError {
     /// A write or sync failed before: what is promised from here on can't be kept.
     #[error(transparent)]
     Journal(#[from] Error),
-    /// A frame that the journal can't take. A step holds one message, whose size is limited far below a frame's, and
-    /// nothing is appended after the clean stop; so this is a fault of the program.
+    /// A frame that the journal can't take. A step has one large message at most, and some 32 MiB besides, which a frame
+    /// holds; nothing is appended after the clean stop; so this is a fault of the program.
     #[error("a frame can't be appended: {0}")]
     Frame(AppendError),
     /// Another member of the cluster leads: what was decided here and is not safe may be gone.

@@ -63,12 +63,24 @@ pub(crate) struct Log {
     completing: bool,
     /// Segments in which messages lay that were held when the last checkpoint began: it says where.
     needed: BTreeSet<u64>,
-    /// A checkpoint that may hold what is not safe yet, and whether the next one does.
-    unsafe_checkpoint: (Option<Checkpoint>, bool),
+    /// Whether the latest checkpoint may hold what is not safe yet.
+    safety: Safety,
     /// While these are in use elsewhere, the state is copied to another member, and nothing is freed.
     copies: Vec<Weak<()>>,
     /// For a member of a cluster.
     pub(crate) group: GroupFrames,
+}
+
+/// Whether a checkpoint of a member of a cluster counts as soon as it is appended.
+#[derive(Debug, Default)]
+enum Safety {
+    /// It does.
+    #[default]
+    Safe,
+    /// It may hold what is taken back, and is not appended yet.
+    Unsafe,
+    /// It is appended, and waits until all in it is safe.
+    Waiting(Checkpoint),
 }
 
 /// A frame that is to be appended, or what is to be noted when all before it are.
@@ -124,7 +136,7 @@ impl Log {
             checkpoint: None,
             completing: false,
             needed: BTreeSet::new(),
-            unsafe_checkpoint: (None, false),
+            safety: Safety::Safe,
             copies: Vec::new(),
             group,
         }
@@ -194,10 +206,9 @@ impl Log {
         let Some(first) = self.checkpoint.take() else { return };
         self.checkpoint_segments = self.journal_segment().saturating_sub(first.location.segment.0);
         let checkpoint = Checkpoint { first, last };
-        if self.unsafe_checkpoint.1 {
-            self.unsafe_checkpoint.0 = Some(checkpoint);
-        } else {
-            self.journal.complete_checkpoint(checkpoint);
+        match self.safety {
+            Safety::Safe => self.journal.complete_checkpoint(checkpoint),
+            Safety::Unsafe | Safety::Waiting(_) => self.safety = Safety::Waiting(checkpoint),
         }
     }
 
@@ -208,12 +219,12 @@ impl Log {
 
     /// The next checkpoint holds what may be taken back: it does not count before [`Self::checkpoint_is_safe`].
     pub(crate) const fn next_checkpoint_is_unsafe(&mut self) {
-        self.unsafe_checkpoint = (None, true);
+        self.safety = Safety::Unsafe;
     }
 
     /// Nothing in the last checkpoint can be taken back any more.
     pub(crate) fn checkpoint_is_safe(&mut self) {
-        if let (Some(checkpoint), _) = std::mem::take(&mut self.unsafe_checkpoint) {
+        if let Safety::Waiting(checkpoint) = std::mem::take(&mut self.safety) {
             self.journal.complete_checkpoint(checkpoint);
         }
     }
@@ -350,13 +361,13 @@ impl Log {
         self.completing = false;
         let before = std::mem::take(&mut self.needed);
         let needed = |number: u64| before.contains(&number) || used.contains_key(&number);
-        let freed = self.free_before(checkpoint.first.location.segment, needed);
+        let freed = self.free_unneeded_before(checkpoint.first.location.segment, needed);
         self.needed = before;
         freed
     }
 
     /// Frees the segments before one, but for those that are needed.
-    fn free_before(
+    fn free_unneeded_before(
         &mut self,
         segment: SegmentNumber,
         needed: impl Fn(u64) -> bool,
@@ -380,7 +391,7 @@ impl Log {
     /// As [`Self::checkpointed`].
     pub(crate) fn free_unneeded(&mut self, used: &BTreeMap<u64, SegmentUse>) -> Result<usize, FreeError> {
         match self.journal.recovery_start() {
-            Some(start) => self.free_before(start, |number| used.contains_key(&number)),
+            Some(start) => self.free_unneeded_before(start, |number| used.contains_key(&number)),
             None => Ok(0),
         }
     }

@@ -241,12 +241,18 @@ impl Engine {
                 self.broker.settle(consumer, first, last, outcome, confirm);
                 self.storage().watch_indexes();
             }
-            transactional @ (Command::Publish { .. }
-            | Command::Settle { .. }
-            | Command::Declare { .. }
-            | Command::Discharge { .. }
-            | Command::Spoil { .. }
-            | Command::CloseCoordinator { .. }) => Coordinator::new(self).perform(transactional),
+            Command::Publish { producer, tag, message, settled, txn: Some(txn) } => {
+                Coordinator::new(self).publish(producer, tag, *message, settled, txn);
+            }
+            Command::Settle { consumer, first, last, outcome, confirm, txn: Some(txn) } => {
+                Coordinator::new(self).settle(consumer, (first, last), outcome, confirm, txn);
+            }
+            Command::Declare { conn, link, tag } => Coordinator::new(self).declare(conn, link, tag),
+            Command::Discharge { conn, link, tag, txn, end } => {
+                Coordinator::new(self).discharge((conn, link), tag, txn, end);
+            }
+            Command::Spoil { conn, txn, refusal } => Coordinator::new(self).spoil(conn, txn, refusal),
+            Command::CloseCoordinator { conn, link } => Coordinator::new(self).close(conn, link),
             Command::Written { conn, bytes } => self.broker.written(conn, bytes),
             Command::CloseConsumer { consumer, mode, leftover } => {
                 self.broker.close_consumer(consumer, mode, leftover);

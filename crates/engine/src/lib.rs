@@ -60,7 +60,7 @@ pub use engine::Engine;
 pub use message::bodies::SegmentUse;
 pub use message::loading::Loaded;
 pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
-pub use session::{Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription};
+pub use session::{Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere};
 pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use topic::TOPICS;

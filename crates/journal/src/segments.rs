@@ -108,9 +108,7 @@ impl Table {
         // Not `swap_remove`: the files are used in the order in which they became ready.
         best.map(|index| self.ready.remove(index))
     }
-}
 
-impl Table {
     /// The size of the file that should be made next, if one should.
     pub(crate) fn size_to_create(&self, options: &Options) -> Option<u64> {
         let usual = options.segment_size;

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+/// The user of a client that gave no name.
+pub const ANONYMOUS: &str = "anonymous";
+
 /// Credentials of a client.
 #[derive(Debug)]
 pub struct LoginRequest {

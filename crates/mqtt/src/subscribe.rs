@@ -67,6 +67,10 @@ pub struct Unsubscribe {
     pub properties: Option<Box<Properties>>,
 }
 
+/// Topic filters in one packet: as many as a session can have.
+const MAX_FILTERS: usize = 5_000;
+
+const TOO_MANY: DecodeError = DecodeError::Protocol("it names more than 5,000 topic filters");
 const NO_FILTER: DecodeError = DecodeError::Protocol("it names no topic filter");
 
 impl Filter {
@@ -100,11 +104,7 @@ impl Subscribe {
     pub(crate) fn read(mut reader: Reader, version: Version) -> Result<Self, DecodeError> {
         let id = reader.packet_id()?;
         let properties = read_properties(&mut reader, version, on::SUBSCRIBE)?;
-        let mut filters = Vec::new();
-        while !reader.is_at_end() {
-            filters.push(Filter::read(&mut reader, version)?);
-        }
-        if filters.is_empty() { Err(NO_FILTER) } else { Ok(Self { id, filters, properties }) }
+        Ok(Self { id, filters: read_filters(reader, |reader| Filter::read(reader, version))?, properties })
     }
 
     pub(crate) fn write(&self, out: &mut BytesMut, version: Version) -> Result<(), EncodeError> {
@@ -118,11 +118,7 @@ impl Unsubscribe {
     pub(crate) fn read(mut reader: Reader, version: Version) -> Result<Self, DecodeError> {
         let id = reader.packet_id()?;
         let properties = read_properties(&mut reader, version, on::UNSUBSCRIBE)?;
-        let mut filters = Vec::new();
-        while !reader.is_at_end() {
-            filters.push(reader.text()?);
-        }
-        if filters.is_empty() { Err(NO_FILTER) } else { Ok(Self { id, filters, properties }) }
+        Ok(Self { id, filters: read_filters(reader, Reader::text)?, properties })
     }
 
     pub(crate) fn write(&self, out: &mut BytesMut, version: Version) -> Result<(), EncodeError> {
@@ -165,6 +161,21 @@ impl SubAck {
         }
         Ok(())
     }
+}
+
+/// The rest of a packet, which is filters.
+fn read_filters<T>(
+    mut reader: Reader,
+    read: impl Fn(&mut Reader) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
+    let mut filters = Vec::new();
+    while !reader.is_at_end() {
+        if filters.len() == MAX_FILTERS {
+            return Err(TOO_MANY);
+        }
+        filters.push(read(&mut reader)?);
+    }
+    if filters.is_empty() { Err(NO_FILTER) } else { Ok(filters) }
 }
 
 fn read_properties(

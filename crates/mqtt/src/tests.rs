@@ -219,6 +219,17 @@ fn what_breaks_the_rules_is_refused() {
 }
 
 #[test]
+fn a_packet_names_5_000_filters_at_most() {
+    for (count, is_taken) in [(5_000, true), (5_001, false)] {
+        let length = 2 + 2 * count;
+        let mut bytes =
+            vec![0xa2, u8::try_from(length % 128).unwrap() | 0x80, u8::try_from(length / 128).unwrap(), 0, 1];
+        bytes.resize(3 + length, 0);
+        assert_eq!(read(&bytes, Version::V3).is_ok(), is_taken);
+    }
+}
+
+#[test]
 fn a_password_is_never_printed() {
     let connect = Connect {
         version: Version::V3,

@@ -79,8 +79,6 @@ pub(crate) struct Entries {
     /// For each key the brokers that have an entry, sorted.
     holders: BTreeMap<Key, SmallVec<[Holder; 1]>>,
     withdrawn: VecDeque<Withdrawal>,
-    /// Topic entries with wildcards.
-    filters: BTreeSet<Key>,
     bytes: usize,
     /// Destinations whose entries changed since the engine last took this set.
     pub(crate) changed: BTreeSet<Key>,
@@ -115,9 +113,9 @@ impl Entries {
         self.brokers.get(&id).map_or(Version::default(), |broker| broker.version)
     }
 
-    /// The approximate encoded size of all entries, in bytes.
-    pub(crate) const fn bytes(&self) -> usize {
-        self.bytes
+    /// The approximate encoded size of all entries, and the size of the withdrawals that wait to be forgotten, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes + self.withdrawn.len() * size_of::<Withdrawal>()
     }
 
     pub(crate) fn broker_count(&self) -> usize {
@@ -153,9 +151,6 @@ impl Entries {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
         // All brokers share one copy of the name.
         let key = self.holders.get_key_value(&key).map_or(key, |(shared, _)| shared.clone());
-        if is_filter(&key) {
-            self.filters.insert(key.clone());
-        }
         let holders = self.holders.entry(key.clone()).or_default();
         let before = match holders.binary_search_by_key(&id, |holder| holder.broker) {
             Ok(at) => {
@@ -228,11 +223,6 @@ impl Entries {
     #[cfg(test)]
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         self.holders.keys()
-    }
-
-    /// Topic entries with wildcards.
-    pub(crate) fn filters(&self) -> impl Iterator<Item = &Key> {
-        self.filters.iter()
     }
 
     /// All links, sorted by broker id and name.
@@ -326,12 +316,6 @@ impl Entries {
         self.bytes -= size(key, value);
         if holders.is_empty() {
             self.holders.remove(key);
-            self.filters.remove(key);
         }
     }
-}
-
-/// Whether a topic entry has wildcards.
-fn is_filter(key: &Key) -> bool {
-    matches!(key, Key::Topic(name) if name.split('/').any(|level| matches!(level, "+" | "#")))
 }

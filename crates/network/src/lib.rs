@@ -67,7 +67,6 @@ pub use ways::{NoWay, Way};
 pub use wire::MAX_CONTROL;
 
 use postroad_model::id::BrokerId;
-use postroad_model::name::topic_pattern_matches;
 use std::collections::BTreeSet;
 use table::Table;
 use ways::Ways;
@@ -193,19 +192,16 @@ impl Network {
         self.wide.entries.broker(broker).is_some_and(|broker| broker.version.number >= broker.newest.max(1))
     }
 
-    /// Other brokers that want a queue, topic string or channel and can be reached, sorted by name. For a topic string, a
-    /// broker appears once for each of its filters that match. For a channel, only direct neighbours count.
+    /// Other brokers that want a queue, topic filter or channel and can be reached, sorted by name.
+    /// For a channel, only direct neighbours count.
     pub fn demand(&mut self, of: &Key) -> Vec<Demand<'_>> {
         self.refresh();
         let graph = &self.ways.graph;
         let is_near = of.reach() == Reach::Near;
         let entries = if is_near { &self.near.entries } else { &self.wide.entries };
-        let matches = |filter: &&Key| *filter != of && topic_pattern_matches(filter.name(), of.name());
-        let filters = entries.filters().filter(|_| matches!(of, Key::Topic(_))).filter(matches);
         let reached = |id| if is_near { graph.is_neighbour(id) } else { graph.is_reached(id) };
-        let mut demand: Vec<_> = std::iter::once(of)
-            .chain(filters)
-            .flat_map(|key| entries.holders(key))
+        let mut demand: Vec<_> = entries
+            .holders(of)
             .filter_map(|(broker, value)| match value {
                 Value::Wanted(wanted) if broker != self.own && reached(broker) => {
                     Some(Demand { broker, wanted })

@@ -195,9 +195,9 @@ async fn removal(caller: Caller, mut users: watch::Receiver<Users>) -> Caller {
 
 /// Result of one read.
 enum Read {
-    /// Nothing: it found room for everything.
+    /// All that had come.
     All,
-    /// Very likely more.
+    /// The buffer is full, so very likely there is more.
     Part,
     /// The client sends nothing any more.
     End,

@@ -8,7 +8,7 @@ use crate::stream::Stream;
 use crate::tls::{Certificates, Tls};
 use crate::websocket::{self, WebSocket};
 use crate::wire::Wire;
-use postroad_adapter_amqp::{Adapter as Caller, Outgoing};
+use postroad_adapter_amqp::{Adapter as Caller, Dialled};
 use postroad_amqp::InitiateSasl;
 use postroad_config::Password;
 use postroad_durable::Dial;
@@ -46,7 +46,7 @@ pub(crate) async fn answer_dials(
 }
 
 /// Tries each address until a neighbour answers, and serves the connection to its end.
-async fn call(dial: &Dial, connections: &Connections, shared: &Shared) -> Result<(), String> {
+async fn call(dial: &Dial, connections: &Arc<Connections>, shared: &Shared) -> Result<(), String> {
     let (files, link) = (Arc::clone(&shared.link_files), LinkSettings::clone(&dial.settings));
     let link =
         tokio::task::spawn_blocking(move || files.localise(link)).await.map_err(|error| error.to_string())?;
@@ -84,19 +84,17 @@ async fn serve(
     Peer { host, address }: Peer,
     dial: &Dial,
     login: InitiateSasl,
-    connections: &Connections,
+    connections: &Arc<Connections>,
     shared: &Shared,
 ) -> Option<String> {
-    let Some(conn) = connections.enter() else {
+    let Some(seat) = connections.enter() else {
         return Some("this broker has as many connections as max_connections allows".into());
     };
-    let Dial { call, settings, hello } = dial.clone();
-    let outgoing = Outgoing { call, hello, settings, host, login };
+    let (conn, Dial { call, settings, hello }) = (seat.conn, dial.clone());
+    let dialled = Dialled { call, hello, settings, host, login };
     let config = Arc::clone(&shared.adapters.amqp);
-    let adapter = Adapter::Amqp(Box::new(Caller::call(conn, config, outgoing, address, shared.clock.mono())));
-    let unanswered = connection::serve(stream, adapter, conn, None, shared.clone()).await;
-    connections.leave(conn);
-    unanswered
+    let adapter = Adapter::Amqp(Box::new(Caller::call(conn, config, dialled, address, shared.clock.mono())));
+    connection::serve(stream, adapter, conn, None, shared.clone()).await
 }
 
 /// A connection to a neighbour.

@@ -39,6 +39,21 @@ struct Table {
     open: usize,
 }
 
+/// The place of one connection. It is free again when this is dropped, which must be after the engine loop was told of the end.
+#[derive(Debug)]
+pub(crate) struct Seat {
+    pub(crate) conn: ConnId,
+    connections: Arc<Connections>,
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut table = self.connections.table.lock().unwrap_or_else(PoisonError::into_inner);
+        table.open -= 1;
+        table.ids.give_back(self.conn);
+    }
+}
+
 impl Connections {
     /// At most `limit` connections at once.
     #[must_use]
@@ -47,17 +62,17 @@ impl Connections {
         Self { table: Mutex::default(), limit, newcomers: Arc::new(newcomers), told: AtomicBool::new(false) }
     }
 
-    /// Somebody has connected from this address: a number for the connection, unless there are too many. Then the operator is
+    /// Somebody has connected from this address: a seat for the connection, unless there are too many. Then the operator is
     /// told, once.
-    pub(crate) async fn arrive(&self, peer: SocketAddr) -> Option<(ConnId, Arrival)> {
+    pub(crate) async fn arrive(self: &Arc<Self>, peer: SocketAddr) -> Option<(Seat, Arrival)> {
         let (newcomer, give_way) = self.newcomers.enter(peer.ip());
-        let mut conn = self.enter();
-        if conn.is_none() {
+        let mut seat = self.enter();
+        if seat.is_none() {
             // Those that have to give way to this one leave now.
             tokio::task::yield_now().await;
-            conn = self.enter();
+            seat = self.enter();
         }
-        if conn.is_some() {
+        if seat.is_some() {
             self.told.store(false, Ordering::Relaxed);
         } else if !self.told.swap(true, Ordering::Relaxed) {
             tracing::warn!(
@@ -66,23 +81,16 @@ impl Connections {
                 "max_connections is reached: further connections are refused"
             );
         }
-        Some((conn?, Arrival { peer, newcomer, give_way, certified: None }))
+        Some((seat?, Arrival { peer, newcomer, give_way, certified: None }))
     }
 
-    /// A number for a new connection, unless there are too many.
-    pub(crate) fn enter(&self) -> Option<ConnId> {
+    /// A seat for a new connection, unless there are too many.
+    pub(crate) fn enter(self: &Arc<Self>) -> Option<Seat> {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         (table.open < self.limit).then(|| {
             table.open += 1;
-            table.ids.take()
+            Seat { conn: table.ids.take(), connections: Arc::clone(self) }
         })
-    }
-
-    /// A connection is over, and the engine loop has been told.
-    pub(crate) fn leave(&self, conn: ConnId) {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table.open -= 1;
-        table.ids.give_back(conn);
     }
 }
 
@@ -128,7 +136,8 @@ pub(crate) async fn accept(
                 continue;
             }
         };
-        let Some((conn, arrival)) = connections.arrive(peer).await else { continue };
+        let Some((seat, arrival)) = connections.arrive(peer).await else { continue };
+        let conn = seat.conn;
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%peer, %error, "TCP_NODELAY can't be set");
@@ -137,7 +146,7 @@ pub(crate) async fn accept(
         // The time for the login runs from here, and a handshake takes part of it.
         let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
         shared.offer_members(&mut adapter, tls);
-        let (shared, connections) = (Arc::clone(&shared), Arc::clone(&connections));
+        let shared = Arc::clone(&shared);
         // Two kinds of task: connections without TLS take no memory for it.
         if tls {
             tokio::task::spawn_local(async move {
@@ -146,13 +155,13 @@ pub(crate) async fn accept(
                 {
                     connection.serve().await;
                 }
-                connections.leave(conn);
+                drop(seat);
             });
         } else {
             let mut connection = Connection::new(stream, adapter, conn, Some(arrival), shared);
             tokio::task::spawn_local(async move {
                 connection.serve().await;
-                connections.leave(conn);
+                drop(seat);
             });
         }
     }

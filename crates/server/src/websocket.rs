@@ -69,7 +69,8 @@ pub(crate) async fn accept(
             if let Some(socket) = stream.socket() {
                 keep_backlog_out(socket, protocol);
             }
-            let Some((conn, mut arrival)) = connections.arrive(peer).await else { return };
+            let Some((seat, mut arrival)) = connections.arrive(peer).await else { return };
+            let conn = seat.conn;
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
             arrival.certify(origin.certified, &mut adapter, &shared.logins);
             if relayed {
@@ -82,7 +83,7 @@ pub(crate) async fn accept(
                         connection::serve(*stream, adapter, conn, Some(arrival), shared).await
                     }
                 };
-                return connections.leave(conn);
+                return;
             }
             if let Adapter::Stomp(adapter) = &mut adapter {
                 adapter.keep_frames_apart();
@@ -90,7 +91,6 @@ pub(crate) async fn accept(
             let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
             let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;
             connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
-            connections.leave(conn);
         });
     }
 }

@@ -1,7 +1,7 @@
 //! Faults of files, and the reasons of failed handshakes, in words that help.
 
 use rustls::pki_types::pem;
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -37,7 +37,9 @@ pub fn reason(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     Some(match error {
         Error::InvalidCertificate(wrong) => certificate(wrong),
-        Error::InvalidMessage(_) => "the other end speaks no TLS at this port".to_owned(),
+        Error::InvalidMessage(
+            InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
+        ) => "the other end speaks no TLS at this port".to_owned(),
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::BadCertificate) => {
             "the other end does not trust our certificate".to_owned()
         }

@@ -40,7 +40,7 @@ pub(crate) const REFUSED: &str = "amqp:connection-establishment-failed";
 
 /// A call to a neighbour broker.
 #[derive(Clone, Debug)]
-pub struct Outgoing {
+pub struct Dialled {
     /// The call that it is to be for the engine.
     pub call: Call,
     /// The description of this broker.
@@ -86,11 +86,11 @@ impl Adapter {
     pub fn call(
         conn: ConnId,
         config: Arc<AdapterConfig>,
-        outgoing: Outgoing,
+        dialled: Dialled,
         peer_address: String,
         now_ms: u64,
     ) -> Self {
-        let Outgoing { call, hello, settings, host, login } = outgoing;
+        let Dialled { call, hello, settings, host, login } = dialled;
         let protocol = handshake::calling(config.protocol(), host, &hello, &settings);
         let user = match &login {
             InitiateSasl::Plain { user, .. } | InitiateSasl::External { authzid: user } => Some(user.clone()),
@@ -223,12 +223,15 @@ impl Adapter {
                 self.given_outcome(link, (first, last), state.as_deref(), commands);
             }
             Event::Credit { link, limit, .. } => self.outflow_credit(link, limit, commands),
-            Event::RemoteAttach { link, session, attach } => match attach.role {
-                Role::Sender => self.attach_inflow(link, session, &attach, commands),
-                Role::Receiver => {
-                    self.refuse(link, not_implemented("a broker sends on a link, and asks for nothing"));
+            Event::RemoteAttach { link, session, attach } => {
+                match attach.role {
+                    Role::Sender => self.attach_inflow(link, session, &attach, commands),
+                    Role::Receiver => {
+                        self.refuse(link, not_implemented("a broker sends on a link, and asks for nothing"));
+                    }
                 }
-            },
+                self.loose_link_came();
+            }
             Event::Attached { link, attach } => self.outflow_attached(link, &attach, commands),
             Event::Detach { link, closed, error } if self.is_outflow(link) => {
                 self.outflow_ended(link, closed, error.as_ref(), commands);
@@ -255,6 +258,13 @@ impl Adapter {
             other => return Some(other),
         }
         None
+    }
+}
+
+impl Peer {
+    /// The number of flows on which this broker sends.
+    pub(crate) fn outflow_count(&self) -> usize {
+        self.outflows.len()
     }
 }
 

@@ -36,6 +36,10 @@ struct Outflow {
 }
 
 impl Outflows {
+    pub(super) fn len(&self) -> usize {
+        self.attaches.len()
+    }
+
     fn remove(&mut self, link: LinkId) -> Option<FlowAttach> {
         let attach = self.attaches.remove(&link)?.attach;
         self.links.remove(&attach);

@@ -134,11 +134,12 @@ impl Group {
         self.handed_over
     }
 
-    /// A voter that should lead instead of this member: it has a higher priority, or room where this disk is full.
+    /// A voter that should lead instead of this member: it has a higher priority, or this disk is full or slow.
     #[must_use]
     pub fn successor(&self) -> Option<MemberId> {
+        let own = self.priority().filter(|_| !self.is_slow());
         let better = self.answers.iter().filter(|(id, answer)| {
-            answer.priority > self.priority()
+            answer.priority > own
                 && !answer.facts.differs
                 && self.now >= answer.since + STEADY_MS
                 && self.members.voters.contains(id)

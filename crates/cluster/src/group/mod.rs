@@ -28,7 +28,7 @@ const APART: usize = 4;
 const RANKS: usize = 9;
 /// Milliseconds for which a member votes for nobody after a packet of its leader, or its start.
 const PROMISE_MS: u64 = ELECTION as u64 * TICK_MS;
-/// A follower whose disk takes longer than this many milliseconds falls silent, so that it is sent no more.
+/// A follower whose disk takes longer than this many milliseconds falls silent, so that it is sent no more. A leader hands over.
 const SLOW_DISK_MS: u64 = 5_000;
 /// Milliseconds that a member has to store the state that it fetched, and to start.
 const CATCH_UP_MS: u64 = 60_000;
@@ -64,6 +64,8 @@ struct Answer {
 struct Held {
     number: u64,
     since: u64,
+    /// Bytes of its entries.
+    bytes: usize,
     has_vote: bool,
     messages: Vec<Message>,
 }
@@ -90,6 +92,8 @@ pub struct Group {
     answers: BTreeMap<MemberId, Answer>,
     /// Messages that must wait until what they say is on disk.
     held: VecDeque<Held>,
+    /// Bytes of their entries.
+    unwritten: usize,
     packets: Vec<Packet>,
     /// Until then entries are kept for a member that fetches the state.
     serving_until: u64,
@@ -158,6 +162,7 @@ impl Group {
             leaders: BTreeMap::new(),
             answers: BTreeMap::new(),
             held: VecDeque::new(),
+            unwritten: 0,
             packets: Vec::new(),
             serving_until: 0,
             handed_over: false,
@@ -267,8 +272,17 @@ impl Group {
             self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
             self.find_place(from, end, safe);
         }
-        // `raft` refuses messages that are out of date.
-        let _ = self.node.step(message);
+        if kind == MessageType::MsgHeartbeat
+            && self.is_slow()
+            && self.leader() == Some(from)
+            && term == self.term()
+        {
+            // The answers would pile up behind the disk.
+            self.node.raft.election_elapsed = 0;
+        } else {
+            // `raft` refuses messages that are out of date.
+            let _ = self.node.step(message);
+        }
         self.note_role();
         if matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend) && term == self.term() {
             self.promised_until = now + PROMISE_MS;
@@ -362,6 +376,19 @@ impl Group {
         (!self.is_full).then_some(self.priority)
     }
 
+    /// Whether this member's disk has kept it waiting for seconds.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.held.front().is_some_and(|oldest| self.now >= oldest.since + SLOW_DISK_MS)
+    }
+
+    /// Whether this member's disk lags so far that nothing more should be confirmed, though a majority has it. Entries stay in
+    /// memory until they are written here.
+    #[must_use]
+    pub const fn is_far_behind(&self) -> bool {
+        self.unwritten > KEPT
+    }
+
     /// Proposes an entry, in the term in which it was decided.
     ///
     /// # Errors
@@ -384,7 +411,8 @@ impl Group {
     /// Everything that this [`Work`] had to write is on disk.
     pub fn written(&mut self, number: u64) {
         self.node.on_persist_ready(number);
-        while let Some(Held { messages, .. }) = self.held.pop_front_if(|held| held.number <= number) {
+        while let Some(Held { bytes, messages, .. }) = self.held.pop_front_if(|held| held.number <= number) {
+            self.unwritten -= bytes;
             self.send_all(messages);
         }
     }
@@ -404,6 +432,8 @@ impl Group {
         self.vote = vote.unwrap_or(self.vote);
         let number = ready.number();
         let entries = ready.entries().iter().map(Entry::from).collect();
+        let bytes = ready.entries().iter().map(|entry| entry.data.len()).sum();
+        self.unwritten += bytes;
         let safe = ready.take_committed_entries();
         let mut messages = ready.take_persisted_messages();
         let is_fresh = |held: &Held| !held.has_vote && self.now < held.since + SLOW_DISK_MS;
@@ -413,7 +443,7 @@ impl Group {
                 |message: &mut Message| message.get_msg_type() == MessageType::MsgHeartbeatResponse;
             self.send_all(messages.extract_if(.., is_sign_of_life).collect());
         }
-        self.held.push_back(Held { number, since: self.now, has_vote: vote.is_some(), messages });
+        self.held.push_back(Held { number, since: self.now, bytes, has_vote: vote.is_some(), messages });
         self.node.advance_append_async(ready);
         for entry in &safe {
             self.past.note(Position { index: entry.index, term: entry.term });

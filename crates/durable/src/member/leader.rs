@@ -18,7 +18,10 @@ impl<R> DurableEngine<R> {
         if replica.group.leading() != Some(replica.term) {
             return Err(DurableError::Deposed);
         }
-        if let Some(step) = replica.take_safe_step() {
+        // Producers get their credit with the confirms, so this slows them down to the pace of the own disk.
+        if !replica.group.is_far_behind()
+            && let Some(step) = replica.take_safe_step()
+        {
             outbox.release(step);
         }
         if replica.is_checkpoint_safe() {

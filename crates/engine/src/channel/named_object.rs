@@ -256,6 +256,7 @@ impl Broker {
     }
 
     fn subscription(&self, conn: ConnId, name: &str, global: bool) -> Result<ObjectKey, Refusal> {
+        let client = self.clients.open(conn)?.client.id.clone();
         crate::session::check_not_session(name)?;
         if global {
             return self.storage.state.find_durable(&Owner::Global, name).ok_or_else(|| {
@@ -263,7 +264,6 @@ impl Broker {
                 Refusal::new(Code::ObjectNotFound, name, text)
             });
         }
-        let client = self.clients.conns.get(&conn).map_or_else(String::new, |c| c.client.id.clone());
         let owner = Owner::Client(client.clone());
         // A client's names do not depend on a channel.
         self.storage.state.find_durable(&owner, name).ok_or_else(|| {

@@ -18,15 +18,15 @@ impl Broker {
     /// Whether a connection may have one more link, with this selector.
     ///
     /// # Errors
-    /// `LIMIT_REACHED`
+    /// `LIMIT_REACHED`, or that the connection was refused or is gone.
     pub(crate) fn check_budget(&self, conn: ConnId, selector: Option<&Selector>) -> Result<(), Refusal> {
+        let conn = self.clients.open(conn)?;
         let all = self.storage.state.settings.client_memory;
         let new = LINK + selector.map_or(0, Selector::memory);
         let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
         if self.storage.state.remembered() + links * LINK + new > all {
             return Err(too_much("all clients", all));
         }
-        let Some(conn) = self.clients.conns.get(&conn) else { return Ok(()) };
         let links = (conn.consumers.len() + conn.producers.len()) as u64;
         let temporaries = conn.temporaries.len() as u64;
         if links * LINK + temporaries * STORE + conn.selectors.bytes() + new > all / 4 {

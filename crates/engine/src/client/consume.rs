@@ -2,6 +2,7 @@
 
 use crate::broker::Broker;
 use crate::channel::reader::{Position, Reader, ReaderKey, Who};
+use crate::client::connection_gone;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, Expiry, IfOther, LinkNo, Sharing};
 use crate::effect::{Effect, Resolved};
@@ -52,7 +53,7 @@ impl Broker {
         spec: &ConsumerSpec,
     ) -> Result<(ConsumerKey, Resolved), Refusal> {
         // One that was refused may have sent this before it knew.
-        self.clients.conns.get(&conn).ok_or_else(connection_gone)?;
+        self.clients.open(conn)?;
         let selector = parse_selector(spec.selector.as_deref())?;
         self.check_budget(conn, selector.as_ref())?;
         if let (Some(selector), Some(conn)) = (&selector, self.clients.conns.get(&conn)) {
@@ -214,7 +215,7 @@ impl Broker {
         selector: Option<&Selector>,
         topics: Option<&str>,
     ) -> Result<ObjectKey, Refusal> {
-        let client = self.clients.conns.get(&conn).ok_or_else(connection_gone)?.client.id.clone();
+        let client = self.clients.open(conn)?.client.id.clone();
         if client.is_empty() {
             let text =
                 "a durable subscription needs a client id (container-id): without one nobody finds it again";
@@ -262,7 +263,7 @@ impl Broker {
         selector: Option<&Selector>,
         topics: Option<&str>,
     ) -> Result<ObjectKey, Refusal> {
-        let client = self.clients.conns.get(&conn).ok_or_else(connection_gone)?.client.id.clone();
+        let client = self.clients.open(conn)?.client.id.clone();
         check_object_name(name)?;
         check_not_session(name)?;
         let owner = if *global { Owner::Global } else { Owner::Client(client) };
@@ -541,8 +542,4 @@ pub(crate) fn parse_selector(text: Option<&str>) -> Result<Option<Selector>, Ref
 /// The topics of a subscription; `None` for one to a channel.
 fn filter_of(settings: &NamedObjectSettings) -> Option<&str> {
     settings.topics.as_ref().map(|topics| topics.filter.as_str())
-}
-
-fn connection_gone() -> Refusal {
-    Refusal::new(Code::IllegalState, "connection", "the connection is gone")
 }

@@ -22,6 +22,7 @@ use crate::client::producer::Producer;
 use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
 use crate::slots::Slots;
 use postroad_model::id::StoreKey;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
 use postroad_record::{Extra, SessionKey};
 use postroad_selector::Tally;
@@ -47,7 +48,16 @@ pub(crate) struct Clients {
     pub(crate) searched_by_commands: BTreeMap<String, (usize, u64)>,
 }
 
+fn connection_gone() -> Refusal {
+    Refusal::new(Code::IllegalState, "connection", "the connection is gone")
+}
+
 impl Clients {
+    /// A connection that the engine has let in. One that it has refused may have sent commands already.
+    pub(crate) fn open(&self, conn: ConnId) -> Result<&Conn, Refusal> {
+        self.conns.get(&conn).map(Box::as_ref).ok_or_else(connection_gone)
+    }
+
     /// A consumer's client as sentences name it: its id and its network address.
     pub(crate) fn name_of(&self, consumer: ConsumerKey) -> String {
         let conn = self.consumers.get(consumer).and_then(|consumer| self.conns.get(&consumer.conn));

@@ -80,14 +80,9 @@ impl Engine {
     /// A message that the neighbour never takes becomes a dead letter here, and the flow goes on (LNK-19).
     fn too_large_for_neighbour(&mut self, key: FlowKey, number: u64, limit: u64) {
         let flow = &mut self.broker.storage.state.links.outflows[key];
-        let (queue, to) = (flow.queue, Arc::clone(&flow.to));
         let Some(&event) = flow.given_between(number, number).first() else { return };
         flow.forget(event, false);
-        let body = self.state().store(queue).and_then(|store| store.log.get(event)).map(|e| e.event.body);
-        let size = body.map_or(0, |body| self.state().bodies.size(body));
-        let text = format!("the message has {size} bytes, broker '{to}' takes at most {limit}");
-        tracing::warn!(%to, size, limit, "a message is too large for a neighbour, and is dead-lettered");
-        self.broker.dead_letter_from_queue(queue, event, Code::MsgTooBig, &text);
+        super::transfer::dead_letter_too_large(&mut self.broker, key, event, limit);
     }
 
     /// The neighbour takes no more on a flow. What it was given stays given; it is asked again later.

@@ -11,7 +11,7 @@ use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::work::Task;
 use postroad_model::address::Address;
-use postroad_model::id::{BrokerId, FlowKey, StoreKey};
+use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Code;
 use postroad_model::transit::{Carried, Destination, Transit};
@@ -121,11 +121,19 @@ fn refuse_too_large(
     if line.takes(size) {
         return false;
     }
-    let (to, limit) = (&state.links.outflows[key].to, line.max_message_size);
+    dead_letter_too_large(broker, key, choice.event, line.max_message_size);
+    true
+}
+
+/// Makes a dead letter of a message that is larger than a flow's neighbour takes.
+pub(super) fn dead_letter_too_large(broker: &mut Broker, key: FlowKey, event: EventId, limit: u64) {
+    let state = &broker.storage.state;
+    let Outflow { queue, ref to, .. } = state.links.outflows[key];
+    let entry = state.store(queue).and_then(|store| store.log.get(event));
+    let size = entry.map_or(0, |entry| state.bodies.size(entry.event.body));
     let text = format!("the message has {size} bytes, broker '{to}' takes at most {limit}");
     tracing::warn!(%to, size, limit, "a message is too large for a neighbour, and is dead-lettered");
-    broker.dead_letter_from_queue(queue, choice.event, Code::MsgTooBig, &text);
-    true
+    broker.dead_letter_from_queue(queue, event, Code::MsgTooBig, &text);
 }
 
 impl<'a> Giver<'a> {

@@ -257,7 +257,7 @@ impl State {
 
 impl Store {
     /// Those of the events whose senders want to hear this of them. Dead letters and reports are nobody's business any more.
-    fn events_that_ask(
+    pub(crate) fn events_that_ask(
         &self,
         ids: impl Iterator<Item = EventId>,
         on: ReportOn,

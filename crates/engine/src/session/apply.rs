@@ -76,7 +76,7 @@ impl Storage {
     }
 
     fn file_one(&mut self, filter: &str, reader: ReaderKey, begins: bool, durable: bool) {
-        if is_elsewhere(filter) {
+        if super::is_elsewhere(filter) {
             return;
         }
         if let Some(reader) = self.state.readers.get_mut(reader) {
@@ -112,11 +112,6 @@ impl Storage {
             self.work.schedule(Task::Sessions);
         }
     }
-}
-
-/// Whether a subscription is none to topics: the client's adapter reads another place for it.
-pub(super) fn is_elsewhere(filter: &str) -> bool {
-    ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
 }
 
 impl Session {

@@ -97,8 +97,6 @@ pub struct Subscription {
     pub retained: bool,
     /// That only if there was no such subscription.
     pub only_if_new: bool,
-    /// The adapter reads another place for it, so the session only remembers it.
-    pub is_elsewhere: bool,
 }
 
 /// What came of one subscription.

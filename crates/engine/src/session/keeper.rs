@@ -145,7 +145,10 @@ impl<'a> SessionKeeper<'a> {
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
         }
         self.broker.check_budget(conn, None)?;
-        if session.is_none() && open.expiry > 0 {
+        let lasting = session.filter(|session| session.expiry > 0);
+        let waiting_will =
+            open.will.as_ref().filter(|will| will.delay > 0).map_or(0, |will| super::bytes_of(will));
+        if open.expiry > 0 && lasting.is_none_or(|session| waiting_will > session.will_bytes()) {
             self.broker.storage.state.check_first_use()?;
         }
         let Some(will) = &open.will else { return Ok(()) };

@@ -123,10 +123,15 @@ fn memory_of(filter: &str) -> u64 {
     FILTER + cost + cost.saturating_sub(1 << 10)
 }
 
+/// Bytes that a will takes.
+fn bytes_of(will: &Will) -> u64 {
+    (will.topic.len() + will.message.len()) as u64
+}
+
 impl Session {
     /// Bytes that its will takes.
     fn will_bytes(&self) -> u64 {
-        self.will.as_ref().map_or(0, |will| (will.topic.len() + will.message.len()) as u64)
+        self.will.as_deref().map_or(0, bytes_of)
     }
 
     /// When it ends, if the client does not come back. After a restart its will waits, though it would end with its connection.
@@ -152,8 +157,7 @@ impl State {
 
     /// False if an operator has deleted the queue of a session. Then its client has to subscribe again, and its id is free.
     fn is_whole(&self, session: &Session) -> bool {
-        self.session_object(session).is_some()
-            || session.filters.keys().all(|filter| apply::is_elsewhere(filter))
+        self.session_object(session).is_some() || session.filters.keys().all(|filter| is_elsewhere(filter))
     }
 
     /// The named object of a client's session, if that has subscriptions.
@@ -162,4 +166,10 @@ impl State {
         let durable = self.find_durable(&owner, OBJECT);
         durable.or_else(|| self.find_volatile(&owner, OBJECT))
     }
+}
+
+/// Whether the client's adapter reads a shared subscription or a queue for a filter, so that the session only remembers it.
+#[must_use]
+pub fn is_elsewhere(filter: &str) -> bool {
+    ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
 }

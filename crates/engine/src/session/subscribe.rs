@@ -49,7 +49,7 @@ impl SessionKeeper<'_> {
         (conn, key): (ConnId, SessionKey),
         wanted: &Subscription,
     ) -> Result<Option<(EventId, EventId)>, Refusal> {
-        let Subscription { filter, options, retained, only_if_new, is_elsewhere } = wanted;
+        let Subscription { filter, options, retained, only_if_new } = wanted;
         let Some(session) = self.session(key) else { return Ok(None) };
         let is_new = !session.filters.contains_key(filter);
         if is_new && session.filters.len() >= FILTERS {
@@ -63,7 +63,7 @@ impl SessionKeeper<'_> {
             self.broker.check_budget(conn, None)?;
         }
         let change = SessionChange::Subscribed { filter: filter.clone(), options: *options };
-        if *is_elsewhere {
+        if super::is_elsewhere(filter) {
             self.change(key, change);
             return Ok(None);
         }

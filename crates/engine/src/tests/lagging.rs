@@ -74,7 +74,7 @@ fn an_object_that_is_moved_forward_stays_there() {
 
 fn subscribe_without_turn(broker: &mut Broker, conn: ConnId, filter: &str) {
     let (filter, options) = (filter.to_owned(), FilterOptions { qos: 1, ..FilterOptions::default() });
-    let wanted = Subscription { filter, options, retained: true, only_if_new: false, is_elsewhere: false };
+    let wanted = Subscription { filter, options, retained: true, only_if_new: false };
     let ask = SessionAsk::Subscribe { id: 1, subscriptions: vec![wanted] };
     broker.handle(Command::Session { conn, ask: Box::new(ask) });
 }

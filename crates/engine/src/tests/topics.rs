@@ -472,3 +472,44 @@ fn a_subscription_with_wildcards_expires_as_its_terminus_says() {
         check(&format!("{attach}\n{end}\npublish topic://t 1\n{attach}\ngot A ="));
     }
 }
+
+#[test]
+fn a_queued_publication_that_its_channel_refuses_is_not_retained() {
+    check(
+        "channel c max_message_size=100
+         command SYSTEM.BROKER.DEFAULT.STREAM Publish Topic=c PubOpt=RetainPub data=LONG
+         consume A topic://#
+         got A ="
+            .replace("LONG", &"x".repeat(200))
+            .as_str(),
+    );
+}
+
+#[test]
+fn wills_that_wait_leave_room_for_links() {
+    let mut broker = Broker::new();
+    broker.open_session("device", 3_600);
+    broker.cut("device");
+    broker.engine.broker.storage.state.topics.remembered += Broker::settings().client_memory / 4 * 3;
+    for (delay, is_taken) in [(60, false), (0, true)] {
+        let will = postroad_record::Will {
+            topic: "t".into(),
+            message: vec![0; 1_000].into(),
+            annotations: 0,
+            durable: true,
+            retain: false,
+            ttl_ms: 0,
+            delay,
+            grace_ms: 0,
+        };
+        let open = crate::OpenSession {
+            clean: false,
+            expiry: 3_600,
+            will: Some(will.into()),
+            stops_when_full: false,
+        };
+        let (conn, before) = (crate::ConnId(broker.conn("device")), broker.engine.state().sessions.memory());
+        broker.send(crate::Command::Session { conn, ask: Box::new(crate::SessionAsk::Open(Box::new(open))) });
+        assert_eq!(broker.engine.state().sessions.memory() > before, is_taken);
+    }
+}

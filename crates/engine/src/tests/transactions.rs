@@ -263,6 +263,22 @@ fn a_transaction_that_nobody_uses_ends() {
 }
 
 #[test]
+fn one_range_of_outcomes_does_not_pass_the_limit_of_a_commit() {
+    let mut broker = check("queue q");
+    let target = crate::ProducerTarget::Address(postroad_model::address::Address::parse("q", None).unwrap());
+    let producer = broker.producer("P", target).unwrap();
+    for _ in 0..40 {
+        let draft =
+            super::Draft { nondurable: true, data: Some(vec![0; 1 << 20]), ..super::Draft::default() };
+        broker.publish(&producer, draft.incoming());
+    }
+    continue_with(&mut broker, "consume A q\nbegin T by=A");
+    broker.within = broker.txns["T"].number;
+    broker.settle("A", 0, 39, crate::Settlement::Rejected { reason: None });
+    continue_with(&mut broker, "commit T => TXN_ROLLED_BACK\nstored DLQ =");
+}
+
+#[test]
 fn a_transaction_has_a_limit() {
     let many = "publish q 1..50000 txn=T\n";
     let settings = Broker::settings();

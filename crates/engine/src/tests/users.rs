@@ -132,6 +132,56 @@ fn queued_commands_do_nothing_for_which_their_sender_lacks_the_right() {
 }
 
 #[test]
+fn a_command_that_a_join_brings_subscribes_nothing() {
+    let mut broker = check("queue R\nstream Sport\nchannel in\njoin in->Sport");
+    let entry = |queue: &str, topic: &str| AuthoritySettings {
+        queue: queue.into(),
+        topic: topic.into(),
+        who: "anyone".into(),
+        allow: vec![Right::Send, Right::Receive],
+        ..AuthoritySettings::default()
+    };
+    for (name, entry) in [("QUEUES", entry(">", "")), ("TOPICS", entry("", BASE_TOPIC))] {
+        let definition = Definition::Authority(entry);
+        broker.ask(Request::PutDefinition { name: name.into(), definition }).unwrap();
+    }
+    allow(&mut broker, &[], &[]);
+    continue_with(
+        &mut broker,
+        "command in RegSub Topic=a QName=R
+         command Sport RegSub Topic=b QName=R
+         publish topic://Sport/a 1
+         publish topic://Sport/b 2
+         consume R R
+         got R = b:2",
+    );
+}
+
+#[test]
+fn the_address_of_a_subscribed_queue_has_a_length() {
+    let long = "&".repeat(2_000);
+    check(&format!(
+        "queue R\nstream Sport
+         command Sport RegSub Topic=a reply=R?{long}
+         command Sport RegSub Topic=b QName=R
+         publish topic://Sport/a 1\npublish topic://Sport/b 2
+         consume R R
+         got R = b:2"
+    ));
+}
+
+#[test]
+fn a_connection_that_was_refused_does_nothing() {
+    let mut broker = check("channel c\nconsume A c durable=X global=X\ndetach A\npublish c 1");
+    let (conn, link) = (crate::ConnId(999), crate::LinkNo(0));
+    let target = ProducerTarget::Address(Address::parse("made", None).unwrap());
+    let before = (broker.engine.state().objects.len(), broker.engine.state().queues.len());
+    broker.handle(crate::Command::DeleteSubscription { conn, link, name: "X".into(), global: true });
+    broker.handle(crate::Command::OpenProducer { conn, link, target });
+    assert_eq!((broker.engine.state().objects.len(), broker.engine.state().queues.len()), before);
+}
+
+#[test]
 fn a_correlation_id_that_names_subscriptions_has_a_length() {
     let long = "x".repeat(300);
     let mut broker = check("queue R\nstream Sport\nqueue ANSWERS");

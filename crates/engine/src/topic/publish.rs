@@ -39,31 +39,43 @@ impl Broker {
         }
         if retain {
             self.storage.state.check_retained(&name)?;
-            self.retain(&name, body, &facts);
         }
         let channel = self.storage.state.channels.get(topic).copied();
-        let Some(store) = channel.and_then(|key| self.storage.state.store(key)) else {
-            if self.storage.state.topics.filters.any(topic) {
+        let is_needed = channel.map(|key| self.admit_to_channel(key, body, &facts)).transpose()?;
+        if retain {
+            self.retain(&name, body, &facts);
+        }
+        match channel {
+            Some(key) if is_needed == Some(true) => {
+                self.storage.prove_identity(key);
+                let extra = Some(extra).filter(|extra| !extra.is_empty()).map(Arc::new);
+                self.store_event(key, body, &facts, extra);
+            }
+            None if self.storage.state.topics.filters.any(topic) => {
                 let log = self.storage.topic_log();
                 self.storage.prove_identity(log);
                 self.store_event(log, body, &facts, Some(Arc::new(Extra { topic: Some(name), ..extra })));
             }
-            return Ok(());
-        };
-        if !self.storage.state.is_needed(store) {
-            return Ok(());
+            _ => {}
         }
-        let (key, durable) = (store.key, store.keeps_on_disk(facts.durable));
-        if let Some(message) = self.storage.state.bodies.get(body).filter(|_| store.has_publish_keys()) {
-            self.storage.state.check_keys(store, message, &facts)?;
-        }
-        let event = self.storage.state.event(store.next_id, body, &facts, None);
-        let values = self.storage.state.values_for_room(store, self.storage.state.bodies.get(body), &event);
-        self.make_room(key, durable, &values)?;
-        self.storage.prove_identity(key);
-        let extra = Some(extra).filter(|extra| !extra.is_empty()).map(Arc::new);
-        self.store_event(key, body, &facts, extra);
         Ok(())
+    }
+
+    /// Makes room in a channel for such a publication. Whether anybody needs it there.
+    fn admit_to_channel(&mut self, key: StoreKey, body: BodyId, facts: &Facts) -> Result<bool, Refusal> {
+        let state = &self.storage.state;
+        let store = &state.stores[key];
+        state.check_size(store, state.bodies.size(body))?;
+        if !state.is_needed(store) {
+            return Ok(false);
+        }
+        if let Some(message) = state.bodies.get(body).filter(|_| store.has_publish_keys()) {
+            state.check_keys(store, message, facts)?;
+        }
+        let event = state.event(store.next_id, body, facts, None);
+        let values = state.values_for_room(store, state.bodies.get(body), &event);
+        self.make_room(key, store.keeps_on_disk(facts.durable), &values)?;
+        Ok(true)
     }
 
     /// An event was stored in a channel: filters that match the channel's name get it, too (CH-3).

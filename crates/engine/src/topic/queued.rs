@@ -22,6 +22,8 @@ use postroad_rfh::{Command, Failure, Version};
 const QUEUED: &str = "$queued/";
 /// Bytes of a correlation id that tells subscriptions apart.
 const MAX_CORRELATION: usize = 256;
+/// Bytes of the address of a subscription's queue.
+const MAX_ADDRESS: usize = 1_024;
 
 /// A command, and the message that it came in.
 pub(super) struct Asked<'a> {
@@ -168,7 +170,7 @@ impl Broker {
         if self.deliver_retained(object) == 0 {
             let filter = registered.settings.filter;
             let text = format!("no publication is retained for '{filter}'");
-            return Err(Refusal::new(Code::ScheduledNotFound, filter, text));
+            return Err(Refusal::new(Code::NothingRetained, filter, text));
         }
         Ok(())
     }
@@ -181,8 +183,9 @@ impl Broker {
                 Ok(())
             });
         }
-        let Ok(to) = queue_of(asked) else {
-            return Outcome::failed(no_queue());
+        let to = match queue_of(asked) {
+            Ok(to) => to,
+            Err(refusal) => return Outcome::failed(failure("QName", "", &refusal)),
         };
         if let Err(refusal) = self.storage.state.check_filled(user_of(asked), &to) {
             return Outcome::failed(failure("QName", &to, &refusal));
@@ -219,17 +222,12 @@ fn failure(name: &str, value: &str, refusal: &Refusal) -> Failure {
         Code::BadTopic => 3072,
         Code::NotAuthorized => 3081,
         Code::SubscriptionNotFound => 3073,
-        Code::ScheduledNotFound => 3077,
+        Code::NothingRetained => 3077,
         Code::UnknownBroker => 3074,
         Code::UnknownQueue | Code::TempGone | Code::BadValue | Code::BadAddress | Code::BadName => 3076,
         code => code.mq_code().unwrap_or(2479),
     };
     Failure { reason, field: (name.to_owned(), value.to_owned()), text: refusal.message.clone() }
-}
-
-fn no_queue() -> Failure {
-    let text = "name the queue that takes what is published, in QName or as reply-to".to_owned();
-    Failure { reason: 3076, field: ("QName".into(), String::new()), text }
 }
 
 /// The user who sent a command.
@@ -247,7 +245,13 @@ fn queue_of(asked: &Asked<'_>) -> Result<String, Refusal> {
     });
     let queue =
         named.or_else(|| asked.message.reply_to().map(str::to_owned)).filter(|queue| !queue.is_empty());
-    queue.ok_or_else(|| Refusal::new(Code::UnknownQueue, "", no_queue().text))
+    let advice = "name the queue that takes what is published, in QName or as reply-to";
+    let queue = queue.ok_or_else(|| Refusal::new(Code::UnknownQueue, "", advice))?;
+    if queue.len() > MAX_ADDRESS {
+        let text = format!("the address of a subscription's queue has {MAX_ADDRESS} bytes at most");
+        return Err(Refusal::new(Code::BadAddress, "queue", text));
+    }
+    Ok(queue)
 }
 
 impl State {
@@ -272,6 +276,11 @@ impl State {
 
     /// Checks the rights of a user who subscribes a queue: to receive the topics, and to send to the queue (AU-9).
     fn check_subscriber(&self, user: &str, settings: &TopicReader) -> Result<(), Refusal> {
+        if user.is_empty() && self.knows_users() {
+            // Nothing would be withheld from a subscription that is nobody's.
+            let text = "the command has no user, as it came by a join or as a dead event: send it to the stream's queue";
+            return Err(Refusal::new(Code::NotAuthorized, &settings.filter, text));
+        }
         let topics = Subject::Topic(before_wildcards(&settings.filter).to_owned());
         self.check_right(user, Right::Receive, &topics)?;
         self.check_filled(user, &settings.to)

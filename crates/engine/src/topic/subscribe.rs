@@ -162,7 +162,8 @@ impl Storage {
         if topics.filter.is_empty() {
             return self.file_session(object.key, begins);
         }
-        let cost = filter_cost(&topics.filter);
+        // The name of a queued program's subscription has these, too.
+        let cost = filter_cost(&topics.filter) + 2 * (topics.to.len() + topics.correlation_id.len()) as u64;
         if begins {
             self.state.topics.filters.insert(&topics.filter, reader);
             self.state.topics.remembered += cost;

@@ -5,7 +5,7 @@ use crate::client::admit::Sent;
 use crate::client::consumer::Source;
 use crate::client::place::Placed;
 use crate::client::redelivery::Return;
-use crate::command::{Command, ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
+use crate::command::{ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
 use crate::effect::{Effect, Publication, Step};
 use crate::engine::Engine;
 use crate::transaction::{Enlisted, Put, Taken, Transaction, rolled_back};
@@ -14,6 +14,7 @@ use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::report::ReportOn;
 use std::sync::Arc;
 
 /// Bytes that the commit takes in the journal for a message, besides what its own names take.
@@ -34,25 +35,8 @@ impl<'a> Coordinator<'a> {
         Self { engine }
     }
 
-    /// Does what a client asks for in a transaction, or of one.
-    pub(crate) fn perform(&mut self, command: Command) {
-        match command {
-            Command::Declare { conn, link, tag } => self.declare(conn, link, tag),
-            Command::Discharge { conn, link, tag, txn, end } => self.discharge((conn, link), tag, txn, end),
-            Command::Spoil { conn, txn, refusal } => self.spoil(conn, txn, refusal),
-            Command::CloseCoordinator { conn, link } => self.close(conn, link),
-            Command::Publish { producer, tag, message, settled, txn: Some(txn) } => {
-                self.publish(producer, tag, *message, settled, txn);
-            }
-            Command::Settle { consumer, first, last, outcome, confirm, txn: Some(txn) } => {
-                self.settle(consumer, (first, last), outcome, confirm, txn);
-            }
-            _ => {}
-        }
-    }
-
     /// Begins a transaction.
-    fn declare(&mut self, conn: ConnId, link: LinkNo, tag: u64) {
+    pub(crate) fn declare(&mut self, conn: ConnId, link: LinkNo, tag: u64) {
         if !self.engine.broker.clients.conns.contains_key(&conn) {
             return;
         }
@@ -104,7 +88,14 @@ impl<'a> Coordinator<'a> {
     }
 
     /// Takes a message that is sent in a transaction.
-    fn publish(&mut self, key: ProducerKey, tag: u64, message: Incoming, settled: bool, txn: TxnNo) {
+    pub(crate) fn publish(
+        &mut self,
+        key: ProducerKey,
+        tag: u64,
+        message: Incoming,
+        settled: bool,
+        txn: TxnNo,
+    ) {
         let moved = self.engine.broker.place_again(key);
         let Some(producer) = self.engine.broker.clients.producers.get_mut(key) else {
             return self.sent_too_late(key, txn);
@@ -214,7 +205,7 @@ impl<'a> Coordinator<'a> {
 
     /// Takes outcomes that a transaction is to make final. The deliveries leave their consumer's window, and nobody else gets
     /// them meanwhile.
-    fn settle(
+    pub(crate) fn settle(
         &mut self,
         key: ConsumerKey,
         (first, last): (u64, u64),
@@ -276,25 +267,33 @@ impl<'a> Coordinator<'a> {
         }
     }
 
-    /// Bytes that outcomes take in the journal when they become final. What becomes a dead letter may go to disk then.
+    /// Bytes that outcomes take in the journal when they become final. A message that becomes a dead letter, or is kept for
+    /// its report, may go to disk then.
     fn cost_of(&self, store: StoreKey, closed: &[(u64, EventId)], outcome: &Settlement) -> usize {
-        let added = match outcome {
-            Settlement::Accepted | Settlement::Released => return ACCEPT_COST * closed.len(),
-            Settlement::Modified { annotations, .. } => annotations.as_ref().map_or(0, bytes::Bytes::len),
-            Settlement::Rejected { reason } => reason.as_ref().map_or(0, String::len),
+        let state = self.engine.state();
+        let Some(store) = state.store(store) else { return 0 };
+        let unwritten = |body| if state.bodies.on_disk(body) { 0 } else { state.bodies.size(body) };
+        let ids = closed.iter().map(|&(_, id)| id);
+        let dying =
+            || ids.clone().filter_map(|id| store.log.get(id)).map(|entry| unwritten(entry.event.body)).sum();
+        let (each, messages): (usize, u64) = match outcome {
+            Settlement::Accepted if store.asked_for_reports => {
+                let reported = store.events_that_ask(ids.clone(), ReportOn::Delivery);
+                (ACCEPT_COST, reported.map(|event| PUT_COST as u64 + unwritten(event.body)).sum())
+            }
+            Settlement::Accepted | Settlement::Released => (ACCEPT_COST, 0),
+            Settlement::Modified { annotations, .. } => {
+                (OUTCOME_COST + annotations.as_ref().map_or(0, bytes::Bytes::len), dying())
+            }
+            Settlement::Rejected { reason } => {
+                (OUTCOME_COST + reason.as_ref().map_or(0, String::len), dying())
+            }
         };
-        let bodies = &self.engine.state().bodies;
-        let log = self.engine.state().store(store).map(|store| &store.log);
-        let unwritten = |id| {
-            let body = log.and_then(|log| log.get(id)).map(|entry| entry.event.body);
-            body.filter(|&body| !bodies.on_disk(body)).map_or(0, |body| bodies.size(body))
-        };
-        let messages: u64 = closed.iter().map(|&(_, id)| unwritten(id)).sum();
-        (OUTCOME_COST + added) * closed.len() + usize::try_from(messages).unwrap_or(usize::MAX)
+        (each * closed.len()).saturating_add(usize::try_from(messages).unwrap_or(usize::MAX))
     }
 
     /// A message was refused, so the transaction can't be committed; what else was sent in it is given up now.
-    fn spoil(&mut self, conn: ConnId, txn: TxnNo, refusal: Refusal) {
+    pub(crate) fn spoil(&mut self, conn: ConnId, txn: TxnNo, refusal: Refusal) {
         let now = self.engine.state().now.mono;
         let Ok(transaction) = self.engine.transactions.used(conn, txn, now) else { return };
         transaction.failed.get_or_insert(refusal);
@@ -303,7 +302,7 @@ impl<'a> Coordinator<'a> {
     }
 
     /// Ends a transaction.
-    fn discharge(&mut self, (conn, link): (ConnId, LinkNo), tag: u64, txn: TxnNo, end: TxnEnd) {
+    pub(crate) fn discharge(&mut self, (conn, link): (ConnId, LinkNo), tag: u64, txn: TxnNo, end: TxnEnd) {
         let before = self.engine.storage().work.step_done();
         let result = match self.engine.transactions.take(conn, txn) {
             Ok(transaction) if end == TxnEnd::Commit => self.commit(transaction),

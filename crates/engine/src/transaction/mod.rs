@@ -164,7 +164,7 @@ impl Transaction {
         } else if self.operations >= MAX_OPERATIONS {
             format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
         } else if self.cost >= MAX_COMMIT {
-            format!("the commit of the transaction would take more than {} MiB", MAX_COMMIT >> 20)
+            return Err(too_costly());
         } else if self.searched >= MAX_SEARCHED {
             format!(
                 "the publications of the transaction make {MAX_SEARCHED} copies for subscriptions, the limit"
@@ -179,6 +179,10 @@ impl Transaction {
     fn enlist(&mut self, enlisted: Enlisted, cost: usize) {
         self.operations += enlisted.closed.len();
         self.cost += cost;
+        // One operation may pass the limit by one message, but not by a whole range of them.
+        if enlisted.closed.len() > 1 && self.cost > MAX_COMMIT {
+            self.failed.get_or_insert_with(too_costly);
+        }
         if let Some(last) = self.outcomes.last_mut()
             && (last.consumer, last.source) == (enlisted.consumer, enlisted.source)
             && last.outcome == enlisted.outcome
@@ -188,6 +192,14 @@ impl Transaction {
         }
         self.outcomes.push(enlisted);
     }
+}
+
+fn too_costly() -> Refusal {
+    let text = format!(
+        "the commit of the transaction would take more than {} MiB: commit more often",
+        MAX_COMMIT >> 20
+    );
+    Refusal::new(Code::LimitReached, "transaction", text)
 }
 
 fn unknown(txn: TxnNo) -> Refusal {

@@ -12,7 +12,7 @@ use postroad_model::refusal::{Code, Refusal};
 
 impl Coordinator<'_> {
     /// The link of a coordinator ended in order: so do the transactions that were begun on it.
-    pub(super) fn close(&mut self, conn: ConnId, link: LinkNo) {
+    pub(crate) fn close(&mut self, conn: ConnId, link: LinkNo) {
         let before = self.engine.storage().work.step_done();
         let of_link = self.engine.transactions.of(conn).filter(|(_, open)| open.link == link);
         let ended: Vec<TxnNo> = of_link.map(|(txn, _)| txn).collect();

@@ -37,19 +37,17 @@ fn channels_are_told_to_neighbours_only() {
 }
 
 #[test]
-fn a_topic_is_wanted_by_all_whose_filter_matches() {
-    let (mut a, mut b) = pair();
-    let topic = |name: &str| Key::Topic(name.into());
-    for name in ["news/eu", "news/#", "+/eu", "sport/#"] {
-        b.set(topic(name), Some(wanted(1)), 0);
-    }
-    talk(&mut a, &mut b, 0);
-    assert_eq!(a.demand(&topic("news/eu")).len(), 3);
-    assert_eq!(a.demand(&topic("news/us")).len(), 1);
-    assert_eq!(a.demand(&queue("news/us")), []);
-    b.set(topic("news/#"), None, 0);
-    talk(&mut a, &mut b, 0);
-    assert_eq!(a.demand(&topic("news/us")), []);
+fn withdrawals_of_one_entry_fill_the_table_too() {
+    let (mut a, _) = pair();
+    a.attach(id(2));
+    let mut withdraw = |piece: u64| {
+        let (after, upto) = (piece * 10_000, (piece + 1) * 10_000);
+        let entries = (after + 1..=upto).map(|number| (number, queue("q"), None)).collect();
+        let changes =
+            Changes { broker: id(2), name: "X".into(), incarnation: 1, after, upto, newest: upto, entries };
+        a.hear(id(2), Say::Changes { reach: Reach::Wide, changes }, 0)
+    };
+    assert_eq!((0..300).find_map(|piece| withdraw(piece).err()), Some(Fault::TableFull));
 }
 
 #[test]

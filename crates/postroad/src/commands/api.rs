@@ -48,6 +48,8 @@ pub(crate) struct Api {
     /// Prefix of the paths.
     prefix: String,
     login: Option<String>,
+    /// What to do about a refused login.
+    login_advice: &'static str,
     pub(crate) json: bool,
 }
 
@@ -68,6 +70,11 @@ impl ApiArgs {
         let by_password = password.is_some() || target.certificate.is_none();
         let user = target.user.or(place.user).filter(|_| by_password);
         let login = user.map(|user| basic(&user, &password.unwrap_or_default()));
+        let login_advice = if by_password {
+            "give --user and --password, or set POSTROAD_USER and POSTROAD_PASSWORD"
+        } else {
+            "the certificate names no user of this broker, or the listener does not ask for certificates: see the broker's log"
+        };
         let config = ureq::Agent::config_builder()
             .tls_config(tls.unwrap_or_default())
             .http_status_as_error(false)
@@ -78,7 +85,7 @@ impl ApiArgs {
             .build();
         let at = self.at.map(|broker| format!("/at/{}", percent_encode(&broker)));
         let prefix = format!("/api/v1{}", at.unwrap_or_default());
-        Ok(Api { agent: config.new_agent(), root: place.root, prefix, login, json: self.json })
+        Ok(Api { agent: config.new_agent(), root: place.root, prefix, login, login_advice, json: self.json })
     }
 }
 
@@ -183,7 +190,7 @@ impl Api {
         if status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        judged(status, &body).map(|answer| Some(answer.body))
+        self.judged(status, &body).map(|answer| Some(answer.body))
     }
 
     /// All items of a collection, page by page.
@@ -232,7 +239,7 @@ impl Api {
         let mut response = self.agent.run(request).map_err(|error| self.unreachable(&error))?;
         if !response.status().is_success() {
             let text = response.body_mut().read_to_string().unwrap_or_default();
-            return judged(response.status(), &text).map(|_| Vec::new());
+            return self.judged(response.status(), &text).map(|_| Vec::new());
         }
         let read = response.body_mut().with_config().limit(MAX_ANSWER_BYTES).read_to_vec();
         read.map_err(|error| self.unanswered(&error))
@@ -246,7 +253,7 @@ impl Api {
         let mut response = self.agent.run(request).map_err(|error| self.unreachable(&error))?;
         if !response.status().is_success() {
             let text = response.body_mut().read_to_string().unwrap_or_default();
-            return judged(response.status(), &text).map(drop);
+            return self.judged(response.status(), &text).map(drop);
         }
         for line in BufReader::new(response.into_body().into_reader()).lines() {
             let line = line.map_err(|error| Failure::failed(format!("the connection was lost: {error}")))?;
@@ -258,9 +265,28 @@ impl Api {
         Ok(())
     }
 
+    /// The answer, or the refusal.
+    fn judged(&self, status: StatusCode, body: &str) -> Outcome<Answer> {
+        let json: Option<Value> = serde_json::from_str(body).ok();
+        if status.is_success() {
+            let Some(body) = json else {
+                return Err(Failure::failed("the answer is no JSON: is this the HTTP listener of a broker?"));
+            };
+            return Ok(Answer { body, created: status == StatusCode::CREATED });
+        }
+        let text = |name: &str| json.as_ref().and_then(|json| json.get(name)).and_then(Value::as_str);
+        let (Some(code), Some(message)) = (text("code"), text("message")) else {
+            return Err(Failure::failed(format!(
+                "HTTP status {status}: is this the HTTP listener of a broker?"
+            )));
+        };
+        let failure = Failure::failed(format!("{message} [{code}]")).with_code(code);
+        Err(if status == StatusCode::UNAUTHORIZED { failure.with_advice(self.login_advice) } else { failure })
+    }
+
     fn send(&self, method: Method, path: &Path, body: Option<Map<String, Value>>) -> Outcome<Answer> {
         let (status, body) = self.exchange(method, path, body)?;
-        judged(status, &body)
+        self.judged(status, &body)
     }
 
     fn exchange(
@@ -350,27 +376,6 @@ fn first(
             return Ok(Some(items));
         }
     }
-}
-
-/// The answer, or the refusal.
-fn judged(status: StatusCode, body: &str) -> Outcome<Answer> {
-    let json: Option<Value> = serde_json::from_str(body).ok();
-    if status.is_success() {
-        let Some(body) = json else {
-            return Err(Failure::failed("the answer is no JSON: is this the HTTP listener of a broker?"));
-        };
-        return Ok(Answer { body, created: status == StatusCode::CREATED });
-    }
-    let text = |name: &str| json.as_ref().and_then(|json| json.get(name)).and_then(Value::as_str);
-    let (Some(code), Some(message)) = (text("code"), text("message")) else {
-        return Err(Failure::failed(format!("HTTP status {status}: is this the HTTP listener of a broker?")));
-    };
-    let failure = Failure::failed(format!("{message} [{code}]")).with_code(code);
-    Err(if status == StatusCode::UNAUTHORIZED {
-        failure.with_advice("give --user and --password, or set POSTROAD_USER and POSTROAD_PASSWORD")
-    } else {
-        failure
-    })
 }
 
 /// A path below `/api/v1`, built from names that may hold anything.

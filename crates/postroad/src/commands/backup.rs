@@ -352,6 +352,9 @@ impl RestoreCommand {
         print::line(&format!(
             "  postroad serve --name {name} --data-dir {to} --listen amqp://127.0.0.1:5673 --listen http://127.0.0.1:8162\n"
         ))?;
+        print::note(
+            "Without a configuration file it asks for no login: every user of this machine can read its messages.",
+        );
         for (what, stopped) in [("links", links), ("joins to other brokers", joins)] {
             if !stopped.is_empty() {
                 print::line(&format!(

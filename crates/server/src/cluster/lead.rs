@@ -299,6 +299,7 @@ impl LeaderTasks {
             let why = match asked {
                 Some(_) => "an operator asked for it",
                 None if engine.is_full() => "the disk is full",
+                None if engine.group().is_some_and(Group::is_slow) => "the disk takes seconds for a write",
                 None => "that member has a higher priority",
             };
             tracing::info!(member, why, "handing the lead over");

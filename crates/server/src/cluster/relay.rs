@@ -74,13 +74,13 @@ impl Relay {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let Some((conn, arrival)) = self.places.arrive(peer).await else { continue };
+            let Some((seat, arrival)) = self.places.arrive(peer).await else { continue };
             let relay = self.clone();
             tokio::task::spawn_local(async move {
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
                 relay.pass_on(stream, (protocol, tls), arrival).await;
-                relay.places.leave(conn);
+                drop(seat);
             });
         }
     }
@@ -227,7 +227,7 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
     match answered {
         Ok(mut answer) => {
             if let Some(client) = client.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
-                let Some(conn) = relay.places.enter() else {
+                let Some(seat) = relay.places.enter() else {
                     return unavailable(
                         "UNAVAILABLE",
                         "this member has as many connections as max_connections allows",
@@ -238,7 +238,7 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
                     if let (Ok(client), Ok(server)) = (client.await, server.await) {
                         relay.pipe(TokioIo::new(client), TokioIo::new(server), &leader).await;
                     }
-                    relay.places.leave(conn);
+                    drop(seat);
                 });
             } else if answer.status() == StatusCode::OK {
                 // The leader has let this client in. Without a free place it stays a newcomer.

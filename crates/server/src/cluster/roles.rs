@@ -58,7 +58,11 @@ impl Node<'_> {
         // The note names the member: `recover` may have made another broker of the folder since.
         let who = first.identity().map(|own| format!("member {} of {}: ", own.me, hex(&own.cluster[..2])));
         let who = who.unwrap_or_default();
-        if let Some(why) = std::fs::read_to_string(&note).unwrap_or_default().strip_prefix(&who) {
+        let noted = match std::fs::read_to_string(&note) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+            read => read.map_err(|source| StorageError::Folder { folder: note.clone(), source })?,
+        };
+        if let Some(why) = noted.strip_prefix(&who) {
             return Err(MemberError::Retired(why.to_owned()).into());
         }
         let ended = self.roles(first);
@@ -67,7 +71,7 @@ impl Node<'_> {
             | ServeError::Engine(EngineLoopError::Member(fault)),
         ) = &ended
             && matches!(fault, Fault::Lost { .. } | Fault::Forked { .. } | Fault::Removed)
-            && let Err(error) = std::fs::write(&note, format!("{who}{fault}"))
+            && let Err(error) = write_synced(&note, &format!("{who}{fault}"))
         {
             tracing::error!(%error, "the data folder can't be marked: do not start this member again");
         }
@@ -303,4 +307,10 @@ impl Node<'_> {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Writes a new file so that it outlives a power cut.
+fn write_synced(path: &std::path::Path, text: &str) -> std::io::Result<()> {
+    std::fs::write(path, text)?;
+    [path].into_iter().chain(path.parent()).try_for_each(|path| std::fs::File::open(path)?.sync_all())
 }

@@ -26,7 +26,7 @@ use copies::Restore;
 use custody::Account;
 use history::WAYS;
 use node::Node;
-use postroad_adapter_amqp::{Adapter, Outgoing};
+use postroad_adapter_amqp::{Adapter, Dialled};
 use postroad_amqp::InitiateSasl;
 use postroad_durable::Dial;
 use postroad_engine::{Command, Now};
@@ -216,8 +216,8 @@ impl Network {
             (conn, Arc::clone(&node.adapter))
         });
         let (host, login) = (self.names[other].to_owned(), InitiateSasl::Anonymous { trace: String::new() });
-        let outgoing = Outgoing { call: call.clone(), hello, settings, host, login };
-        let calling = Adapter::call(caller.0, caller.1, outgoing, "pipe:0".into(), mono);
+        let dialled = Dialled { call: call.clone(), hello, settings, host, login };
+        let calling = Adapter::call(caller.0, caller.1, dialled, "pipe:0".into(), mono);
         let answering = Adapter::new(called.0, called.1, "pipe:1".into(), mono);
         let ends = ((at, End::new(caller.0, calling)), (other, End::new(called.0, answering)));
         self.wires.push(Wire::new(call, ends.0, ends.1));

@@ -174,6 +174,7 @@ impl Producer {
             }
             // Consumers must not have more than was sent.
             work.plan.add_sent(count);
+            self.sender.flush().await?;
             coordinator.commit(transaction).await?;
             while self.sender.open() > 0 {
                 self.sender.outcomes().await?;
