@@ -250,7 +250,11 @@ impl Adapter {
         let Some(link) = self.links.get_mut(no) else { return };
         match link.held {
             Held::Asked | Held::Subscription | Held::Gone => return,
-            Held::Producer(producer) => commands.push(Command::CloseProducer { producer }),
+            Held::Producer(producer) => {
+                let half_sent = link.reception_mut().and_then(|(_, reception)| reception.half_sent());
+                commands.push(Command::CloseProducer { producer });
+                self.spoil_dropped(half_sent, commands);
+            }
             // Another consumer has its subscription now.
             Held::Consumer(_) if refusal.code == Code::Stolen => {}
             Held::Consumer(_) => self.leave_subscription(no, commands),

@@ -178,7 +178,8 @@ impl Links {
 
     /// Whether a message of this transaction is half sent on one of them.
     pub(crate) fn has_half_sent(&self, txn: TxnNo) -> bool {
-        let is_within = |link: &Link| matches!(&link.end, End::Producer(it) if it.reception.is_within(txn));
+        let is_within =
+            |link: &Link| matches!(&link.end, End::Producer(it) if it.reception.half_sent() == Some(txn));
         self.slots.iter().flatten().any(is_within)
     }
 

@@ -129,15 +129,15 @@ impl Piece {
 }
 
 impl Reception {
-    /// Whether a message of this transaction has begun, and is not whole.
-    pub(crate) fn is_within(&self, txn: TxnNo) -> bool {
-        self.partial.is_some() && self.txn == Some(txn)
+    /// The transaction of the message that has begun, and is not whole.
+    pub(crate) fn half_sent(&self) -> Option<TxnNo> {
+        self.txn.filter(|_| self.partial.is_some())
     }
 
     /// Takes a piece.
     pub(crate) fn take(&mut self, piece: &Piece, staging: &Arc<Staging>) -> Taken {
         self.begun = self.begun.max(piece.delivery + 1);
-        self.txn = piece.txn.or(self.txn.filter(|_| self.partial.is_some()));
+        self.txn = piece.txn.or(self.half_sent());
         match self.partial.take() {
             None if piece.more => self.take_first(piece, staging),
             None => piece.fault().map_or(Taken::Whole(None), Taken::Refused),

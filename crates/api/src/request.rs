@@ -395,7 +395,7 @@ pub enum Request {
     Console(ConsoleRequest),
 }
 
-/// Requests that only the console needs.
+/// Requests behind the console's pages. The statistics, notices and links use some of them, too.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ConsoleRequest {
     /// Says whether a new join would be refused, and changes nothing.

@@ -136,6 +136,8 @@ pub enum Response {
         stuck: Vec<Stuck>,
         /// Where the next request is to begin, if there may be more.
         next: Option<EventId>,
+        /// Where it is to end: behind this are messages that have died since, perhaps for the second time.
+        last: EventId,
     },
     /// Something is gone.
     Deleted {
@@ -235,7 +237,7 @@ pub struct StoreView {
     pub stranded: u64,
     /// Messages that wait for their delivery time (QU-9).
     pub scheduled: u64,
-    /// Events that could not be dead-lettered or dead-lettered: they wait for room there (AK-8).
+    /// Events that could not be dead-lettered: they wait for room there (AK-8).
     pub blocked: usize,
     /// Purges under way.
     pub jobs: Vec<JobView>,

@@ -429,12 +429,7 @@ impl Storage {
             self.work.wall_timers.remove(&(at, task));
             self.work.schedule(task);
         }
-        while let Some(&(at, task)) =
-            self.work.mono_timers.first().filter(|&&(at, _)| at <= self.state.now.mono)
-        {
-            self.work.mono_timers.remove(&(at, task));
-            self.work.schedule(task);
-        }
+        self.work.ring(self.state.now.mono);
     }
 
     /// Makes a change: it is applied now, and if `durable` it stands in the step under way.

@@ -7,7 +7,7 @@ use crate::effect::{Effect, Output, Step, StepBytes};
 use crate::link::LinkKey;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Refusal;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Bytes from which on nothing more is begun in a step: messages that first go to disk now are in it, and a frame of the
 /// journal has its limit.
@@ -139,6 +139,8 @@ pub(crate) struct Work {
     pub(crate) queued: BTreeSet<Task>,
     pub(crate) wall_timers: BTreeSet<(WallMs, Task)>,
     pub(crate) mono_timers: BTreeSet<(u64, Task)>,
+    /// The timers of tasks that have one at most.
+    single_timers: BTreeMap<Task, u64>,
     /// The last step that is durable.
     pub(crate) durable: Step,
     /// Tasks that wait until more is durable.
@@ -164,6 +166,7 @@ impl Work {
             queued: BTreeSet::new(),
             wall_timers: BTreeSet::new(),
             mono_timers: BTreeSet::new(),
+            single_timers: BTreeMap::new(),
             durable: Step(0),
             syncing: BTreeSet::new(),
             pending: Vec::new(),
@@ -200,6 +203,34 @@ impl Work {
     /// Schedules a task for a monotonic time in milliseconds.
     pub(crate) fn wake_at(&mut self, mono: u64, task: Task) {
         self.mono_timers.insert((mono, task));
+    }
+
+    /// As [`Self::wake_at`], for a task that sets its timer again when it has run too early. It has one timer, the earliest:
+    /// else each would breed further ones.
+    pub(crate) fn wake_by(&mut self, mono: u64, task: Task) {
+        if self.single_timers.get(&task).is_none_or(|at| mono < *at) {
+            self.end_timer(task);
+            self.single_timers.insert(task, mono);
+            self.wake_at(mono, task);
+        }
+    }
+
+    /// Removes the timer that [`Self::wake_by`] has set for a task.
+    pub(crate) fn end_timer(&mut self, task: Task) {
+        if let Some(at) = self.single_timers.remove(&task) {
+            self.mono_timers.remove(&(at, task));
+        }
+    }
+
+    /// Schedules the tasks whose monotonic time has come.
+    pub(crate) fn ring(&mut self, now: u64) {
+        while let Some(&(at, task)) = self.mono_timers.first().filter(|&&(at, _)| at <= now) {
+            self.mono_timers.pop_first();
+            if self.single_timers.get(&task) == Some(&at) {
+                self.single_timers.remove(&task);
+            }
+            self.schedule(task);
+        }
     }
 
     /// Schedules a task for a wall-clock time in milliseconds, in place of the time `before`. Clients choose these times, and
@@ -258,6 +289,11 @@ impl Work {
         self.pending.len() >= LONG_STEP
     }
 
+    /// Whether the step under way, which could not be cut, is so large that it takes no message that need not be in it.
+    pub(crate) const fn is_step_full(&self) -> bool {
+        self.pending.len() >= 32 * LONG_STEP
+    }
+
     /// Ends the step under way if it is large, between two things of a command that may take place without each other.
     pub(crate) fn end_long_step(&mut self) {
         if self.is_step_long() && !self.whole {
@@ -285,11 +321,6 @@ impl Work {
     /// The step that whatever happens now must wait for, where a command may have ended some since `before` was done.
     pub(crate) fn step_since(&self, before: Step) -> Step {
         if self.last_step > before { self.latest_step() } else { self.step_under_way() }
-    }
-
-    /// Ends the step under way, for what happens outside commands and tasks.
-    pub(crate) fn end_step(&mut self) {
-        self.commit();
     }
 
     /// Ends the step under way.

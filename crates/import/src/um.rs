@@ -156,9 +156,9 @@ impl Importer<'_> {
         reading.attribute(element, "mergeEngine", fate, note);
         let known = |text: &str| match text {
             "PERSISTENT_TYPE" => Some(StoreType::Persistent),
-            "RELIABLE_TYPE" => Some(StoreType::Reliable),
+            "RELIABLE_TYPE" | "SIMPLE_TYPE" => Some(StoreType::Reliable),
             "MIXED_TYPE" => Some(StoreType::Mixed),
-            "TRANSIENT_TYPE" | "SIMPLE_TYPE" => Some(StoreType::Transient),
+            "TRANSIENT_TYPE" => Some(StoreType::Transient),
             _ => None,
         };
         if let Some(store_type) = reading.parsed(element, "type", known, "is no type that this version has") {

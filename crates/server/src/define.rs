@@ -88,7 +88,10 @@ impl<'c> Application<'c> {
                 self.waiting.extend(next.map(|next| Request::ListDifferences { after: Some(next) }));
             }
             (Err(refusal), Some(thing)) => self.refused(thing, refusal),
-            (Ok(_), _) | (Err(_), None) => {}
+            (Err(refusal), None) => {
+                tracing::warn!(error = %refusal, "the file can't be compared with the broker");
+            }
+            (Ok(_), _) => {}
         }
     }
 

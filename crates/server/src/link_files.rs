@@ -58,6 +58,7 @@ impl LinkFiles {
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             std::fs::rename(&beside, path)?;
+            std::fs::File::open(&self.0)?.sync_all()?;
         }
         Ok(())
     }

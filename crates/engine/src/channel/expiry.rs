@@ -46,7 +46,7 @@ impl Broker {
             }
             self.delete_object_now(object);
         } else {
-            self.storage.work.wake_at(due, Task::Lapse(object));
+            self.storage.work.wake_by(due, Task::Lapse(object));
         }
         false
     }

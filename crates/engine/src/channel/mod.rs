@@ -1,7 +1,7 @@
 //! Channels: each event is offered once to the readers at the tail, and read by those behind at their own pace.
 
 pub(crate) mod alter;
-pub(crate) mod backlog;
+pub(crate) mod backlog_count;
 pub(crate) mod expiry;
 pub(crate) mod fill;
 pub(crate) mod named_object;

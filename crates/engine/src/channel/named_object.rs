@@ -394,6 +394,7 @@ impl Storage {
 
     pub(crate) fn drop_object(&mut self, key: ObjectKey) {
         self.file_filter(key, false);
+        self.work.end_timer(Task::Lapse(key));
         let Some(object) = self.state.objects.remove(&key) else { return };
         self.state.jobs.retain(|_, job| job.object() != Some(key));
         self.state.object_names.remove(&ObjectName::of(&object));

@@ -43,12 +43,23 @@ impl State {
     /// # Errors
     /// `LIMIT_REACHED`
     pub(crate) fn check_first_use(&self) -> Result<(), Refusal> {
-        // There is always room for links.
-        let lasting = self.settings.client_memory / 4 * 3;
-        if self.remembered() + STORE <= lasting {
+        self.check_lasting(self.settings.client_memory / 4 * 3)
+    }
+
+    /// The same for the will of a session that is there. A device can come back although no new one is let in.
+    ///
+    /// # Errors
+    /// `LIMIT_REACHED`
+    pub(crate) fn check_room_for_will(&self) -> Result<(), Refusal> {
+        self.check_lasting(self.settings.client_memory / 8 * 7)
+    }
+
+    /// The rest of the memory is room for links.
+    fn check_lasting(&self, limit: u64) -> Result<(), Refusal> {
+        if self.remembered() + STORE <= limit {
             return Ok(());
         }
-        Err(too_much("what outlives connections", lasting))
+        Err(too_much("what outlives connections", limit))
     }
 
     /// Bytes of what clients made and no connection has: it outlives them.

@@ -394,7 +394,7 @@ impl Storage {
         };
         let at = self.state.join_position(primary.key);
         let runs = primary.stop.is_none() || self.state.now.mono < primary.stopped_at.saturating_add(delay);
-        self.work.wake_at(self.state.now.mono.saturating_add(delay.max(RETRY_MS.0)), Task::Join(key));
+        self.work.wake_by(self.state.now.mono.saturating_add(delay.max(RETRY_MS.0)), Task::Join(key));
         if !runs {
             self.unpark(reader, at);
         }
@@ -442,7 +442,7 @@ impl Storage {
             join.counters.retried_total += 1;
             let due = mono.saturating_add(join.backoff);
             join.backoff = (join.backoff * 2).min(RETRY_MS.1);
-            self.work.wake_at(due, Task::Join(key));
+            self.work.wake_by(due, Task::Join(key));
         }
         self.hold_up(source, key, held_up);
         if stop == Stop::Standby {

@@ -35,10 +35,11 @@ impl Engine {
     ) -> Result<Response, Refusal> {
         let key = self.state().store_key(StoreKind::Queue, queue)?;
         let range = selection_range(selection, queue)?;
+        let last = range.1.min(self.state().stores[key].next_id.saturating_sub(1));
         let (events, next) = self.selected(key, range, selection)?;
         let (mut resent, mut stuck) = (0, Vec::new());
         if self.broker.comes_again() {
-            return Ok(Response::Resent { resent, stuck, next });
+            return Ok(Response::Resent { resent, stuck, next, last });
         }
         for event in events {
             match self.resend_one(key, &event, to) {
@@ -48,7 +49,7 @@ impl Engine {
             // Each is a change of its own.
             self.storage().work.end_long_step();
         }
-        Ok(Response::Resent { resent, stuck, next })
+        Ok(Response::Resent { resent, stuck, next, last })
     }
 
     /// The messages that are meant and that no consumer has, and where the next request begins.

@@ -2,7 +2,7 @@
 
 use crate::admin::{ObjectChange, Response};
 use crate::broker::Broker;
-use crate::channel::backlog::Asked;
+use crate::channel::backlog_count::Asked;
 use crate::channel::fill::backlog_settings;
 use crate::channel::named_object::Object;
 use crate::client::consume::parse_selector;

@@ -2,14 +2,14 @@
 
 use super::stores::selection_range;
 use crate::admin::{Change, Response, Selection, StoreKind, changed};
-use crate::channel::backlog::Asked;
+use crate::channel::backlog_count::Asked;
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::TOPICS;
-use postroad_model::definition::Noun;
+use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::fields::Settings;
 use postroad_model::id::ObjectKey;
 use postroad_model::name::check_object_name;
@@ -63,6 +63,13 @@ impl Engine {
         let key = self.state().object_key(channel, owner, name)?;
         if is_native {
             self.state().check_changeable(Noun::NamedObject, &format!("{channel}::{name}"))?;
+        }
+        let is_on_topics = self.state().topics.log == Some(self.state().objects[&key].store);
+        if is_native && is_on_topics && self.state().plain::<SubscriptionSettings>(name).is_some() {
+            let text = format!(
+                "'{name}' is an operator's subscription: delete it with 'postroad subscription delete'"
+            );
+            return Err(Refusal::new(Code::IllegalState, name, text));
         }
         if let Some(consumer) = self.state().consumer_of(key)
             && !force

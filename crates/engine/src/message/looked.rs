@@ -81,7 +81,7 @@ impl Bodies {
         filter.is_some_and(|filter| self.puts_off(|| cost(filter).unwrap_or(0)))
     }
 
-    /// Notes steps in the index of filters.
+    /// Notes steps in the index of filters, or through the consumers of a queue.
     pub(crate) fn note_steps(&self, steps: u64) {
         self.looked.in_turn.set(self.looked.in_turn.get() + steps * STEP);
     }

@@ -9,7 +9,7 @@ pub(crate) mod outcome_annotations;
 pub(crate) mod page;
 pub(crate) mod spill;
 
-use crate::channel::backlog::BacklogCount;
+use crate::channel::backlog_count::BacklogCount;
 use crate::message::compaction::Compaction;
 use crate::message::loading::Loading;
 use crate::message::spill::Spill;

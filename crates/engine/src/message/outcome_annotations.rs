@@ -103,6 +103,10 @@ impl Storage {
         added: &[u8],
     ) -> Result<(), Refusal> {
         for &(tag, event) in closed {
+            if self.state.store(store).is_none_or(|store| store.log.get(event).is_none()) {
+                // It has expired, or was pushed out: nobody gets it again.
+                continue;
+            }
             let before = match source {
                 Source::Queue => {
                     self.state.store(store).and_then(|store| store.outcome_annotations.get(event))

@@ -8,7 +8,7 @@ use crate::command::ConsumerKey;
 use crate::link::transfer;
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
-use crate::queue::groups::{Groups, Turns};
+use crate::queue::groups::{GroupChange, Groups};
 use crate::queue::rings::Turn;
 use crate::slots::Slots;
 use crate::state::State;
@@ -138,6 +138,9 @@ impl Broker {
                     if is_client {
                         left -= run::from_queue(self, key, left);
                     }
+                    if self.storage.state.bodies.have_looked_enough() {
+                        break;
+                    }
                 }
                 Found::Unread(event) => {
                     if !self.load_or_wait(key, event, Task::Dispatch(key)) {
@@ -248,7 +251,7 @@ impl Broker {
         let queue = store.expect_queue_mut();
         // On an exclusive queue one consumer has all groups.
         let message = if queue.settings.exclusive { None } else { self.storage.state.bodies.get(body) };
-        let group = message.map_or(Turns::default(), |m| queue.groups.give(id, m, choice.consumer));
+        let group = message.map_or(GroupChange::default(), |m| queue.groups.give(id, m, choice.consumer));
         let first = id > queue.returned_up_to;
         self.note_window(choice.consumer);
         let from = DeliveredFrom::Queue { failed, first, begins_group: group.begins };
@@ -357,7 +360,7 @@ fn best_of(
     tries: &mut usize,
     first: (u8, EventId),
 ) -> Found {
-    let mut best: Option<Choice> = None;
+    let (mut best, mut asked): (Option<Choice>, u64) = (None, 0);
     for (turn, consumer) in turns {
         let Some(state) = consumers.get(consumer) else { continue };
         let selective = state.is_selective() || offer.is_for_another(first.1, consumer, consumers);
@@ -376,7 +379,9 @@ fn best_of(
         if !selective || *tries == 0 {
             break;
         }
+        asked += 1;
     }
+    offer.bodies.note_steps(asked);
     best.map_or(Found::Nothing, Found::Choice)
 }
 

@@ -23,6 +23,10 @@ struct Group {
 }
 
 impl Group {
+    const fn all_in(bucket: u16) -> std::ops::RangeInclusive<Self> {
+        Self { bucket, hash: 0 }..=Self { bucket, hash: u64::MAX }
+    }
+
     /// The group of a message; `None` if it has none.
     fn of(message: &Message) -> Option<Self> {
         let group = message.group_id()?;
@@ -54,7 +58,7 @@ pub(crate) struct Groups {
 
 /// The effect of a delivery on the group of its message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Turns {
+pub(crate) struct GroupChange {
     /// True for the first message of the group that its consumer gets.
     pub(crate) begins: bool,
     /// The group is over, and what waits of it is for any consumer.
@@ -77,22 +81,24 @@ impl Groups {
 
     /// A consumer gets a message, and those of its group that follow, unless another one has the group: then it is a message
     /// that this one did not want.
-    pub(crate) fn give(&mut self, id: EventId, message: &Message, consumer: ConsumerKey) -> Turns {
-        let Some(group) = Group::of(message) else { return Turns::default() };
+    pub(crate) fn give(&mut self, id: EventId, message: &Message, consumer: ConsumerKey) -> GroupChange {
+        let Some(group) = Group::of(message) else { return GroupChange::default() };
         if self.owners.is_empty() {
             self.owners.resize(usize::from(BUCKETS), None);
         }
-        let Some(owner) = self.owners.get_mut(usize::from(group.bucket)) else { return Turns::default() };
+        let Some(owner) = self.owners.get_mut(usize::from(group.bucket)) else {
+            return GroupChange::default();
+        };
         if owner.is_none() {
             *owner = Some(consumer);
             self.owned += 1;
         }
         if *owner != Some(consumer) {
-            return Turns::default();
+            return GroupChange::default();
         }
         let begins = self.begin(group, id);
         let ends = message.group_sequence() == Some(LAST) && self.end(group);
-        Turns { begins, ends }
+        GroupChange { begins, ends }
     }
 
     /// Remembers the message with which a group's consumer began; whether it is this one. One that came back is still the
@@ -123,19 +129,18 @@ impl Groups {
     }
 
     fn in_bucket(&self, bucket: u16) -> impl Iterator<Item = Group> + '_ {
-        let all = Group { bucket, hash: 0 }..=Group { bucket, hash: u64::MAX };
-        self.begun.range(all).map(|(group, _)| *group)
+        self.begun.range(Group::all_in(bucket)).map(|(group, _)| *group)
     }
 
     /// A consumer left: its groups are free. Whether it had any.
     pub(crate) fn leave(&mut self, consumer: ConsumerKey) -> bool {
+        let owns = |(_, owner): &(u16, &mut Option<ConsumerKey>)| **owner == Some(consumer);
         let before = self.owned;
-        for owner in self.owners.iter_mut().filter(|owner| **owner == Some(consumer)) {
+        for (bucket, owner) in (0..).zip(&mut self.owners).filter(owns) {
             *owner = None;
             self.owned -= 1;
+            self.begun.extract_if(Group::all_in(bucket), |_, _| true).for_each(drop);
         }
-        let owners = &self.owners;
-        self.begun.retain(|group, _| owners.get(usize::from(group.bucket)).is_some_and(Option::is_some));
         self.owned < before
     }
 }

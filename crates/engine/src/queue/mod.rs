@@ -187,6 +187,7 @@ impl Broker {
     pub(crate) fn look_again_everywhere(&mut self, key: StoreKey) {
         let queue = self.storage.state.stores[key].expect_queue();
         let consumers: Vec<ConsumerKey> = queue.rings.all().chain(queue.routes.open()).collect();
+        self.storage.state.bodies.note_steps(consumers.len() as u64);
         for consumer in consumers {
             if let Some(state) = self.clients.consumers.get_mut(consumer) {
                 state.scanned = [0; PRIORITIES];
@@ -238,10 +239,14 @@ impl Broker {
         for _ in 0..limit {
             let Some((level, id)) = queue.ready.after(passed) else { break };
             passed[usize::from(level)] = id;
-            if !consumers.iter().any(|&t| self.consumer_wants(t, key, id)) {
+            let bodies = &self.storage.state.bodies;
+            // A message that is on disk only, or that not all were asked about, is not known to be stranded.
+            let may_be_wanted =
+                |&consumer| bodies.have_looked_enough() || self.consumer_wants(consumer, key, id);
+            if bodies.get(store.log[id].event.body).is_some() && !consumers.iter().any(may_be_wanted) {
                 stranded += 1;
             }
-            if self.storage.state.bodies.have_looked_enough() {
+            if bodies.have_looked_enough() {
                 break;
             }
         }

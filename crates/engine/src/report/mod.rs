@@ -61,7 +61,9 @@ impl<'a> Reporter<'a> {
             _ => 0,
         };
         let stays_on_disk = self.broker.storage.state.bodies.on_disk(event.body);
-        let facts = Facts { expires, stays_on_disk, ..Facts::of(event) };
+        // One outcome may be for any number of messages that were in memory only, and a step has its limit.
+        let durable = event.durable && (stays_on_disk || !self.broker.storage.work.is_step_full());
+        let facts = Facts { durable, expires, stays_on_disk, ..Facts::of(event) };
         let extra = Extra { report: asked, feedback: Some(feedback), ..Extra::default() };
         self.broker.store_event(queue, event.body, &facts, Some(Arc::new(extra)));
         self.broker.storage.work.schedule(Task::Report);
@@ -257,7 +259,7 @@ impl State {
 
 impl Store {
     /// Those of the events whose senders want to hear this of them. Dead letters and reports are nobody's business any more.
-    pub(crate) fn events_that_ask(
+    fn events_that_ask(
         &self,
         ids: impl Iterator<Item = EventId>,
         on: ReportOn,

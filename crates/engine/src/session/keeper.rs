@@ -145,11 +145,12 @@ impl<'a> SessionKeeper<'a> {
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
         }
         self.broker.check_budget(conn, None)?;
-        let lasting = session.filter(|session| session.expiry > 0);
-        let waiting_will =
-            open.will.as_ref().filter(|will| will.delay > 0).map_or(0, |will| super::bytes_of(will));
-        if open.expiry > 0 && lasting.is_none_or(|session| waiting_will > session.will_bytes()) {
-            self.broker.storage.state.check_first_use()?;
+        let waiting_will = open.will.as_deref().filter(|will| will.delay > 0).map_or(0, super::bytes_of);
+        match session.filter(|session| session.expiry > 0) {
+            _ if open.expiry == 0 => {}
+            None => state.check_first_use()?,
+            Some(session) if waiting_will > session.will_bytes() => state.check_room_for_will()?,
+            Some(_) => {}
         }
         let Some(will) = &open.will else { return Ok(()) };
         let settings = &self.broker.storage.state.settings;

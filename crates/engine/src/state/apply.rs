@@ -97,7 +97,7 @@ impl Engine {
         let bodies = &self.state().bodies;
         let (below, but) = (bodies.end(), bodies.held_in_memory());
         self.storage().record(Record::Swept { below, but }, true);
-        self.storage().work.end_step();
+        self.storage().work.commit();
     }
 }
 

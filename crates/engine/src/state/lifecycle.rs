@@ -53,7 +53,7 @@ impl Engine {
         if self.state().stores.of_first_use() > 0 {
             self.storage().watch_unused();
         }
-        self.storage().work.end_step();
+        self.storage().work.commit();
     }
 
     /// Prepares an orderly stop, which the next start takes for a proof that no event was numbered since: stores whose
@@ -65,7 +65,7 @@ impl Engine {
             self.storage().prove_identity(store);
             self.storage().state.stores.rest_latest();
         }
-        self.storage().work.end_step();
+        self.storage().work.commit();
     }
 }
 

@@ -27,7 +27,7 @@ impl Engine {
     pub fn raise_level(&mut self, level: u8) {
         if level > self.level() {
             self.storage().record(Record::Level { level }, true);
-            self.storage().work.end_step();
+            self.storage().work.commit();
         }
     }
 
@@ -36,7 +36,7 @@ impl Engine {
         let counts = Record::Counted { stores: self.state().counts() };
         if counts.level() <= self.level() {
             self.storage().record(counts, true);
-            self.storage().work.end_step();
+            self.storage().work.commit();
         }
     }
 

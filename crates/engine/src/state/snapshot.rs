@@ -98,7 +98,9 @@ impl State {
         for store in stores() {
             let store = &*store;
             visit_store(store, visit);
-            self.visit_jobs(|job| store.deleted && job.store() == Some(store.key), visit);
+            if store.deleted {
+                self.visit_jobs(|job| job.store() == Some(store.key), visit);
+            }
             if store.remembers_on_disk() && !self.is_gone(store) {
                 visit_memory(store, self.now.wall, visit);
             }

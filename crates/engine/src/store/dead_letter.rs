@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 /// Milliseconds after which a blocked dead letter is tried again, should nothing make room before.
 const RETRY_MS: u64 = 30_000;
-/// Characters of a dead letter's reason. A client may choose it, and it stays in memory.
+/// Bytes of a dead letter's reason. A client may choose it, and it stays in memory.
 const MAX_TEXT: usize = 500;
 /// Bytes of an address that a dead letter keeps.
 const MAX_ADDRESS: usize = 1_024;
@@ -102,7 +102,7 @@ impl Broker {
             self.storage.finish_undelivered(key, id);
         } else if let Some(reader) = self.storage.state.readers.get_mut(key) {
             reader.set_pending(id, Pending::Blocked(code));
-            self.storage.work.wake_at(self.storage.state.now.mono + RETRY_MS, Task::Unblock(store));
+            self.storage.work.wake_by(self.storage.state.now.mono + RETRY_MS, Task::Unblock(store));
         }
     }
 
@@ -171,7 +171,8 @@ impl Broker {
         let durable = target.keeps_on_disk(event.durable || stays_on_disk);
         let values =
             self.storage.state.values_for_room(target, self.storage.state.bodies.get(event.body), &copy);
-        if self.storage.state.check_size(target, size).is_err()
+        if self.storage.state.index_memory.is_full_of_dead()
+            || self.storage.state.check_size(target, size).is_err()
             || self.make_room(dead_store, durable, &values).is_err()
         {
             return false;
@@ -304,7 +305,8 @@ impl Broker {
         let store = &self.storage.state.stores[dead_store];
         let mut facts = self.storage.state.facts(store, &Options::default(), message);
         let durable = store.keeps_on_disk(facts.durable);
-        if self.storage.state.check_size(store, size).is_err()
+        if self.storage.state.index_memory.is_full_of_dead()
+            || self.storage.state.check_size(store, size).is_err()
             || self.make_room(dead_store, durable, &[]).is_err()
         {
             return false;
@@ -379,7 +381,7 @@ impl Storage {
         if leaves != 0 {
             self.watch_expiry(key, leaves);
         }
-        self.work.wake_at(self.state.now.mono.saturating_add(RETRY_MS), Task::Unblock(key));
+        self.work.wake_by(self.state.now.mono.saturating_add(RETRY_MS), Task::Unblock(key));
     }
 
     /// An event whose time is over stays where it is, and is not delivered, because nothing can take it (QU-6).
@@ -395,7 +397,7 @@ impl Storage {
             );
         }
         store.stuck_expired.insert(id);
-        self.work.wake_at(self.state.now.mono.saturating_add(RETRY_MS), Task::Unblock(key));
+        self.work.wake_by(self.state.now.mono.saturating_add(RETRY_MS), Task::Unblock(key));
     }
 
     /// An event that could not be dead-lettered has its time after all: the settings of its store changed.
@@ -488,9 +490,8 @@ impl State {
 }
 
 fn cut_short(text: &str) -> String {
-    let mut rest = text.chars();
-    let kept: String = rest.by_ref().take(MAX_TEXT).collect();
-    if rest.next().is_some() { kept + "..." } else { kept }
+    let (kept, rest) = text.split_at(text.floor_char_boundary(MAX_TEXT));
+    [kept, if rest.is_empty() { "" } else { "..." }].concat()
 }
 
 #[cfg(test)]
@@ -499,7 +500,7 @@ mod tests {
 
     #[test]
     fn a_long_reason_is_cut_between_characters() {
-        let most = "ä".repeat(MAX_TEXT);
+        let most = "€".repeat(MAX_TEXT / 3);
         assert_eq!(cut_short(&most), most);
         assert_eq!(cut_short(&most.repeat(100)), most + "...");
     }

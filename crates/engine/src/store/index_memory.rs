@@ -1,7 +1,8 @@
 //! Limits for the indexes of events. One publication may be an event in thousands of subscriptions, and has its topic in each.
 //!
 //! Above the limit for hot pages, stores cool all their pages in turn. Cold pages mostly take a few bytes for an event, but topics
-//! that differ stay whole. So the cold pages of subscriptions have limits, too, at which publications are refused.
+//! that differ stay whole. So the cold pages of subscriptions have limits, too, at which publications are refused. The headers of dead letters
+//! stay whole as well, and have a limit at which there is no room for further ones.
 
 use crate::channel::reader::ReaderKey;
 use crate::state::State;
@@ -12,7 +13,7 @@ use crate::work::Task;
 use postroad_model::id::StoreKey;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::{Extra, PAGE, StoredEvent};
+use postroad_record::{DeadLetter, Extra, PAGE, StoredEvent};
 
 /// Hot and cold pages may each take a quarter of `[limits] memory`, and at least so many bytes.
 const LEAST_HOT: u64 = 32 << 20;
@@ -30,6 +31,8 @@ pub(crate) struct IndexMemory {
     level: Level,
     /// Bytes of the cold pages of subscriptions.
     cold: u64,
+    /// The cold pages with dead letters have reached their limit.
+    is_full_of_dead: bool,
     /// The next measurement is due at this value of [`State::index_growth`].
     due: u64,
     /// The store whose pages are cooled next.
@@ -52,6 +55,13 @@ pub(crate) struct Weight {
     /// Bytes of its extra facts.
     extra: u64,
     has_topics: bool,
+    has_dead: bool,
+}
+
+fn weight_of_dead(dead: &DeadLetter) -> usize {
+    let texts = [&dead.reason, &dead.dest, &dead.component, &dead.text].into_iter();
+    let texts = texts.chain(&dead.dest_broker).chain(&dead.named_object).chain(&dead.address);
+    size_of::<DeadLetter>() + texts.map(String::len).sum::<usize>()
 }
 
 impl Store {
@@ -63,7 +73,9 @@ impl Store {
         if let Some(extra) = &event.extra {
             let texts = [extra.topic.as_deref(), extra.publisher.as_deref(), extra.origin_store.as_deref()];
             let bytes = size_of::<Extra>() + texts.into_iter().flatten().map(str::len).sum::<usize>();
+            let bytes = bytes + extra.dead.as_deref().map_or(0, weight_of_dead);
             self.weight.extra = self.weight.extra.max(bytes as u64);
+            self.weight.has_dead |= extra.dead.is_some();
             self.weight.has_topics |= extra.topic.is_some();
         }
         self.weight.extra + SLOT * if gap < PAGE as u64 { gap + 1 } else { 1 }
@@ -101,8 +113,21 @@ impl Storage {
             _ if cold > short => Level::Short,
             _ => Level::Enough,
         };
+        let dead: u64 = state
+            .stores
+            .awake()
+            .filter(|store| store.weight.has_dead)
+            .map(|store| store.index_bytes().1)
+            .sum();
+        let is_full_of_dead = dead > full;
+        if is_full_of_dead && !state.index_memory.is_full_of_dead {
+            tracing::warn!(
+                mib = dead >> 20,
+                "dead letters fill their memory: further ones wait in their queues. Retry or purge them, or raise [limits] memory"
+            );
+        }
         state.stores.growth.reset();
-        let room = hot_room.min(short.saturating_sub(cold)).max(LEAST_GROWTH);
+        let room = hot_room.min(short.saturating_sub(cold)).min(full.saturating_sub(dead)).max(LEAST_GROWTH);
         let due = state.index_growth().saturating_add(room);
         let IndexMemory { level: before, turn, .. } = state.index_memory;
         if level > before {
@@ -111,8 +136,8 @@ impl Storage {
                 "backlogs of subscriptions fill their memory: publications are refused. Consume or delete them, or raise [limits] memory"
             );
         }
-        state.index_memory = IndexMemory { level, cold, due, turn };
-        if level > Level::Enough && !self.work.replaying {
+        state.index_memory = IndexMemory { level, cold, is_full_of_dead, due, turn };
+        if (level > Level::Enough || is_full_of_dead) && !self.work.replaying {
             self.work.wake_at(next_measurement(state), Task::MeasureIndexes);
         }
         false
@@ -138,6 +163,11 @@ impl IndexMemory {
     /// Whether subscriptions with a backlog take nothing more.
     pub(crate) fn is_full(&self) -> bool {
         self.level == Level::Full
+    }
+
+    /// Whether there is no room for a further dead letter.
+    pub(crate) const fn is_full_of_dead(&self) -> bool {
+        self.is_full_of_dead
     }
 
     /// Whether some publications are refused.

@@ -29,7 +29,7 @@ pub(crate) enum Maker {
 }
 
 impl Broker {
-    /// Creates a temporary queue or topic for a link of a connection. Say which with [`Engine::made_by`].
+    /// Creates a temporary queue or topic for a link of a connection. Say which with [`State::made_by`].
     pub(crate) fn create_temporary(&mut self, conn: ConnId, asked: TemporaryNode) -> Option<StoreKey> {
         let definition = if asked.is_topic {
             let retention = Retention::Interest;

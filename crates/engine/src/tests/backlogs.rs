@@ -83,3 +83,18 @@ fn at_the_limit_of_publish_keys_known_values_are_replaced_and_joins_wait() {
          got A = 4",
     );
 }
+
+#[test]
+fn dead_letters_take_no_more_than_their_share_of_memory() {
+    let mut broker = with_idle(0);
+    let reason = Some("x".repeat(500));
+    continue_with(&mut broker, "queue q");
+    let is_blocked = |round| {
+        continue_with(&mut broker, &format!("publish q 1..5000\nconsume A{round} q credit=5000"));
+        broker.settle(&format!("A{round}"), 0, 4_999, crate::Settlement::Rejected { reason: reason.clone() });
+        continue_with(&mut broker, &format!("detach A{round}"));
+        let state = broker.engine.state();
+        state.stores[state.queues["q"]].log.len() > 0
+    };
+    assert!((0..60).any(is_blocked));
+}

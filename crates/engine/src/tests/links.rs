@@ -243,7 +243,7 @@ pub(super) fn define(broker: &mut Broker, name: &str, definition: Definition) {
 fn resend(broker: &mut Broker, to: Resend) -> (u64, Vec<String>) {
     let (queue, selection) = ("DLQ".to_owned(), Selection::default());
     match broker.ask(Request::Resend { queue, selection, to }).unwrap() {
-        Response::Resent { resent, stuck, next: None } => {
+        Response::Resent { resent, stuck, next: None, .. } => {
             (resent, stuck.into_iter().map(|stuck| stuck.reason).collect())
         }
         other => panic!("{other:?}"),

@@ -92,7 +92,7 @@ impl Network {
         let broker = &mut self.brokers[from];
         let record = Record::Defined { name: name.to_owned(), definition, made_by: MadeBy::Operator };
         broker.engine.broker.storage.record(record, true);
-        broker.engine.broker.storage.work.end_step();
+        broker.engine.broker.storage.work.commit();
         broker.run();
     }
 

@@ -32,3 +32,18 @@ fn all_sessions_have_one_timer() {
     }
     assert_eq!(timers(&broker), before + 1);
 }
+
+#[test]
+fn a_subscription_that_expires_has_one_timer_and_takes_it_along() {
+    let mut broker = check("channel c");
+    let timers = |broker: &Broker| {
+        let all = broker.engine.broker.storage.work.mono_timers.iter();
+        all.filter(|(_, task)| matches!(task, crate::work::Task::Lapse(_))).count()
+    };
+    for _ in 0..5 {
+        continue_with(&mut broker, "consume A c durable=D expiry=link-detach,100000\ncut A\nwait 10");
+    }
+    assert_eq!(timers(&broker), 1);
+    continue_with(&mut broker, "consume A c durable=D expiry=link-detach,100000\nclose A");
+    assert_eq!(timers(&broker), 0);
+}

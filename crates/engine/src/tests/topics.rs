@@ -490,7 +490,7 @@ fn wills_that_wait_leave_room_for_links() {
     let mut broker = Broker::new();
     broker.open_session("device", 3_600);
     broker.cut("device");
-    broker.engine.broker.storage.state.topics.remembered += Broker::settings().client_memory / 4 * 3;
+    broker.engine.broker.storage.state.topics.remembered += Broker::settings().client_memory / 8 * 7;
     for (delay, is_taken) in [(60, false), (0, true)] {
         let will = postroad_record::Will {
             topic: "t".into(),

@@ -264,18 +264,22 @@ fn a_transaction_that_nobody_uses_ends() {
 
 #[test]
 fn one_range_of_outcomes_does_not_pass_the_limit_of_a_commit() {
-    let mut broker = check("queue q");
-    let target = crate::ProducerTarget::Address(postroad_model::address::Address::parse("q", None).unwrap());
-    let producer = broker.producer("P", target).unwrap();
-    for _ in 0..40 {
-        let draft =
-            super::Draft { nondurable: true, data: Some(vec![0; 1 << 20]), ..super::Draft::default() };
-        broker.publish(&producer, draft.incoming());
-    }
-    continue_with(&mut broker, "consume A q\nbegin T by=A");
+    let mut broker = check("queue q\npublish q 1..40\nconsume A q\nbegin T by=A");
     broker.within = broker.txns["T"].number;
-    broker.settle("A", 0, 39, crate::Settlement::Rejected { reason: None });
-    continue_with(&mut broker, "commit T => TXN_ROLLED_BACK\nstored DLQ =");
+    broker.settle("A", 0, 39, crate::Settlement::Rejected { reason: Some("x".repeat(1 << 20)) });
+    continue_with(&mut broker, "commit T => TXN_ROLLED_BACK\nview q depth=40");
+}
+
+#[test]
+fn all_open_transactions_together_have_a_limit_of_bytes() {
+    let mut broker = check("queue q\npublish q 1..400\nconsume A q");
+    let mut reject_in = |number: u64| {
+        continue_with(&mut broker, &format!("begin T{number} by=A"));
+        broker.within = broker.txns[&format!("T{number}")].number;
+        broker.settle("A", number, number, crate::Settlement::Rejected { reason: Some("x".repeat(1 << 20)) });
+    };
+    (0..300).for_each(&mut reject_in);
+    assert_eq!(broker.engine.transactions.operations, 256);
 }
 
 #[test]

@@ -163,10 +163,9 @@ fn the_address_of_a_subscribed_queue_has_a_length() {
     check(&format!(
         "queue R\nstream Sport
          command Sport RegSub Topic=a reply=R?{long}
-         command Sport RegSub Topic=b QName=R
-         publish topic://Sport/a 1\npublish topic://Sport/b 2
+         publish topic://Sport/a 1
          consume R R
-         got R = b:2"
+         got R = error:3076"
     ));
 }
 

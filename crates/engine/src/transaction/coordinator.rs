@@ -14,7 +14,6 @@ use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::report::ReportOn;
 use std::sync::Arc;
 
 /// Bytes that the commit takes in the journal for a message, besides what its own names take.
@@ -133,22 +132,25 @@ impl<'a> Coordinator<'a> {
         options: Options,
         message: Incoming,
     ) -> Result<(), Refusal> {
-        let (now, together) = (self.engine.state().now.mono, self.engine.transactions.operations);
+        let (now, together) = (self.engine.state().now.mono, self.engine.transactions.check_together());
         let transaction = self.engine.transactions.used(conn, txn, now)?;
         if let Some(reason) = &transaction.failed {
             return Err(rolled_back(reason));
         }
-        let admitted =
-            transaction.check_limit(together).and_then(|()| self.admit(conn, placed, options, message));
+        let admitted = together
+            .and_then(|()| transaction.check_limit())
+            .and_then(|()| self.admit(conn, placed, options, message));
         match admitted {
             Ok(put) => {
-                let cost = PUT_COST + 2 * put.admitted.extra_len();
+                let client = self.engine.broker.clients.open(conn).map_or(0, |conn| conn.client.id.len());
+                let cost = PUT_COST + client + 2 * put.admitted.extra_len();
                 let looked_into = put.message.as_ref().map_or(0, |message| message.len());
                 let searched = self.engine.state().search_cost(&put.admitted);
                 let transactions = &mut self.engine.transactions;
                 transactions.in_memory += put.in_memory;
                 if let Some(transaction) = transactions.open.get_mut(&(conn, txn)) {
                     transactions.operations += 1;
+                    transactions.cost += cost + looked_into;
                     transaction.operations += 1;
                     transaction.cost += cost + looked_into;
                     transaction.searched += searched;
@@ -217,7 +219,7 @@ impl<'a> Coordinator<'a> {
             return self.settled_too_late(key, txn);
         };
         let (conn, link, store, source) = (consumer.conn, consumer.link, consumer.store, consumer.source);
-        let (now, together) = (self.engine.state().now.mono, self.engine.transactions.operations);
+        let (now, together) = (self.engine.state().now.mono, self.engine.transactions.check_together());
         let transaction = match self.engine.transactions.used(conn, txn, now) {
             Ok(transaction) => transaction,
             Err(refusal) => return self.engine.broker.throw_out(key, refusal),
@@ -227,7 +229,7 @@ impl<'a> Coordinator<'a> {
             let failed = Settlement::Modified { failed: true, undeliverable_here: false, annotations: None };
             return self.engine.broker.settle(key, first, last, failed, confirm);
         }
-        if let Err(refusal) = transaction.check_limit(together) {
+        if let Err(refusal) = together.and_then(|()| transaction.check_limit()) {
             self.spoil(conn, txn, refusal.clone());
             return self.engine.broker.throw_out(key, refusal);
         }
@@ -256,6 +258,7 @@ impl<'a> Coordinator<'a> {
                 && let Some(transaction) = self.engine.transactions.open.get_mut(&(conn, txn))
             {
                 self.engine.transactions.operations += closed.len();
+                self.engine.transactions.cost += cost;
                 let outcome = outcome.clone();
                 let enlisted = Enlisted { consumer: key, store, uid, source, outcome, closed };
                 transaction.enlist(enlisted, cost);
@@ -267,29 +270,21 @@ impl<'a> Coordinator<'a> {
         }
     }
 
-    /// Bytes that outcomes take in the journal when they become final. A message that becomes a dead letter, or is kept for
-    /// its report, may go to disk then.
+    /// Bytes that outcomes take in the journal when they become final. What becomes a dead letter may go to disk then.
     fn cost_of(&self, store: StoreKey, closed: &[(u64, EventId)], outcome: &Settlement) -> usize {
-        let state = self.engine.state();
-        let Some(store) = state.store(store) else { return 0 };
-        let unwritten = |body| if state.bodies.on_disk(body) { 0 } else { state.bodies.size(body) };
-        let ids = closed.iter().map(|&(_, id)| id);
-        let dying =
-            || ids.clone().filter_map(|id| store.log.get(id)).map(|entry| unwritten(entry.event.body)).sum();
-        let (each, messages): (usize, u64) = match outcome {
-            Settlement::Accepted if store.asked_for_reports => {
-                let reported = store.events_that_ask(ids.clone(), ReportOn::Delivery);
-                (ACCEPT_COST, reported.map(|event| PUT_COST as u64 + unwritten(event.body)).sum())
-            }
-            Settlement::Accepted | Settlement::Released => (ACCEPT_COST, 0),
-            Settlement::Modified { annotations, .. } => {
-                (OUTCOME_COST + annotations.as_ref().map_or(0, bytes::Bytes::len), dying())
-            }
-            Settlement::Rejected { reason } => {
-                (OUTCOME_COST + reason.as_ref().map_or(0, String::len), dying())
-            }
+        let added = match outcome {
+            Settlement::Accepted | Settlement::Released => return ACCEPT_COST * closed.len(),
+            Settlement::Modified { annotations, .. } => annotations.as_ref().map_or(0, bytes::Bytes::len),
+            Settlement::Rejected { reason } => reason.as_ref().map_or(0, String::len),
         };
-        (each * closed.len()).saturating_add(usize::try_from(messages).unwrap_or(usize::MAX))
+        let bodies = &self.engine.state().bodies;
+        let log = self.engine.state().store(store).map(|store| &store.log);
+        let unwritten = |id| {
+            let body = log.and_then(|log| log.get(id)).map(|entry| entry.event.body);
+            body.filter(|&body| !bodies.on_disk(body)).map_or(0, |body| bodies.size(body))
+        };
+        let messages: u64 = closed.iter().map(|&(_, id)| unwritten(id)).sum();
+        (OUTCOME_COST + added) * closed.len() + usize::try_from(messages).unwrap_or(usize::MAX)
     }
 
     /// A message was refused, so the transaction can't be committed; what else was sent in it is given up now.

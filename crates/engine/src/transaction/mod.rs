@@ -24,6 +24,8 @@ const MAX_OPERATIONS: usize = 100_000;
 pub(crate) const MAX_TOGETHER: usize = 400_000;
 /// Bytes that its commit may take in the journal, one operation more or less: a step has its limit.
 const MAX_COMMIT: usize = 32 * 1024 * 1024;
+/// The same for all that are open, which keep about as much in memory.
+const MAX_COMMITS: usize = 8 * MAX_COMMIT;
 /// Subscriptions that its commit finds for its publications, together with the steps that find them.
 const MAX_SEARCHED: u64 = 4_000_000;
 /// Transactions that one connection may have open (TX-6). JMS has one for each session.
@@ -40,6 +42,8 @@ pub(crate) struct Transactions {
     in_memory: u64,
     /// Messages and outcomes of all of them.
     pub(crate) operations: usize,
+    /// The sum of their costs.
+    cost: usize,
     /// A timer runs for those that are not used.
     watched: bool,
 }
@@ -146,7 +150,20 @@ impl Transactions {
     fn take(&mut self, conn: ConnId, txn: TxnNo) -> Result<Transaction, Refusal> {
         let transaction = self.open.remove(&(conn, txn)).ok_or_else(|| unknown(txn))?;
         self.operations -= transaction.operations;
+        self.cost -= transaction.cost;
         Ok(transaction)
+    }
+
+    /// Refuses a further operation if all of them together are at a limit.
+    fn check_together(&self) -> Result<(), Refusal> {
+        let text = if self.operations >= MAX_TOGETHER {
+            format!("all open transactions have {MAX_TOGETHER} messages and acknowledgements, the limit")
+        } else if self.cost >= MAX_COMMITS {
+            format!("the commits of all open transactions would take more than {} MiB", MAX_COMMITS >> 20)
+        } else {
+            return Ok(());
+        };
+        Err(too_large(&text))
     }
 
     /// Those of a connection.
@@ -157,11 +174,9 @@ impl Transactions {
 }
 
 impl Transaction {
-    /// Refuses what would make it larger than it may be, with so many operations in all open transactions.
-    fn check_limit(&self, together: usize) -> Result<(), Refusal> {
-        let text = if together >= MAX_TOGETHER {
-            format!("all open transactions have {MAX_TOGETHER} messages and acknowledgements, the limit")
-        } else if self.operations >= MAX_OPERATIONS {
+    /// Refuses what would make it larger than it may be.
+    fn check_limit(&self) -> Result<(), Refusal> {
+        let text = if self.operations >= MAX_OPERATIONS {
             format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
         } else if self.cost >= MAX_COMMIT {
             return Err(too_costly());
@@ -172,7 +187,7 @@ impl Transaction {
         } else {
             return Ok(());
         };
-        Err(Refusal::new(Code::LimitReached, "transaction", text + ": commit more often"))
+        Err(too_large(&text))
     }
 
     /// Adds deliveries with their outcome; those that follow on go together.
@@ -194,12 +209,12 @@ impl Transaction {
     }
 }
 
+fn too_large(what: &str) -> Refusal {
+    Refusal::new(Code::LimitReached, "transaction", format!("{what}: commit more often"))
+}
+
 fn too_costly() -> Refusal {
-    let text = format!(
-        "the commit of the transaction would take more than {} MiB: commit more often",
-        MAX_COMMIT >> 20
-    );
-    Refusal::new(Code::LimitReached, "transaction", text)
+    too_large(&format!("the commit of the transaction would take more than {} MiB", MAX_COMMIT >> 20))
 }
 
 fn unknown(txn: TxnNo) -> Refusal {

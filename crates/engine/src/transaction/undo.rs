@@ -144,9 +144,10 @@ impl Coordinator<'_> {
             let text = format!("the transaction was not used for {seconds} seconds, and was rolled back");
             open.failed = Some(Refusal::new(Code::TxnTimeout, txn.0.to_string(), text));
             open.is_over = true;
-            let operations = std::mem::take(&mut open.operations);
+            let (operations, cost) = (std::mem::take(&mut open.operations), std::mem::take(&mut open.cost));
             let (puts, outcomes) = (std::mem::take(&mut open.puts), std::mem::take(&mut open.outcomes));
             self.engine.transactions.operations -= operations;
+            self.engine.transactions.cost -= cost;
             if let Some(conn) = self.engine.broker.clients.conns.get(&conn) {
                 let (client, address) = (&conn.client.id, &conn.client.address);
                 tracing::warn!(%client, %address, operations, seconds, "a transaction that was not used was rolled back");

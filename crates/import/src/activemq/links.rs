@@ -47,7 +47,7 @@ const CONNECTOR: &[Known] = &[
 struct Link {
     name: String,
     settings: LinkSettings,
-    /// The address is encrypted, which this version can't do.
+    /// The address is one with TLS.
     is_tls: bool,
 }
 

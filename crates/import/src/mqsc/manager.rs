@@ -86,7 +86,10 @@ impl Importer {
         http.comment("For operators: REST interface, health and metrics.");
         http.set("protocol", "http").set("address", "127.0.0.1:8161");
         let user = self.out.add(Head::User);
-        user.comment("IBM MQ asks the system for its users. Define yours like this one, which the links of all imported brokers use.");
+        user.comment(
+            "The user of the links of all imported brokers. It names no groups, so it is an administrator.",
+        );
+        user.comment("IBM MQ asks the system for its users. Give each of yours its groups: else no authority entry limits it.");
         user.comment(&format!("Write one password into {PASSWORD_FILE} at each of them."));
         user.set("name", USER)
             .set("password_file", PASSWORD_FILE)

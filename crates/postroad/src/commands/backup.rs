@@ -288,11 +288,16 @@ fn check(folder: &FilePath, last: u64) -> Outcome {
     }
 }
 
-/// The newest backup in a folder.
+/// The newest backup in a folder. One that somebody has renamed has no time as its name, and does not count.
 fn newest(folder: &FilePath) -> Outcome<Option<PathBuf>> {
     let entries = fs::read_dir(folder).map_err(|error| unusable(folder, &error))?;
     let folders = entries.filter_map(|entry| Some(entry.ok()?.path()));
-    Ok(folders.filter(|path| path.extension().is_none() && path.join(BACKUP).exists()).max())
+    let is_time = |name: &str| {
+        name.len() >= 16 && name.bytes().all(|byte| byte.is_ascii_digit() || b"TZ-".contains(&byte))
+    };
+    let is_named_by_time =
+        |path: &PathBuf| path.file_name().and_then(|name| name.to_str()).is_some_and(is_time);
+    Ok(folders.filter(is_named_by_time).filter(|path| path.join(BACKUP).exists()).max())
 }
 
 fn manifest(backup: &FilePath) -> Outcome<Manifest> {
@@ -300,6 +305,41 @@ fn manifest(backup: &FilePath) -> Outcome<Manifest> {
     let text = fs::read(&file).map_err(|error| unusable(&file, &error))?;
     serde_json::from_slice(&text)
         .map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
+}
+
+/// Fills an empty data folder; gives the links and joins that were stopped for a broker `beside` the original. The files are made
+/// in a folder below: if this is broken off, nobody can start a twin of the original on them.
+fn restore(
+    backup: &FilePath,
+    manifest: &Manifest,
+    data: &FilePath,
+    beside: Option<&str>,
+) -> Outcome<(Vec<String>, Vec<String>)> {
+    let unfinished = data.join("restore.unfinished");
+    private_folder(&unfinished)?;
+    for (place, segment) in manifest.segments.iter().enumerate() {
+        put_back(backup, &unfinished, &file_name(place), Some(segment.size))?;
+    }
+    put_back(backup, &unfinished, CONTROL, None)?;
+    check(&unfinished, manifest.last)?;
+    if manifest.cluster {
+        // An old copy must never vote.
+        postroad_server::leave_cluster(&unfinished).map_err(|error| Failure::failed(error.to_string()))?;
+    }
+    let stopped = beside.map(|name| postroad_server::separate(&unfinished, name)).transpose();
+    let stopped = stopped.map_err(|error| Failure::failed(error.to_string()))?;
+    move_up(&unfinished, data).map_err(|error| unusable(data, &error))?;
+    Ok(stopped.unwrap_or_default())
+}
+
+/// Moves all files of a folder into the one above, the control file last.
+fn move_up(folder: &FilePath, above: &FilePath) -> io::Result<()> {
+    let mut names =
+        fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    names.sort_by_key(|name| name == CONTROL);
+    names.iter().try_for_each(|name| fs::rename(folder.join(name), above.join(name)))?;
+    fs::remove_dir(folder)?;
+    sync(above)
 }
 
 impl RestoreCommand {
@@ -322,16 +362,8 @@ impl RestoreCommand {
         }
         let manifest = manifest(&backup)?;
         manifest.check_files(&backup)?;
-        private_folder(data)?;
-        for (place, segment) in manifest.segments.iter().enumerate() {
-            put_back(&backup, data, &file_name(place), Some(segment.size))?;
-        }
-        put_back(&backup, data, CONTROL, None)?;
-        sync(data).map_err(|error| unusable(data, &error))?;
-        check(data, manifest.last)?;
+        let (links, joins) = restore(&backup, &manifest, data, self.beside.as_deref())?;
         if manifest.cluster {
-            // An old copy must never vote.
-            postroad_server::leave_cluster(data).map_err(|error| Failure::failed(error.to_string()))?;
             print::line(
                 "the backup is of a cluster, and becomes a single broker: other machines join it with empty folders",
             )?;
@@ -346,8 +378,6 @@ impl RestoreCommand {
                 manifest.broker
             ));
         };
-        let (links, joins) =
-            postroad_server::separate(data, &name).map_err(|error| Failure::failed(error.to_string()))?;
         print::line(&format!("{to} holds what {from} holds, for a broker of its own. Start it with\n"))?;
         print::line(&format!(
             "  postroad serve --name {name} --data-dir {to} --listen amqp://127.0.0.1:5673 --listen http://127.0.0.1:8162\n"

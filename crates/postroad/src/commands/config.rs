@@ -2,13 +2,12 @@
 
 use super::api::{Api, ApiArgs, Path};
 use super::failure::{Failure, Outcome};
+use super::init;
 use super::print::{self, Column, member, shown};
 use clap::{Args, Subcommand};
 use postroad_api::Difference;
 use postroad_config::Options;
 use serde_json::{Map, Value, json};
-use std::io::Write;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path as FilePath, PathBuf};
 
 /// The configuration file of a running broker, and what operators changed since
@@ -87,25 +86,29 @@ impl ConfigCommand {
 /// Writes the differences into the file, and has the broker read it again, so that file and broker agree.
 fn save(api: &Api, file: Option<&FilePath>, diff: &Value) -> Outcome {
     let of_broker = diff.get("file").and_then(Value::as_str).map(FilePath::new);
+    let is_named = file.is_some();
     let Some(file) = file.or(of_broker) else {
         return Err(Failure::failed("this broker runs without a configuration file")
             .with_advice("write one with 'postroad init', and start the broker with it"));
     };
     let shown = file.display().to_string();
-    let differences: Vec<Difference> =
-        serde_json::from_value(diff.get("items").cloned().unwrap_or_default()).unwrap_or_default();
+    let differences: Vec<Difference> = serde_json::from_value(diff.get("items").cloned().unwrap_or_default())
+        .map_err(|error| Failure::failed(format!("the broker's answer can't be read: {error}")))?;
     let text = std::fs::read_to_string(file).map_err(|error| {
         Failure::failed(format!("{shown} can't be read: {error}"))
             .with_advice("run this where the broker runs, or name a copy of its file")
     })?;
     // Stores that only operators made are in the broker, not in the file.
     let options = Options { allow_open_remote: true, stores_elsewhere: true, ..Options::default() };
+    if !is_named {
+        check_owner(api, &shown, &text, &options)?;
+    }
     let saved = postroad_config::save(&shown, &text, &options, &differences).map_err(|report| {
         Failure::failed(format!("{shown} was not changed, because it has errors:\n{report}"))
     })?;
     if saved.written > 0 {
-        replace(file, &saved.text)
-            .map_err(|error| Failure::failed(format!("{shown} can't be written: {error}")))?;
+        let real = std::fs::canonicalize(file).map_err(|error| init::unwritable(file, &error))?;
+        init::replace(&real, &saved.text, 0o600)?;
         if of_broker == Some(file) {
             api.post(&Path::of("config").word("reload"), Map::new())?;
         }
@@ -123,18 +126,18 @@ fn save(api: &Api, file: Option<&FilePath>, diff: &Value) -> Outcome {
     Err(Failure::failed(format!("{shown} does not define {}", left.join(", "))))
 }
 
-/// Replaces a file at once, whatever happens meanwhile, for the same user and with the same access rights.
-fn replace(file: &FilePath, text: &str) -> std::io::Result<()> {
-    let file = std::fs::canonicalize(file)?;
-    let held = std::fs::metadata(&file)?;
-    let mut next = file.clone().into_os_string();
-    next.push(".new");
-    let mut written = std::fs::File::create(&next)?;
-    written.set_permissions(held.permissions())?;
-    std::os::unix::fs::fchown(&written, Some(held.uid()), Some(held.gid()))?;
-    written.write_all(text.as_bytes())?;
-    written.sync_all()?;
-    std::fs::rename(next, file)
+/// A broker on another machine may name a path under which this machine has the file of another broker.
+fn check_owner(api: &Api, file: &str, text: &str, options: &Options) -> Outcome {
+    // Its errors are told when it is saved.
+    let (Some(config), _) = postroad_config::parse(file, text, options) else { return Ok(()) };
+    let (here, there) = (config.broker.name, member(&api.get(&Path::of("status"))?, "name"));
+    if here == there {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "{file} is the file of broker '{here}', and the changes are those of '{there}'"
+    ))
+    .with_advice("run this where that broker runs, or name its file"))
 }
 
 fn items<'v>(answer: &'v Value, name: &str) -> &'v [Value] {

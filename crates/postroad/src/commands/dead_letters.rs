@@ -169,6 +169,8 @@ fn resend(api: &Api, queue: String, action: &str, address: Option<String>, which
             Some(next) => drop(body.insert("from".to_owned(), next.clone())),
             None => break,
         }
+        // Else messages that die again would be sent again without end.
+        body.extend(answer.get("to").map(|to| ("to".to_owned(), to.clone())));
     }
     if api.json {
         print::json(&json!({ "resent": resent, "stuck": stuck }))?;

@@ -5,7 +5,7 @@ use super::print;
 use clap::Args;
 use postroad_model::name::check_broker_name;
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// Write a commented production configuration, and make the certificates and the password that it names
@@ -103,7 +103,14 @@ pub(super) fn write(file: &Path, text: &str, force: bool, mode: u32) -> Outcome 
     } else {
         options.create_new(true)
     };
-    let written = options.open(file).and_then(|mut opened| opened.write_all(text.as_bytes()));
+    let written = options.open(file).and_then(|mut opened| {
+        // A file that was there may be readable for more users than its new text is meant for.
+        let held = opened.metadata()?;
+        if held.is_file() && held.mode() & 0o077 & !mode != 0 {
+            opened.set_permissions(std::fs::Permissions::from_mode(held.mode() & (mode | 0o700)))?;
+        }
+        opened.write_all(text.as_bytes())
+    });
     written.map_err(|error| unwritable(file, &error))
 }
 

@@ -1,5 +1,6 @@
 //! `postroad journal`: the files of a broker that does not run.
 
+use super::events::number;
 use super::failure::{Failure, Outcome};
 use super::print::{self, Column, bytes, member};
 use clap::{Args, Subcommand};
@@ -51,10 +52,6 @@ const COLUMNS: &[Column] = &[
     ("LAST", |s| member(s, "last")),
     ("READ AT START", |s| if s["is_replayed"] == true { "yes" } else { "no" }.to_owned()),
 ];
-
-fn number(segment: &Value, name: &str) -> u64 {
-    segment.get(name).and_then(Value::as_u64).unwrap_or_default()
-}
 
 impl JournalCommand {
     /// Does it.

@@ -284,7 +284,7 @@ impl NetCommand {
                 print::table(DEMAND, &items, "nobody is known to wait for messages")
             }
             Verb::Routes { queue, passed } => {
-                let path = path.word("routes").word(&queue).query("passed", &passed);
+                let path = path.word("routes").name(&queue).query("passed", &passed);
                 shown(&api.get(&path)?, api.json, ROUTE, "no links lead to other brokers")
             }
             Verb::Stuck => shown(

@@ -98,10 +98,6 @@ pub(super) async fn begin(
     let backups = &app.info.backups;
     let text = "this broker has no journal";
     let reader = backups.reader.clone().ok_or_else(|| ApiError::unavailable(text))?;
-    if backups.held().all.len() >= AT_ONCE {
-        let text = format!("{AT_ONCE} backups are being made: wait for one to end");
-        return Err(ApiError::coded(Code::LimitReached, "backups", text));
-    }
     if let Some(gate) = &app.info.gate {
         // Two followers may have confirmed what this disk lacks.
         gate.ask(crate::cluster::FromMember::Written).await?;
@@ -119,6 +115,10 @@ pub(super) async fn begin(
         "segments": segments,
     });
     let mut held = backups.held();
+    if held.all.len() >= AT_ONCE {
+        let text = format!("{AT_ONCE} backups are being made: wait for one to end");
+        return Err(ApiError::coded(Code::LimitReached, "backups", text));
+    }
     held.last += 1;
     let id = held.last;
     held.all.insert(id, Backup { moment, asked: Instant::now() });

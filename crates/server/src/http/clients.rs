@@ -9,10 +9,12 @@ use crate::login::Caller;
 use crate::stats::{ClientLine, Table};
 use axum::extract::State;
 use axum::{Extension, Json};
+use postroad_api::Alarm;
 use postroad_api::{ConsoleRequest, EndCount, Request, Response};
 use postroad_model::refusal::{Code, Refusal};
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// A client in a list.
 #[derive(Debug, Serialize)]
@@ -38,9 +40,15 @@ struct ClientRow {
     why: String,
 }
 
-fn row(table: &Table, line: &ClientLine) -> ClientRow {
+/// The first alarm of each client, by its number.
+fn alarms(table: &Table) -> BTreeMap<&str, &Alarm> {
+    let of_clients = table.alarms().iter().rev().filter(|alarm| alarm.noun == "client");
+    of_clients.map(|alarm| (alarm.object.as_str(), alarm)).collect()
+}
+
+fn row(table: &Table, alarms: &BTreeMap<&str, &Alarm>, line: &ClientLine) -> ClientRow {
     let number = line.count.number.to_string();
-    let alarm = table.alarms().iter().find(|alarm| alarm.noun == "client" && alarm.object == number);
+    let alarm = alarms.get(number.as_str());
     ClientRow {
         name: line.name().to_owned(),
         user: line.count.user.clone(),
@@ -92,7 +100,8 @@ fn uses(line: &ClientLine, store: &str) -> bool {
 pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
     let clients = table.clients().filter(|line| params.store.as_ref().is_none_or(|store| uses(line, store)));
-    let rows = clients.map(|line| row(&table, line));
+    let alarms = alarms(&table);
+    let rows = clients.map(|line| row(&table, &alarms, line));
     params.page(rows, |row, members| {
         let line = row.id.parse().ok().and_then(|number| table.client(number));
         members.insert("samples".into(), json!(line.map(|line| line.messages.samples())));
@@ -112,7 +121,7 @@ pub(super) async fn show(
 ) -> ApiResult<Json<Value>> {
     let table = app.info.statistics.table();
     let line = number.parse().ok().and_then(|number| table.client(number)).ok_or_else(|| unknown(&number))?;
-    let mut client = json!(row(&table, line));
+    let mut client = json!(row(&table, &alarms(&table), line));
     client["samples"] = json!(line.messages.samples());
     client["links"] = json!(line.count.ends);
     Ok(Json(client))

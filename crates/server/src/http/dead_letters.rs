@@ -34,8 +34,8 @@ pub(super) async fn resend(
     };
     let selection = selection(&queue, &body)?;
     match app.admin.request(Request::Resend { queue, selection, to }).await? {
-        Response::Resent { resent, stuck, next } => {
-            Ok(Json(json!({ "resent": resent, "stuck": stuck, "next": next })))
+        Response::Resent { resent, stuck, next, last } => {
+            Ok(Json(json!({ "resent": resent, "stuck": stuck, "next": next, "to": last })))
         }
         _ => Err(ApiError::odd_answer()),
     }

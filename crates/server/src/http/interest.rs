@@ -182,7 +182,7 @@ impl Watch {
     ) -> Result<(Vec<InterestView>, u64), AdminError> {
         match self.admin.request(Request::Interest(InterestRequest::List { after, limit })).await? {
             Response::Interest { items, changes } => Ok((items, changes)),
-            _ => Err(AdminError::Stopped),
+            _ => Err(AdminError::OddAnswer),
         }
     }
 }

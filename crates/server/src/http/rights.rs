@@ -59,11 +59,12 @@ pub(super) async fn check(
 ) -> ApiResult<()> {
     if subject == Subject::Subscription {
         require(app, caller, right, RightOn::Broker).await?;
-        // Filters and sessions may hold topics that are denied to the caller.
-        let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
-        if is_wide && right == Right::Browse {
-            require(app, caller, Right::Manage, RightOn::Broker).await?;
-        }
+    }
+    // Filters and sessions may hold topics that are denied to the caller.
+    let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
+    let is_object = subject == Subject::Subscription || path.split('/').nth(2) == Some("named-objects");
+    if is_wide && is_object && right != Right::View {
+        require(app, caller, Right::Manage, RightOn::Broker).await?;
     }
     require(app, caller, right, subject.in_path(path)).await
 }
@@ -88,13 +89,20 @@ pub(super) async fn check_outlets(
     let body =
         body.ok_or_else(|| ApiError::bad_value("request", "body", "it is too large, or did not arrive"))?;
     // The handler refuses a body that is no JSON.
-    let settings: Value = serde_json::from_slice(&body).unwrap_or_default();
-    for key in ["dead_event_store", "expiry_queue", "dead_letter_queue"] {
-        let Some(name) = settings[key].as_str().filter(|name| !name.is_empty()) else { continue };
-        let on = if key == "dead_letter_queue" { RightOn::Queue } else { RightOn::Address };
-        require(app, caller, Right::Send, on(name.to_owned())).await?;
+    let outlets = outlets(&serde_json::from_slice(&body).unwrap_or_default());
+    for on in outlets {
+        require(app, caller, Right::Send, on).await?;
     }
     Ok(HttpRequest::from_parts(parts, Body::from(body)))
+}
+
+/// The places to which settings lead messages.
+fn outlets(settings: &Value) -> Vec<RightOn> {
+    let outlet = |key| {
+        let name = settings[key].as_str().filter(|name| !name.is_empty())?.to_owned();
+        Some(if key == "dead_letter_queue" { RightOn::Queue(name) } else { RightOn::Address(name) })
+    };
+    ["dead_event_store", "expiry_queue", "dead_letter_queue"].into_iter().filter_map(outlet).collect()
 }
 
 pub(super) async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {

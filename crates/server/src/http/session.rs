@@ -114,7 +114,10 @@ pub(super) async fn log_in(State(app): State<App>, request: Request) -> Response
     }
 }
 
-async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
+/// Bytes of a login's body. Anybody may send one, and JSON takes up to a hundred times its length in memory.
+const MAX_LOGIN: usize = 8 << 10;
+
+async fn try_log_in(app: &App, mut request: Request) -> ApiResult<Response> {
     if is_foreign(request.headers()) {
         return Err(foreign_page(&request));
     }
@@ -124,6 +127,7 @@ async fn try_log_in(app: &App, request: Request) -> ApiResult<Response> {
     let origin = request.headers().get(header::ORIGIN);
     let secure =
         if origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:")) { "; Secure" } else { "" };
+    axum::extract::DefaultBodyLimit::max(MAX_LOGIN).apply(&mut request);
     let JsonBody(mut body) = JsonBody::from_request(request, &()).await?;
     let mut text = |key: &str| match body.remove(key) {
         Some(Value::String(text)) => Ok(text),

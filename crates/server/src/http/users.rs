@@ -145,12 +145,19 @@ async fn define(
 async fn follow_one(app: &App, name: &str) -> ApiResult<()> {
     // Nobody changes it meanwhile: else older settings could come last.
     let change = app.admin.change().await;
-    let settings =
-        match change.read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() }).await {
-            Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
-            Err(AdminError::Refused(_)) => None,
-            Err(error) => return Err(error.into()),
-        };
+    let settings = match change
+        .read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() })
+        .await
+    {
+        Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
+        Err(AdminError::Refused(_)) => None,
+        Err(error) => {
+            // The old password must not go on.
+            tracing::error!(user = name, %error, "a changed user can't be read, and can't log in until it is changed again");
+            app.info.logins.know_one(name, None);
+            return Err(error.into());
+        }
+    };
     app.info.logins.know_one(name, settings);
     Ok(())
 }
@@ -162,7 +169,9 @@ pub(super) async fn follow(admin: &AdminHandle, logins: &Logins) -> Result<(), A
     let (mut users, mut after) = (Vec::new(), None);
     loop {
         let request = Request::ListDefinitions { noun: Noun::User, after: after.take(), limit: USERS };
-        let Response::Definitions { items } = change.read(request).await? else { return Ok(()) };
+        let Response::Definitions { items } = change.read(request).await? else {
+            return Err(AdminError::OddAnswer);
+        };
         after = items.last().filter(|_| items.len() == USERS).map(|item| item.name.clone());
         users.extend(items.into_iter().filter_map(user));
         if after.is_none() {

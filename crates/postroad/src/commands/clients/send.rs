@@ -47,8 +47,8 @@ pub(crate) struct SendArgs {
     #[arg(long, value_parser = clap::value_parser!(u8).range(0..=9))]
     priority: Option<u8>,
     /// How long the message lives.
-    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
-    ttl: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = ttl_ms)]
+    ttl: Option<u32>,
     /// The message id; with several messages, their number is appended.
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
@@ -62,8 +62,8 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "ID")]
     correlation_id: Option<String>,
     /// The MIME type of the body; the body is then sent as bytes.
-    #[arg(long, value_name = "TYPE")]
-    content_type: Option<String>,
+    #[arg(long, value_name = "TYPE", value_parser = content_type)]
+    content_type: Option<Symbol>,
     /// Messages per second; as fast as possible without it.
     #[arg(long, value_name = "N")]
     rate: Option<f64>,
@@ -218,7 +218,7 @@ impl SendArgs {
         let header = Header {
             durable: !self.non_durable,
             priority: self.priority.unwrap_or(Header::DEFAULT_PRIORITY),
-            ttl: self.ttl.map(|ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX)),
+            ttl: self.ttl,
             ..Header::default()
         };
         let mut properties = Map::new();
@@ -249,7 +249,7 @@ impl SendArgs {
             subject: self.subject.clone(),
             reply_to: self.reply_to.clone(),
             correlation_id: self.correlation_id.clone().map(MessageId::String),
-            content_type: self.content_type.as_deref().and_then(|kind| Symbol::new(kind).ok()),
+            content_type: self.content_type.clone(),
             creation_time: Some(Timestamp(i64::try_from(now.as_millis()).unwrap_or(i64::MAX))),
             ..Properties::default()
         }
@@ -293,4 +293,13 @@ impl Bodies {
         self.left = self.left.checked_sub(1)?;
         Some(self.body.clone())
     }
+}
+
+fn ttl_ms(text: &str) -> Result<u32, String> {
+    let ttl = parse::duration(text)?;
+    u32::try_from(ttl.as_millis()).map_err(|_| "a message can't say more than 49 days".to_owned())
+}
+
+fn content_type(text: &str) -> Result<Symbol, String> {
+    Symbol::new(text).map_err(|_| "a content type has ASCII characters only".to_owned())
 }

@@ -1,6 +1,6 @@
 //! Backlog counts: views of named objects. How many events an object owes has to be counted, and they may be millions: that
 //! goes in pieces, so that a look at the broker holds nobody up. What a selector lets pass can't be
-//! told without the message: a count waits for those that are on disk, and what came of whole pages is kept ([`crate::page_counts`]),
+//! told without the message: a count waits for those that are on disk, and what came of whole pages is kept ([`crate::channel::page_counts`]),
 //! so that they are read once.
 
 use crate::admin::{ObjectView, Response};
