@@ -1,6 +1,7 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
 use crate::config::{AdapterConfig, SOLE_CONNECTION};
+use crate::consumer::Said;
 use crate::coordinator::transaction_of;
 use crate::deliver::LatestSection;
 use crate::links::Links;
@@ -16,6 +17,7 @@ use postroad_amqp::{Connection, Event, OpenReply, Output, Password, SessionId};
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
+use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine::{Client, Command, ConnId, Effect};
 use postroad_model::login::{self, ANONYMOUS, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
@@ -58,6 +60,8 @@ pub struct Adapter {
     /// Where the heads of deliveries are written.
     pub(crate) scratch: Vec<u8>,
     pub(crate) latest_section: LatestSection,
+    /// The latest delivery state with its meaning, until all events are taken: one frame may name it for many ranges.
+    pub(crate) latest_state: Option<Box<(Arc<DeliveryState>, Said)>>,
     pub(crate) stage: Stage,
     pub(crate) peer_address: String,
     pub(crate) user: String,
@@ -104,6 +108,7 @@ impl Adapter {
             sends_large: false,
             scratch: Vec::new(),
             latest_section: LatestSection::default(),
+            latest_state: None,
             stage: Stage::Fresh,
             peer_address,
             user: String::from(ANONYMOUS),
@@ -296,12 +301,13 @@ impl Adapter {
                 self.event(event, commands);
             }
         }
+        self.latest_state = None;
     }
 
     fn event(&mut self, event: Event, commands: &mut Vec<Command>) {
         match event {
             Event::Outcome { link, first, last, state, settled } => {
-                self.outcome(link, (first, last), state.as_deref(), settled, commands);
+                self.outcome(link, (first, last), state.as_ref(), settled, commands);
             }
             Event::Credit { link, limit, drain, .. } => self.credit(link, limit, drain, commands),
             Event::Sendable { link } => self.sendable(link, commands),

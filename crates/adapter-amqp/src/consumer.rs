@@ -15,6 +15,7 @@ use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_engine::{Command, ConsumerKey, Delivery, LinkNo, Resolved, Settlement, TxnNo};
 use postroad_model::settings::NamedObjectSettings;
+use std::sync::Arc;
 
 /// A link on which the client receives.
 #[derive(Debug)]
@@ -81,6 +82,26 @@ impl Consumer {
             snd_settle_mode: self.snd_settle_mode,
             offered_capabilities: std::mem::take(&mut self.offered),
             ..AttachReply::default()
+        }
+    }
+}
+
+/// The meaning of a delivery state, within a transaction or not.
+#[derive(Clone, Debug)]
+pub(crate) enum Said {
+    Outcome(Settlement),
+    /// It is no outcome.
+    Nothing,
+    /// It is one that this broker does not know.
+    Unknown,
+}
+
+impl Said {
+    fn by(state: &DeliveryState) -> Self {
+        match plain(Some(state)) {
+            None | Some(DeliveryState::Received { .. }) => Self::Nothing,
+            Some(DeliveryState::Other(_)) => Self::Unknown,
+            Some(state) => Self::Outcome(settlement(&state)),
         }
     }
 }
@@ -252,21 +273,31 @@ impl Adapter {
         &mut self,
         id: LinkId,
         (first, last): (u64, u64),
-        state: Option<&DeliveryState>,
+        state: Option<&Arc<DeliveryState>>,
         settled: bool,
         commands: &mut Vec<Command>,
     ) {
-        let (txn, link) =
-            (transaction_of(state), self.links.number(id).and_then(|no| self.links.get_mut(no)));
+        let (txn, link) = (
+            transaction_of(state.map(Arc::as_ref)),
+            self.links.number(id).and_then(|no| self.links.get_mut(no)),
+        );
         let Some((consumer, attached)) = link.and_then(Link::consumer_mut) else {
             return self.spoil_dropped(txn, commands);
         };
-        let within = txn.and_then(|_| plain(state));
-        let outcome = match within.as_ref().or(state.filter(|_| txn.is_none())) {
-            None | Some(DeliveryState::Received { .. }) if !settled => return,
+        let said = match state {
+            Some(state) if **state == DeliveryState::Accepted => Said::Outcome(Settlement::Accepted),
+            Some(state) => {
+                let known = self.latest_state.take().filter(|known| Arc::ptr_eq(&known.0, state));
+                let known = known.unwrap_or_else(|| Box::new((Arc::clone(state), Said::by(state))));
+                self.latest_state.insert(known).1.clone()
+            }
+            None => Said::Nothing,
+        };
+        let outcome = match said {
+            Said::Outcome(outcome) => outcome,
+            Said::Nothing if !settled => return,
             // Settled without an outcome: the source's default (part 3, section 3.5.3).
-            None | Some(DeliveryState::Received { .. } | DeliveryState::Other(_)) => attached.default.clone(),
-            Some(state) => settlement(state),
+            Said::Nothing | Said::Unknown => attached.default.clone(),
         };
         commands.push(Command::Settle { consumer, first, last, outcome, confirm: !settled, txn });
     }

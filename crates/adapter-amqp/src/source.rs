@@ -343,12 +343,16 @@ fn encoded(annotations: &Fields) -> Bytes {
     bytes.freeze()
 }
 
+/// Bytes of a reason that go to the engine. It keeps fewer, and a default outcome must be shorter.
+const MAX_REASON: usize = MAX_DEFAULT_OUTCOME + 4;
+
 /// The reason of a client that rejects, in its words or by its condition.
 fn reason(error: &AmqpError) -> String {
-    match error.description.as_deref() {
-        Some(text) if !text.is_empty() => text.to_owned(),
-        _ => error.condition.as_str().to_owned(),
-    }
+    let text = match error.description.as_deref() {
+        Some(text) if !text.is_empty() => text,
+        _ => error.condition.as_str(),
+    };
+    text[..text.floor_char_boundary(MAX_REASON)].to_owned()
 }
 
 #[cfg(test)]

@@ -6,11 +6,13 @@ use std::collections::VecDeque;
 ///
 /// A session keeps one per direction: delivery id to link. A link keeps one: delivery number to delivery id. Keys only
 /// grow, mostly by one, so that an entry is found by subtraction, or else by binary search. Entries that are settled
-/// out of order stay as holes until half of the queue is holes.
+/// out of order stay as holes until half of the queue is holes, or ranges have passed as many holes as it has entries.
 #[derive(Debug)]
 pub(crate) struct Ledger<V> {
     entries: VecDeque<Entry<V>>,
     holes: usize,
+    /// Holes that ranges have passed since the last compaction.
+    passed: usize,
 }
 
 #[derive(Debug)]
@@ -27,7 +29,7 @@ const COMPACT_FROM: usize = 64;
 
 impl<V: Copy> Ledger<V> {
     pub(crate) const fn new() -> Self {
-        Self { entries: VecDeque::new(), holes: 0 }
+        Self { entries: VecDeque::new(), holes: 0, passed: 0 }
     }
 
     /// How many deliveries are unsettled.
@@ -52,11 +54,16 @@ impl<V: Copy> Ledger<V> {
     }
 
     /// Calls `found` for every unsettled delivery with a key in `first..=last`, in order.
-    pub(crate) fn visit(&self, first: u64, last: u64, mut found: impl FnMut(u64, V)) {
+    pub(crate) fn visit(&mut self, first: u64, last: u64, mut found: impl FnMut(u64, V)) {
         let range = self.entries.range(self.position(first)..);
-        for entry in range.take_while(|entry| entry.key <= last).filter(|entry| entry.live) {
-            found(entry.key, entry.value);
+        for entry in range.take_while(|entry| entry.key <= last) {
+            if entry.live {
+                found(entry.key, entry.value);
+            } else {
+                self.passed += 1;
+            }
         }
+        self.tidy();
     }
 
     /// As [`Ledger::visit`], and settles them.
@@ -66,6 +73,8 @@ impl<V: Copy> Ledger<V> {
             if std::mem::take(&mut entry.live) {
                 self.holes += 1;
                 found(entry.key, entry.value);
+            } else {
+                self.passed += 1;
             }
         }
         self.tidy();
@@ -82,9 +91,9 @@ impl<V: Copy> Ledger<V> {
         let settled = self.entries.iter().take_while(|entry| !entry.live).count();
         self.entries.drain(..settled);
         self.holes -= settled;
-        if self.entries.len() >= COMPACT_FROM && self.holes > self.entries.len() / 2 {
+        if self.entries.len() >= COMPACT_FROM && self.holes.max(self.passed / 2) > self.entries.len() / 2 {
             self.entries.retain(|entry| entry.live);
-            self.holes = 0;
+            (self.holes, self.passed) = (0, 0);
         }
     }
 }
@@ -108,6 +117,8 @@ impl Ledger<u64> {
             if std::mem::take(&mut entry.live) {
                 self.holes += 1;
                 found(entry.key, entry.value);
+            } else {
+                self.passed += 1;
             }
         }
         self.tidy();

@@ -135,7 +135,11 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// The body for other protocols. One that can't be translated, as it is nested too deeply, goes as the bytes of its sections.
+/// Bytes of maps and lists that become JSON. On the way they take up to 64 times as much memory.
+const MAX_STRUCTURED: usize = 1 << 20;
+
+/// The body for other protocols. One that can't be translated, as it is too large or nested too deeply, goes as the bytes
+/// of its sections.
 fn body_of(message: &Message) -> Body {
     translated(message).unwrap_or_else(|| Body::Data(message.bytes().slice_ref(message.body())))
 }
@@ -154,9 +158,11 @@ fn translated(message: &Message) -> Option<Body> {
             ValueRef::Binary(bytes) => data.push(message.bytes().slice_ref(bytes)),
             ValueRef::Text(text) => return Some(Body::Text(text.to_owned())),
             ValueRef::Null => {}
+            _ if message.body().len() > MAX_STRUCTURED => return None,
             _ => {
-                let mut whole = start;
-                let value = whole.descriptor().and_then(|_| Value::decode(&mut whole));
+                // One reader decodes all sections: it counts the elements that take no bytes.
+                reader = start;
+                let value = reader.descriptor().and_then(|_| Value::decode(&mut reader));
                 values.push(json(&value.ok()?));
             }
         }

@@ -75,9 +75,12 @@ fn stored(body: Sections) -> postroad_model::message::Message {
 }
 
 #[test]
-fn a_body_that_is_nested_too_deeply_goes_as_it_is() {
-    let message = stored(Sections::Value((0..40).fold(Value::Null, |inner, _| Value::List(vec![inner]))));
-    assert_eq!(Draft::of(&message).body, Body::Data(Bytes::copy_from_slice(message.body())));
+fn a_body_that_is_too_large_or_too_deep_for_json_goes_as_it_is() {
+    let deep = (0..40).fold(Value::Null, |inner, _| Value::List(vec![inner]));
+    for value in [deep, Value::List(vec![Value::Null; 1 << 20])] {
+        let message = stored(Sections::Value(value));
+        assert!(Draft::of(&message).body == Body::Data(Bytes::copy_from_slice(message.body())));
+    }
 }
 
 #[test]

@@ -19,6 +19,9 @@ pub(crate) const WITHDRAWN_KEPT: u64 = 60_000;
 /// published again at any moment, and a durable subscription that is dropped in between would miss events.
 const OLD_KEPT: u64 = 1_000;
 
+/// Withdrawals that are not worth sifting.
+const FEW_WITHDRAWALS: usize = 1_024;
+
 /// The version number of entries from before the restart that the broker has not published again.
 const OLD: u64 = 0;
 
@@ -79,6 +82,8 @@ pub(crate) struct Entries {
     /// For each key the brokers that have an entry, sorted.
     holders: BTreeMap<Key, SmallVec<[Holder; 1]>>,
     withdrawn: VecDeque<Withdrawal>,
+    /// The length of that queue after it was last sifted.
+    sifted: usize,
     bytes: usize,
     /// Destinations whose entries changed since the engine last took this set.
     pub(crate) changed: BTreeSet<Key>,
@@ -113,9 +118,9 @@ impl Entries {
         self.brokers.get(&id).map_or(Version::default(), |broker| broker.version)
     }
 
-    /// The approximate encoded size of all entries, and the size of the withdrawals that wait to be forgotten, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes + self.withdrawn.len() * size_of::<Withdrawal>()
+    /// The approximate encoded size of all entries, in bytes.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(crate) fn broker_count(&self) -> usize {
@@ -180,6 +185,24 @@ impl Entries {
         if is_new {
             self.note(key);
         }
+        if self.withdrawn.len() > 2 * self.sifted.max(FEW_WITHDRAWALS) {
+            self.sift();
+        }
+    }
+
+    /// Drops the withdrawals that later entries have replaced: one entry may come and go any number of times.
+    fn sift(&mut self) {
+        let mut seen = BTreeSet::new();
+        self.withdrawn.retain(|&Withdrawal { broker, number, .. }| {
+            let entry = self.brokers.get(&broker).and_then(|broker| broker.by_version.get(&number));
+            matches!(entry, Some((_, None))) && seen.insert((broker, number))
+        });
+        self.sifted = self.withdrawn.len();
+    }
+
+    #[cfg(test)]
+    pub(crate) fn withdrawals(&self) -> usize {
+        self.withdrawn.len()
     }
 
     fn note(&mut self, key: Key) {

@@ -121,6 +121,12 @@ impl Network {
         self.table(key.reach()).set(key, value, now);
     }
 
+    /// Whether the table has half of its greatest size: clients should add nothing to it.
+    #[must_use]
+    pub const fn is_crowded(&self) -> bool {
+        self.wide.entries.bytes() > MAX_TABLE / 2
+    }
+
     /// A neighbour is connected. To use the link for messages, publish it with [`set`](Self::set).
     pub fn attach(&mut self, neighbour: BrokerId) {
         self.wide.attach(neighbour);

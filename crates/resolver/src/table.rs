@@ -304,6 +304,8 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             self.ruled(Row::NotLocal, queue);
             return Err(refuse::not_local(queue, broker));
         }
+        // The names go with each message, and no broker has longer ones.
+        [queue, broker].into_iter().filter(|name| !name.is_empty()).try_for_each(check_name_length)?;
         let xmitq = xmitq(self)?;
         Ok(Place::Away { queue: queue.to_owned(), broker: broker.to_owned(), xmitq })
     }

@@ -133,10 +133,12 @@ impl Selector {
         crate::parts::parts(self.source())
     }
 
-    /// About how many bytes of memory it takes: its compiled form is some ten times as long as its source.
+    /// About how many bytes of memory it takes: its compiled form is some ten times as long as its source, and each text in it may be
+    /// an entry of an index.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        256 + 11 * self.compiled.source.len() as u64
+        let source = self.source();
+        (256 + 11 * source.len() + 100 * source.matches('\'').count()) as u64
     }
 
     /// Counts it in these tallies until its last clone is gone. Only the first call has an effect.

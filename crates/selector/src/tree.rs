@@ -123,7 +123,7 @@ impl Term {
             Term::Identifier(_) => 1,
             Term::Signed { operand, .. } => operand.weight(),
             Term::Chain { first, rest } => {
-                first.weight() + rest.iter().map(|(_, term)| term.weight()).sum::<u32>()
+                first.weight() + rest.iter().map(|(_, term)| term.weight().max(1)).sum::<u32>()
             }
             Term::Condition(condition) => condition.weight(),
         }
@@ -261,7 +261,9 @@ impl Condition {
             Condition::Identifier(_) | Condition::In { .. } | Condition::IsNull { .. } => 1,
             Condition::Like { .. } => LIKE_WEIGHT + 1,
             Condition::Not(inner) => inner.weight(),
-            Condition::And(parts) | Condition::Or(parts) => parts.iter().map(Condition::weight).sum(),
+            Condition::And(parts) | Condition::Or(parts) => {
+                parts.iter().map(|part| part.weight().max(1)).sum()
+            }
             Condition::Compare { left, right, .. } => left.weight() + right.weight(),
             Condition::Between { terms, .. } => {
                 terms.value.weight() + terms.low.weight() + terms.high.weight()

@@ -51,7 +51,7 @@ pub use certificates::check_certificates;
 pub use cluster::MemberError;
 pub use login::{Caller, LoginError, Logins, Users, Via};
 pub use offline::{check_data, leave_cluster, separate};
-pub use storage::{BACKUP, StorageError};
+pub use storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 
 use broker::{bind_all, setup};
 use clock::Clock;

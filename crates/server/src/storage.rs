@@ -26,6 +26,12 @@ pub enum StorageError {
         /// The folder.
         folder: PathBuf,
     },
+    /// A restore into the folder was broken off.
+    #[error("a restore into {} was broken off: empty the folder, and restore again", folder.display())]
+    UnfinishedRestore {
+        /// The folder.
+        folder: PathBuf,
+    },
     /// The journal can't be opened or read.
     #[error("the data in {} can't be used: {source}", folder.display())]
     Journal {
@@ -92,6 +98,8 @@ pub enum StorageError {
 
 /// The file that says what a backup holds. A broker does not run on a folder that has one: later backups share its files.
 pub const BACKUP: &str = "backup.json";
+/// The folder below a data folder in which a restore does its work.
+pub const UNFINISHED_RESTORE: &str = "restore.unfinished";
 
 /// The broker's state as it was read back, and what writes it.
 #[derive(Debug)]
@@ -114,6 +122,9 @@ impl Storage {
     pub(crate) fn read(folder: &Path, setup: Setup) -> Result<Reading, StorageError> {
         if folder.join(BACKUP).exists() {
             return Err(StorageError::Backup { folder: folder.to_owned() });
+        }
+        if folder.join(UNFINISHED_RESTORE).exists() {
+            return Err(StorageError::UnfinishedRestore { folder: folder.to_owned() });
         }
         let disk = FileDisk::new(folder)
             .map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;

@@ -146,7 +146,13 @@ impl Adapter {
         self.scratch.clear();
         let tag = outflow.latest.write_front(transfer, &mut self.scratch).write();
         let head = Delivery { tag, ..Delivery::default() };
-        match self.amqp.send_stored(link, &head, &self.scratch, (transfer.message.bytes(), 0)) {
+        let sent = if self.scratch.len() > MAX_ANNOTATIONS {
+            // The neighbour would end the connection for it.
+            Err(ApiMisuse::MessageTooLarge)
+        } else {
+            self.amqp.send_stored(link, &head, &self.scratch, (transfer.message.bytes(), 0))
+        };
+        match sent {
             Ok(_) | Err(ApiMisuse::LinkGone | ApiMisuse::ConnectionGone | ApiMisuse::SessionGone) => {}
             Err(ApiMisuse::MessageTooLarge) => {
                 // The neighbour does not see its annotation.

@@ -137,7 +137,10 @@ impl Group {
     /// A voter that should lead instead of this member: it has a higher priority, or this disk is full or slow.
     #[must_use]
     pub fn successor(&self) -> Option<MemberId> {
-        let own = self.priority().filter(|_| !self.is_slow());
+        // A slow disk holds up this member's vote, too: the others must do without it.
+        let others = self.members.voters.iter().filter(|id| **id != self.me && self.is_reached(**id));
+        let is_needed = 2 * others.count() <= self.members.voters.len();
+        let own = self.priority().filter(|_| is_needed || !self.is_slow());
         let better = self.answers.iter().filter(|(id, answer)| {
             answer.priority > own
                 && !answer.facts.differs

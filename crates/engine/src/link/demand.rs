@@ -166,11 +166,7 @@ impl Engine {
             self.plan_static();
             self.storage().learn_ways();
             Detours::new(&mut self.broker).plan();
-            for flow in self.storage().plan_joins() {
-                self.end_empty_flow(flow);
-            }
-            // Where one had to end before another could begin to the same neighbour.
-            drop(self.storage().plan_joins());
+            Detours::new(&mut self.broker).plan_joins();
         }
         for _ in 0..PLANNED_AT_ONCE {
             let links = &mut self.broker.storage.state.links;

@@ -86,6 +86,26 @@ impl<'a> Detours<'a> {
         }
     }
 
+    /// Ways have changed: joins to brokers further on may lead over other neighbours now. A flow of an earlier way gets nothing more,
+    /// and ends as a detour does.
+    pub(crate) fn plan_joins(&mut self) {
+        let flows = self.broker.storage.open_ways_of_joins();
+        for &(key, is_wanted) in &flows {
+            self.set(key, (!is_wanted).then_some(Detour::Ending));
+            let flow = self.broker.storage.state.links.outflows.get(&key);
+            if let Some(line) = flow.filter(|flow| !is_wanted && flow.given.is_empty()).map(|flow| flow.line)
+            {
+                self.broker.end_flow(key, line);
+            }
+        }
+        let moves = flows.iter().any(|(_, is_wanted)| !is_wanted);
+        self.broker.storage.state.links.joins_move = moves;
+        if moves {
+            // Where one had to end before another could begin to the same neighbour.
+            self.broker.storage.open_ways_of_joins();
+        }
+    }
+
     fn plan_queue(&mut self, queue: StoreKey) {
         let state = &mut self.broker.storage.state;
         let Some(store) = state.store(queue).filter(|store| store.is_transmission()) else { return };
@@ -103,22 +123,23 @@ impl<'a> Detours<'a> {
         let detours = state.links.outflows.of_queue(queue).filter(|flow| !state.is_own_flow(flow));
         let detours: Vec<_> = detours.map(|flow| (flow.key, next.as_deref() == Some(&*flow.to))).collect();
         for &(flow, goes_on) in &detours {
-            self.set(flow, if goes_on { Detour::Open(u64::MAX) } else { Detour::Ending });
+            self.set(flow, Some(if goes_on { Detour::Open(u64::MAX) } else { Detour::Ending }));
         }
         if !detours.is_empty() && !waits {
             self.drop_unserved(&name);
         }
     }
 
-    /// What a detour takes from now on.
-    fn set(&mut self, key: FlowKey, detour: Detour) {
+    /// What a flow takes from now on; `None`: everything.
+    fn set(&mut self, key: FlowKey, detour: Option<Detour>) {
         let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
         let (line, queue) = (flow.line, flow.queue);
-        if flow.detour.replace(detour) != Some(detour)
+        if std::mem::replace(&mut flow.detour, detour) != detour
             && let Some(Outline { open: Some((_, consumer)), max_message_size, .. }) = line
             && let Some(consumer) = self.broker.clients.consumers.get_mut(consumer)
         {
-            (consumer.detour, consumer.scanned) = (Some(detour.within(max_message_size)), Default::default());
+            (consumer.detour, consumer.scanned) =
+                (detour.map(|detour| detour.within(max_message_size)), Default::default());
             self.broker.storage.work.schedule(Task::Dispatch(queue));
         }
         self.end_if_over(key);
@@ -170,7 +191,7 @@ impl State {
         let Some(queue) = self.store(flow.queue) else { return false };
         let serves = |link: &Link| link.served_queues().iter().any(|name| **name == *queue.name);
         let mut links = self.links.table.values().filter(|link| link.neighbour_name() == Some(&*flow.to));
-        flow.target.is_some() || *queue.name == *flow.to || links.any(serves)
+        (flow.target.is_some() && flow.detour.is_none()) || *queue.name == *flow.to || links.any(serves)
     }
 
     /// The neighbour that takes the messages of a transmission queue while its own link is down; `None` if that runs, has

@@ -1,6 +1,7 @@
 //! Joins to other brokers: each has a transmission queue, and a flow from there to a neighbour.
 
 use crate::link::JOIN_QUEUE;
+use crate::link::flow::Outflow;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -30,27 +31,23 @@ impl Storage {
         Some(queue)
     }
 
-    /// Ways have changed: joins to brokers further on may lead over other neighbours now.
-    pub(crate) fn plan_joins(&mut self) -> Vec<FlowKey> {
-        let mut others = Vec::new();
+    /// Opens the flows that joins need on the present ways. Gives all flows of joins, each with whether its way is the present one.
+    pub(super) fn open_ways_of_joins(&mut self) -> Vec<(FlowKey, bool)> {
+        let mut flows = Vec::new();
         for join in self.state.joins.keys().copied().collect::<Vec<_>>() {
             let away =
                 self.state.joins.get(&join).and_then(|join| self.state.destination_away(&join.settings));
             let (Some(to), Some(queue)) = (away, self.state.queue_of(join)) else { continue };
             let Some((next, target)) = self.state.way_of_join(join, &to) else { continue };
-            let wanted = self.state.links.flow_of(queue, &next);
-            let known = wanted.and_then(|flow| self.state.links.outflows.get(&flow)?.target.clone());
-            if known.as_ref() == Some(&target) {
-                continue;
-            }
+            let is_wanted = |flow: &Outflow| *flow.to == next && flow.target.as_ref() == Some(&target);
+            flows.extend(self.state.links.outflows.of_queue(queue).map(|flow| (flow.key, is_wanted(flow))));
             // A flow to that neighbour for another target would have to begin anew: it is ended first.
-            others.extend(self.state.links.outflows.of_queue(queue).map(|flow| flow.key));
-            if wanted.is_none() {
+            if self.state.links.flow_of(queue, &next).is_none() {
                 self.flow_to(queue, &next, Some(target));
                 self.wake_links();
             }
         }
-        others
+        flows
     }
 }
 

@@ -81,6 +81,8 @@ pub(crate) struct Links {
     pub(crate) network: Option<Network>,
     /// Which state of all links the ways and routes are made for.
     pub(crate) topology: u64,
+    /// A join has a flow of an earlier way, which has yet to end.
+    pub(crate) joins_move: bool,
     /// The transmission queue that leads to each broker further on.
     pub(crate) ways: BTreeMap<Arc<str>, Arc<str>>,
     /// Which broker of the network has each name: of two, the one that was there first.

@@ -134,7 +134,7 @@ impl Broker {
 
 impl State {
     fn may_concern(&self, key: StoreKey) -> bool {
-        self.links.demand.resting.contains_key(&key) || self.store(key).is_some_and(may_rest)
+        self.links.demand.resting.contains_key(&key) || self.stores.if_awake(key).is_some_and(may_rest)
     }
 }
 

@@ -64,6 +64,9 @@ impl Engine {
             }
             self.tidy_routes();
             Detours::new(&mut self.broker).plan();
+            if self.state().links.joins_move {
+                Detours::new(&mut self.broker).plan_joins();
+            }
             self.wake_resting();
             self.broker.storage.state.topics.distant.tick();
         }

@@ -37,7 +37,7 @@ impl Engine {
         let range = selection_range(selection, queue)?;
         let last = range.1.min(self.state().stores[key].next_id.saturating_sub(1));
         let (events, next) = self.selected(key, range, selection)?;
-        let (mut resent, mut stuck) = (0, Vec::new());
+        let (next, mut resent, mut stuck) = (next.filter(|next| *next <= last), 0, Vec::new());
         if self.broker.comes_again() {
             return Ok(Response::Resent { resent, stuck, next, last });
         }

@@ -240,10 +240,13 @@ impl Broker {
             let Some((level, id)) = queue.ready.after(passed) else { break };
             passed[usize::from(level)] = id;
             let bodies = &self.storage.state.bodies;
-            // A message that is on disk only, or that not all were asked about, is not known to be stranded.
-            let may_be_wanted =
-                |&consumer| bodies.have_looked_enough() || self.consumer_wants(consumer, key, id);
-            if bodies.get(store.log[id].event.body).is_some() && !consumers.iter().any(may_be_wanted) {
+            let is_away = bodies.get(store.log[id].event.body).is_none();
+            let may_be_wanted = |&consumer: &ConsumerKey| {
+                // A message that is on disk only is not read for this. The consumer may have passed it.
+                let is_unseen = is_away && id > self.clients.consumers[consumer].scanned[usize::from(level)];
+                is_unseen || bodies.have_looked_enough() || self.consumer_wants(consumer, key, id)
+            };
+            if !consumers.iter().any(may_be_wanted) {
                 stranded += 1;
             }
             if bodies.have_looked_enough() {

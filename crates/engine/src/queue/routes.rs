@@ -269,12 +269,10 @@ impl Broker {
             *tries -= 1;
             let state = &mut self.storage.state;
             let way = state.priority_of(key, consumer.conn, id);
-            if state.bodies.have_looked_enough() {
-                *tries = 0;
-            }
             match way.and_then(|priority| state.check_one_way(key, consumer.conn, id).map(|()| priority)) {
                 Ok(priority) => return Ok(Some((level, id, priority))),
                 Err(No::Unread) => return Err(id),
+                Err(No::Never) if state.bodies.have_looked_enough() => *tries = 0,
                 Err(No::Never) => {}
             }
             if let Some(consumer) = self.clients.consumers.get_mut(route) {

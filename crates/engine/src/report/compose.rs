@@ -36,11 +36,19 @@ pub(super) struct Made<'a> {
     pub(super) id: StoreUid,
 }
 
+/// Bytes of the address for reports. The dead letter of a report keeps it in memory.
+const MAX_REPLY_TO: usize = 4_096;
+
 /// Where the reports on a message go.
 pub(crate) fn address(message: &Message) -> Result<Address, Refusal> {
     let Some(reply_to) = message.reply_to() else {
         return Err(Refusal::new(Code::MissingReplyTo, "", "the message names no address for answers"));
     };
+    if reply_to.len() > MAX_REPLY_TO {
+        let text =
+            format!("the address for reports has {} bytes, the limit is {MAX_REPLY_TO}", reply_to.len());
+        return Err(Refusal::new(Code::BadAddress, "reply-to", text));
+    }
     let kind = match message.annotations().and_then(|section| find_in_map(section, JMS_REPLY_TO)) {
         Some(ValueRef::Int(0 | 2) | ValueRef::Uint(0 | 2)) => Some(Kind::Queue),
         Some(ValueRef::Int(1 | 3) | ValueRef::Uint(1 | 3)) => Some(Kind::Topic),

@@ -373,7 +373,7 @@ impl Storage {
             if queue.blocked.is_empty() {
                 tracing::error!(
                     queue = %name, event = id,
-                    "the dead-letter queue takes no more messages: they stay in their queue. Free space or raise its capacity"
+                    "the dead-letter queue takes no more messages: they stay in their queue. Free space, or raise its capacity or [limits] memory"
                 );
             }
             queue.blocked.insert(id);
@@ -393,7 +393,7 @@ impl Storage {
         if store.stuck_expired.is_empty() {
             tracing::error!(
                 channel = %store.name, event = id,
-                "expired events cannot be moved: the dead-letter queue is full. Free space there or raise its capacity"
+                "expired events cannot be moved: the dead-letter queue is full. Free space there, or raise its capacity or [limits] memory"
             );
         }
         store.stuck_expired.insert(id);

@@ -2,6 +2,7 @@
 
 use super::broker::Broker;
 use super::script::{attempted, continue_with};
+use crate::store::dead_letter::Cause;
 use postroad_model::refusal::Code;
 use postroad_model::settings::BrokerSettings;
 
@@ -87,14 +88,16 @@ fn at_the_limit_of_publish_keys_known_values_are_replaced_and_joins_wait() {
 #[test]
 fn dead_letters_take_no_more_than_their_share_of_memory() {
     let mut broker = with_idle(0);
-    let reason = Some("x".repeat(500));
-    continue_with(&mut broker, "queue q");
-    let is_blocked = |round| {
-        continue_with(&mut broker, &format!("publish q 1..5000\nconsume A{round} q credit=5000"));
-        broker.settle(&format!("A{round}"), 0, 4_999, crate::Settlement::Rejected { reason: reason.clone() });
-        continue_with(&mut broker, &format!("detach A{round}"));
-        let state = broker.engine.state();
-        state.stores[state.queues["q"]].log.len() > 0
+    continue_with(&mut broker, "queue q\npublish q 1{mem}");
+    let engine = &mut broker.engine.broker;
+    let (queue, dead) = (engine.storage.state.queues["q"], engine.storage.dead_letter_queue());
+    let event = engine.storage.state.stores[queue].log[1].event.clone();
+    let is_taken = |number: &usize| {
+        let (code, text, component) = (Code::BadValue, String::new(), format!("{number:<050000}"));
+        let cause = Cause { code, text, component, named_object: None, annotations: None };
+        engine.storage.watch_indexes();
+        engine.store_dead_letter(dead, queue, &event, "q", &cause)
     };
-    assert!((0..60).any(is_blocked));
+    let taken = (0..4_000).take_while(is_taken).count();
+    assert!((1_400..2_500).contains(&taken), "{taken}");
 }

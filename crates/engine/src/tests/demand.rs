@@ -266,3 +266,36 @@ fn a_message_takes_the_cheapest_way_through_any_network() {
     }
     assert!(reached > 10, "{reached}");
 }
+
+#[test]
+fn a_message_that_takes_a_distant_selector_more_than_a_turn_crosses() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    let selector = ["a LIKE '%_b%'"; 30].join(" OR ");
+    continue_with(&mut net.brokers[1], &format!("queue jobs\nconsume B jobs selector=\"{selector}\""));
+    let text = "a".repeat(60_000);
+    continue_with(&mut net.brokers[0], &format!("queue jobs\npublish jobs 1{{a={text}}} 2{{a={text}b}}"));
+    net.settle();
+    continue_with(&mut net.brokers[1], "got B = 2");
+}
+
+#[test]
+fn a_name_that_no_broker_can_have_does_not_enter_a_link() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    continue_with(&mut net.brokers[0], &format!("publish {}@b 1 => BAD_NAME", "x".repeat(70_000)));
+}
+
+#[test]
+fn filters_that_come_and_go_end_no_link() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    let subscribe = |net: &mut Network, number: usize| {
+        let line = format!("consume C topic://{number}/{}", "x".repeat(10_000));
+        let subscribed = super::script::attempted(&mut net.brokers[0], &line);
+        continue_with(&mut net.brokers[0], "close C");
+        subscribed.is_ok()
+    };
+    assert!(!(0..4_000).all(|number| subscribe(&mut net, number)));
+    net.settle();
+    assert_eq!(state_of(&net.brokers[0].engine, "a-b").0, "running");
+    net.wait(61_000);
+    assert!(subscribe(&mut net, 0));
+}

@@ -200,6 +200,30 @@ fn joins_reach_a_broker_behind_a_neighbour() {
 }
 
 #[test]
+fn a_busy_join_leaves_its_old_way() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    continue_with(&mut net.brokers[2], "queue backup");
+    net.link(0, "b", 1, LinkSettings::default());
+    net.link(1, "c", 2, LinkSettings::default());
+    net.settle();
+    continue_with(&mut net.brokers[0], "channel orders\njoin orders->backup@c");
+    net.settle();
+    // The broker in between confirms nothing while the way changes.
+    net.brokers[1].auto_sync = false;
+    continue_with(&mut net.brokers[0], "publish orders 1");
+    net.link(0, "c", 2, LinkSettings::default());
+    net.settle();
+    continue_with(&mut net.brokers[0], "publish orders 2..5");
+    net.settle();
+    continue_with(&mut net.brokers[2], "stored backup = 2 3 4 5");
+    continue_with(&mut net.brokers[1], "sync on");
+    net.settle();
+    continue_with(&mut net.brokers[2], "stored backup = 2 3 4 5 1");
+    let links = &net.brokers[0].engine.broker.storage.state.links;
+    assert!(links.outflows.values().all(|flow| flow.behind.is_none()));
+}
+
+#[test]
 fn a_queue_that_does_not_exist_is_a_dead_letter_and_a_full_one_is_waited_for() {
     let mut net = Network::new(&["a", "b"]);
     continue_with(&mut net.brokers[1], "queue small capacity=1\nqueue DLQ");

@@ -13,6 +13,8 @@ use crate::topic::settings::before_wildcards;
 use crate::work::Task;
 use postroad_model::definition::{Crossing, DestinationKind};
 use postroad_model::id::StoreKey;
+use postroad_model::name::shorten;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_network::{Key, Network, Value, Wanted};
 use postroad_record::{MadeBy, StoredEvent};
 use postroad_topics::Streams;
@@ -78,6 +80,11 @@ impl Abroad {
         }
         if *all == 0 {
             self.subscriptions.remove(&filter);
+            if !self.told.contains_key(&filter) {
+                // Nobody has heard of it. Without links nothing else would take it out.
+                self.due.remove(&filter);
+                return;
+            }
         }
         self.due.insert(filter);
     }
@@ -180,6 +187,16 @@ impl State {
         let abroad = &mut self.topics.abroad;
         abroad.due.extend(abroad.subscriptions.keys().chain(abroad.told.keys()).cloned());
         abroad.due.extend(channels);
+    }
+
+    /// Refuses a filter that is new here while the table of the network is half full. At its limit links would end.
+    pub(super) fn check_room_abroad(&self, filter: &str) -> Result<(), Refusal> {
+        let is_crowded = self.links.network.as_ref().is_some_and(Network::is_crowded);
+        if !is_crowded || self.topics.abroad.subscriptions.contains_key(filter) {
+            return Ok(());
+        }
+        let text = "linked brokers remember too many topic filters, also those that ended within the last minute: use fewer or shorter ones";
+        Err(Refusal::new(Code::LimitReached, shorten(filter), text))
     }
 
     /// Whether a name is a plain topic, with subscribers here or at a linked broker.

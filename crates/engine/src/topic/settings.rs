@@ -88,6 +88,7 @@ impl State {
                 format!("a filter may have # at {MOST} levels at most: one stands for any number of levels");
             return Err(Refusal::new(Code::BadTopic, shorten(filter), text));
         }
+        self.check_room_abroad(filter)?;
         let (filters, added) = (&self.topics.filters, self.topics.filters.steps_added_by(filter));
         if added > 0 && filters.most_steps() + added > MOST_STEPS {
             let text = "the filters of all subscriptions have their wildcards in too many different places, which slows down \

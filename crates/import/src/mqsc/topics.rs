@@ -6,7 +6,7 @@ use crate::Fate;
 use crate::document::Head;
 use postroad_model::address::Address;
 use postroad_model::definition::{Reach, StreamSettings, SubscriptionSettings, Switch, TopicSettings};
-use postroad_model::name::{check_broker_name, check_channel_name, normalise_channel_name};
+use postroad_model::name::{check_broker_name, check_channel_name, check_queue_name, normalise_channel_name};
 use postroad_model::settings::{ChannelSettings, Retention};
 use postroad_selector::Selector;
 
@@ -140,6 +140,7 @@ impl Importer {
         if queue.is_empty() || (is_here && self.queues.get(queue) != Some(&"QLOCAL")) {
             return Err("its destination is no local queue of this script".to_owned());
         }
+        check_queue_name(queue).map_err(|refusal| format!("its destination: {}", refusal.message))?;
         let filter = Some(object.text("SELECTOR").to_owned()).filter(|text| !text.trim().is_empty());
         let broker = Some(manager.to_owned()).filter(|_| !is_here);
         let to = Address { name: queue.to_owned(), broker, ..Address::default() };

@@ -181,6 +181,11 @@ fn element() -> impl Strategy<Value = String> {
     })
 }
 
+#[test]
+fn a_subscription_to_a_queue_with_a_bad_name_is_left_out() {
+    checked(&mqsc("DEFINE SUB('A') DEST('::1') TOPICSTR('t')\nDEFINE QLOCAL('::1')\n", &options()).unwrap());
+}
+
 proptest! {
     #[test]
     fn any_script_gives_a_configuration_that_a_broker_takes(commands in prop::collection::vec(command(), 0..12)) {

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use postroad_journal::{FileDisk, verify};
 use postroad_model::name::check_broker_name;
-use postroad_server::BACKUP;
+use postroad_server::{BACKUP, UNFINISHED_RESTORE};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 use std::fs::{self, File};
@@ -315,7 +315,7 @@ fn restore(
     data: &FilePath,
     beside: Option<&str>,
 ) -> Outcome<(Vec<String>, Vec<String>)> {
-    let unfinished = data.join("restore.unfinished");
+    let unfinished = data.join(UNFINISHED_RESTORE);
     private_folder(&unfinished)?;
     for (place, segment) in manifest.segments.iter().enumerate() {
         put_back(backup, &unfinished, &file_name(place), Some(segment.size))?;

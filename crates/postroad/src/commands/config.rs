@@ -137,7 +137,7 @@ fn check_owner(api: &Api, file: &str, text: &str, options: &Options) -> Outcome 
     Err(Failure::failed(format!(
         "{file} is the file of broker '{here}', and the changes are those of '{there}'"
     ))
-    .with_advice("run this where that broker runs, or name its file"))
+    .with_advice("run this where that broker runs. If it was started with --name, name its file"))
 }
 
 fn items<'v>(answer: &'v Value, name: &str) -> &'v [Value] {

@@ -97,7 +97,7 @@ impl InitCommand {
 /// Writes a new file with these access rights. Without `force`, a file that is there is not overwritten.
 pub(super) fn write(file: &Path, text: &str, force: bool, mode: u32) -> Outcome {
     let mut options = std::fs::OpenOptions::new();
-    options.write(true).truncate(true).mode(mode);
+    options.write(true).mode(mode);
     if force {
         options.create(true)
     } else {
@@ -106,9 +106,13 @@ pub(super) fn write(file: &Path, text: &str, force: bool, mode: u32) -> Outcome 
     let written = options.open(file).and_then(|mut opened| {
         // A file that was there may be readable for more users than its new text is meant for.
         let held = opened.metadata()?;
-        if held.is_file() && held.mode() & 0o077 & !mode != 0 {
+        if !held.is_file() {
+            return opened.write_all(text.as_bytes());
+        }
+        if held.mode() & 0o077 & !mode != 0 {
             opened.set_permissions(std::fs::Permissions::from_mode(held.mode() & (mode | 0o700)))?;
         }
+        opened.set_len(0)?;
         opened.write_all(text.as_bytes())
     });
     written.map_err(|error| unwritable(file, &error))
