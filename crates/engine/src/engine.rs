@@ -61,6 +61,7 @@ impl Engine {
         self.storage().ring_timers();
         self.broker.feed_starved();
         self.broker.watch_memory();
+        crate::client::holdings::watch(&mut self.broker);
         self.storage().watch_indexes();
         let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
         key_memory.count(stores, *now);

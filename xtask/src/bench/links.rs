@@ -23,8 +23,8 @@ const WIDTHS: [Option<u32>; 2] = [None, Some(400)];
 const UNDER_WAY: &str = "16384";
 /// Credit of the forwarder's consumer. It reaches the producer over both lines, and must never be what limits that.
 const AMPLE_CREDIT: &str = "262144";
-/// Turns of one broker alone and of two. The turn with the median ratio counts.
-const ROUNDS: usize = 5;
+/// Turns of one broker alone and of two. The turn with the median ratio counts: single ones differ by a quarter.
+const ROUNDS: usize = 21;
 /// The most CPU time of both brokers, as a multiple of that of one broker alone.
 const MOST_CPU: f64 = 2.3;
 /// The most CPU time of both brokers, as a part of what two Artemis brokers spend on a bridge.
@@ -182,15 +182,22 @@ fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<(Way, Way, Vec<W
         let (line, port) = long_line(bench, far, b.port, megabits)?;
         link(bench, &a, port, "far")?;
         warm_up(&a, "bench@b", &b)?;
-        // The forwarder is measured in full swing. Start and end weigh little in a run of ten seconds or more.
-        let messages = if megabits.is_some() { messages } else { 4 * messages };
-        long.push(cross(bench, &a, "bench@b", &b, messages)?);
+        long.push(in_full_swing(bench, &a, &b, if megabits.is_some() { messages } else { 4 * messages })?);
         unlink(bench, &a, "far")?;
         drop(line);
     }
     a.kill();
     b.kill();
     Ok((alone, linked, long))
+}
+
+/// A link as the forwarder is measured, without the time that the first message takes over the line: a long run less a short one.
+fn in_full_swing(bench: &Bench, a: &Running, b: &Running, messages: u64) -> Result<Way, String> {
+    const PART: u32 = 10;
+    let short = cross(bench, a, "bench@b", b, messages / u64::from(PART))?;
+    let long = cross(bench, a, "bench@b", b, messages)?;
+    let part = f64::from(PART);
+    Ok(Way { per_second: (part - 1.0) / (part / long.per_second - 1.0 / short.per_second), ..long })
 }
 
 /// Deletes a link, when the last confirmations have come back over it.

@@ -425,7 +425,8 @@ impl Broker {
     ) -> Result<Option<(Right, Subject)>, Refusal> {
         let state = &self.storage.state;
         let user = self.clients.conns.get(&conn).map(|conn| conn.client.user.as_str()).unwrap_or_default();
-        if state.person(user).is_none() {
+        // An administrator passes, and is asked again when users change.
+        if !state.knows_users() {
             return Ok(None);
         }
         let intent = if right == Right::Send { Intent::Put } else { Intent::Get };

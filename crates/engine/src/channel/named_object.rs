@@ -222,7 +222,8 @@ impl Broker {
 
     /// The durable subscription of a client, for a null-source attach (AM-7).
     pub(crate) fn find_subscription(&mut self, conn: ConnId, link: LinkNo, name: &str, global: bool) {
-        match self.subscription(conn, name, global) {
+        let claim = |key| self.storage.state.check_claim(key, self.user_of(conn)).map(|()| key);
+        match self.subscription(conn, name, global).and_then(claim) {
             Ok(key) => {
                 let object = &self.storage.state.objects[&key];
                 let address =

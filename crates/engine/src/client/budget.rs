@@ -24,12 +24,12 @@ impl Broker {
         let all = self.storage.state.settings.client_memory;
         let new = LINK + selector.map_or(0, Selector::memory);
         let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
-        if self.storage.state.remembered() + links * LINK + new > all {
+        if self.storage.state.remembered() + links * LINK + self.clients.addresses + new > all {
             return Err(too_much("all clients", all));
         }
         let links = (conn.consumers.len() + conn.producers.len()) as u64;
         let temporaries = conn.temporaries.len() as u64;
-        if links * LINK + temporaries * STORE + conn.selectors.bytes() + new > all / 4 {
+        if links * LINK + temporaries * STORE + conn.selectors.bytes() + conn.addresses + new > all / 4 {
             return Err(too_much("one connection", all / 4));
         }
         Ok(())
@@ -46,11 +46,11 @@ impl State {
         self.check_lasting(self.settings.client_memory / 4 * 3)
     }
 
-    /// The same for the will of a session that is there. A device can come back although no new one is let in.
+    /// The same for the will and the open packet ids of a session that is there. A device can come back although no new one is let in.
     ///
     /// # Errors
     /// `LIMIT_REACHED`
-    pub(crate) fn check_room_for_will(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_room_in_session(&self) -> Result<(), Refusal> {
         self.check_lasting(self.settings.client_memory / 8 * 7)
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod budget;
 pub(crate) mod consume;
 pub(crate) mod consumer;
 pub(crate) mod deliver;
+pub(crate) mod holdings;
 pub(crate) mod outgoing;
 pub(crate) mod place;
 pub(crate) mod post;
@@ -44,6 +45,10 @@ pub(crate) struct Clients {
     /// Producers that get no credit because the messages held take as much memory as they may.
     pub(crate) starved: BTreeSet<ProducerKey>,
     returns: returns::Returns,
+    /// Bytes of the long addresses of all producers.
+    addresses: u64,
+    /// When it is next counted what consumers hold, in monotonic milliseconds.
+    next_count: u64,
     /// Retained publications that the queued commands of each user have searched, and since when.
     pub(crate) searched_by_commands: BTreeMap<String, (usize, u64)>,
 }
@@ -71,6 +76,8 @@ impl Clients {
 /// A connection and what belongs to it.
 #[derive(Debug)]
 pub(crate) struct Conn {
+    /// Bytes of the long addresses of its producers.
+    addresses: u64,
     pub(crate) client: Client,
     pub(crate) producers: SmallSet<ProducerKey>,
     pub(crate) consumers: SmallSet<ConsumerKey>,
@@ -103,6 +110,7 @@ impl Conn {
     /// A connection without links.
     pub(crate) fn new(client: Client) -> Self {
         Self {
+            addresses: 0,
             client,
             producers: SmallSet::default(),
             consumers: SmallSet::default(),

@@ -10,6 +10,7 @@ use crate::store::temporary::Maker;
 use postroad_model::address::{Address, Options};
 use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, InflowKey, StoreKey};
+use postroad_model::name::MAX_NAME_BYTES;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_resolver::Intent;
 use std::sync::Arc;
@@ -38,6 +39,8 @@ pub(crate) struct Producer {
     /// The address that it was attached to, and the definitions by which that was resolved.
     address: Option<Arc<Address>>,
     placed_by: u64,
+    /// Bytes that a long address takes besides what every link takes.
+    weight: u64,
     /// Header overrides of its address (ADR-8).
     options: Options,
     received: u64,
@@ -73,6 +76,8 @@ impl Producer {
         address: Option<&Address>,
     ) -> Self {
         let options = address.map(|address| address.options.clone()).unwrap_or_default();
+        let weight =
+            address.map_or(0, |address| 3 * address.name.len().saturating_sub(MAX_NAME_BYTES) as u64);
         let address = address.cloned().map(Arc::new);
         let (placed_by, received, granted, inflow, demand) = (0, 0, 0, None, None);
         Self {
@@ -82,6 +87,7 @@ impl Producer {
             placed,
             address,
             placed_by,
+            weight,
             options,
             received,
             granted,
@@ -201,12 +207,15 @@ impl Broker {
         let producer = self.clients.producers.get_mut(key)?;
         let room = self.storage.state.free_window(producer);
         producer.granted = if short { 0 } else { producer.window().min(room) };
-        let (conn, store, credit) = (producer.conn, producer.store(), producer.granted);
+        let (conn, store, credit, weight) =
+            (producer.conn, producer.store(), producer.granted, producer.weight);
         let Some(state) = self.clients.conns.get_mut(&conn) else {
             self.clients.producers.remove(key);
             return None;
         };
         state.producers.insert(key);
+        state.addresses += weight;
+        self.clients.addresses += weight;
         if let Some(store) = store.and_then(|store| self.storage.state.store_mut(store)) {
             store.producers.insert(key);
         }
@@ -274,8 +283,10 @@ impl Broker {
     /// Forgets a producer.
     pub(crate) fn close_producer_quietly(&mut self, key: ProducerKey) -> Option<Producer> {
         let producer = self.clients.producers.remove(key)?;
+        self.clients.addresses -= producer.weight;
         if let Some(conn) = self.clients.conns.get_mut(&producer.conn) {
             conn.producers.remove(&key);
+            conn.addresses -= producer.weight;
         }
         if let Some(store) = producer.store().and_then(|store| self.storage.state.store_mut(store)) {
             store.producers.remove(&key);

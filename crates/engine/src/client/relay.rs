@@ -6,6 +6,7 @@ use crate::command::ConnId;
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::definition::Right;
 use postroad_model::message::Incoming;
+use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_resolver::Intent;
 
@@ -58,8 +59,8 @@ pub(crate) fn relay_address(message: &Incoming) -> Result<Address, Refusal> {
     };
     let address = Address::parse(to, message.to_kind)?;
     if address.object.is_some() {
-        let text = format!("'{address}' is a named object: publish to its channel");
-        return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
+        let text = format!("'{}' is a named object: publish to its channel", shorten(to));
+        return Err(Refusal::new(Code::ObjectNotAllowedHere, shorten(&address.name), text));
     }
     Ok(address)
 }

@@ -19,6 +19,9 @@ use postroad_record::{Extra, Record};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::sync::Arc;
 
+/// Bytes that a neighbour allows for the facts that a message takes along.
+const MAX_BESIDES: u64 = 64 << 10;
+
 /// Facts that a message takes along, and their source. The next message mostly takes the same.
 #[derive(Debug)]
 pub(crate) struct Onward {
@@ -131,7 +134,11 @@ pub(super) fn dead_letter_too_large(broker: &mut Broker, key: FlowKey, event: Ev
     let Outflow { queue, ref to, .. } = state.links.outflows[key];
     let entry = state.store(queue).and_then(|store| store.log.get(event));
     let size = entry.map_or(0, |entry| state.bodies.size(entry.event.body));
-    let text = format!("the message has {size} bytes, broker '{to}' takes at most {limit}");
+    let text = if size > limit.saturating_sub(MAX_BESIDES) {
+        format!("the message has {size} bytes, broker '{to}' takes at most {limit}")
+    } else {
+        format!("the topic and the path of the message are too long for broker '{to}'")
+    };
     tracing::warn!(%to, size, limit, "a message is too large for a neighbour, and is dead-lettered");
     broker.dead_letter_from_queue(queue, event, Code::MsgTooBig, &text);
 }

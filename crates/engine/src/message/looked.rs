@@ -22,6 +22,8 @@ const COPY: u64 = 64;
 
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
+/// Copies of a turn that can't end, as it offers events before they are replaced. They are in one step, which has its limit.
+const COPIES: u64 = 32 * DELIVERIES;
 /// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
 const SORTING: u64 = 64 * TURN;
 
@@ -95,6 +97,11 @@ impl Bodies {
     pub(crate) fn note_copy(&self) {
         self.note_delivery();
         self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
+    }
+
+    /// Whether further subscriptions must fetch their copies later, although the events may be gone by then.
+    pub(crate) fn has_copied_too_much(&self) -> bool {
+        self.looked.sent.get() >= COPIES
     }
 
     /// Notes that so many subscriptions were found for a new publication.

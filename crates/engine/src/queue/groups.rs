@@ -71,6 +71,16 @@ impl Groups {
         self.owned == 0
     }
 
+    /// The number of groups that go on.
+    pub(crate) fn begun(&self) -> usize {
+        self.begun.len()
+    }
+
+    /// Forgets with which messages they began.
+    pub(crate) fn begin_again(&mut self) {
+        self.begun.clear();
+    }
+
     /// The consumer that has a message's group.
     pub(crate) fn owner(&self, message: &Message) -> Option<ConsumerKey> {
         if self.is_empty() {

@@ -24,7 +24,7 @@ impl Storage {
                 if let Some(session) = sessions.all.remove(&key) {
                     sessions.by_client.remove(&session.client);
                     sessions.due.remove(&(session.watched, key));
-                    sessions.bytes -= session.will_bytes();
+                    sessions.bytes -= session.bytes();
                     sessions.no_local -=
                         session.filters.values().filter(|held| held.options.no_local).count();
                     sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
@@ -34,9 +34,9 @@ impl Storage {
             SessionChange::Unsubscribed { filter } => self.drop_filter(key, &filter),
             other => {
                 if let Some(session) = self.state.sessions.all.get_mut(&key) {
-                    self.state.sessions.bytes -= session.will_bytes();
+                    self.state.sessions.bytes -= session.bytes();
                     session.apply(other);
-                    self.state.sessions.bytes += session.will_bytes();
+                    self.state.sessions.bytes += session.bytes();
                 }
             }
         }

@@ -1,17 +1,21 @@
 //! Messages of QoS 2: each packet id is open from the step that stores or removes its message until both ends have forgotten it.
 
 use crate::command::{ConnId, ConsumerKey, ProducerKey, Settlement};
+use crate::effect::Effect;
 use crate::session::ask::SessionEvent;
 use crate::session::keeper::SessionKeeper;
 use postroad_model::message::Incoming;
 use postroad_record::{SessionChange, SessionKey};
+
+/// Packet ids that a session may have open also while the memory for clients is used up.
+const FEW_OPEN: usize = 64;
 
 impl SessionKeeper<'_> {
     /// Takes a message, unless its packet id is open with the same checksum: then it is a repeated one. A client that has
     /// lost its memory uses open packet ids for other messages.
     pub(super) fn publish(
         &mut self,
-        key: SessionKey,
+        (conn, key): (ConnId, SessionKey),
         (producer, tag): (ProducerKey, u64),
         (id, checksum): (u16, u32),
         message: Incoming,
@@ -19,6 +23,12 @@ impl SessionKeeper<'_> {
         let known = self.session(key).and_then(|session| session.taken.get(&id).copied());
         if known == Some(checksum) {
             return self.broker.accept_repeated(producer, tag);
+        }
+        let has_many = self.session(key).is_some_and(|session| session.taken.len() >= FEW_OPEN);
+        if has_many && let Err(refusal) = self.state().check_room_in_session() {
+            // The client comes back, releases what is open, and sends this again.
+            let work = &mut self.broker.storage.work;
+            return work.emit(work.latest_step(), Effect::HangUp { conn, refusal });
         }
         self.change(key, SessionChange::Taken { id, checksum });
         if !self.broker.publish(producer, tag, message, false) {

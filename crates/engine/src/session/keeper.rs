@@ -48,7 +48,7 @@ impl<'a> SessionKeeper<'a> {
             SessionAsk::Subscribe { id, subscriptions } => self.subscribe((conn, key), id, subscriptions),
             SessionAsk::Unsubscribe { id, filters } => self.unsubscribe((conn, key), id, filters),
             SessionAsk::Publish { producer, tag, id, checksum, message } => {
-                self.publish(key, (producer, tag), (id, checksum), *message);
+                self.publish((conn, key), (producer, tag), (id, checksum), *message);
             }
             SessionAsk::Release { id } => self.release((conn, key), id),
             SessionAsk::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),
@@ -149,7 +149,7 @@ impl<'a> SessionKeeper<'a> {
         match session.filter(|session| session.expiry > 0) {
             _ if open.expiry == 0 => {}
             None => state.check_first_use()?,
-            Some(session) if waiting_will > session.will_bytes() => state.check_room_for_will()?,
+            Some(session) if waiting_will > session.will_bytes() => state.check_room_in_session()?,
             Some(_) => {}
         }
         let Some(will) = &open.will else { return Ok(()) };

@@ -34,6 +34,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const OBJECT: &str = "$mqtt";
 /// Bytes that a session takes, and a filter besides its text.
 const SESSION: u64 = 1 << 10;
+/// Bytes that an open packet id takes.
+const PACKET_ID: u64 = 16;
 const FILTER: u64 = 256;
 /// An expiry that never comes.
 const NEVER: u32 = u32::MAX;
@@ -129,6 +131,11 @@ fn bytes_of(will: &Will) -> u64 {
 }
 
 impl Session {
+    /// Bytes that its will and the open packet ids of its messages take.
+    fn bytes(&self) -> u64 {
+        self.will_bytes() + self.taken.len() as u64 * PACKET_ID
+    }
+
     /// Bytes that its will takes.
     fn will_bytes(&self) -> u64 {
         self.will.as_deref().map_or(0, bytes_of)

@@ -320,7 +320,7 @@ impl Broker {
             dest_broker: None,
             event_id: 0,
             named_object: None,
-            address: Some(address.to_owned()),
+            address: Some(with_kind(address, message.to_kind)),
             component: format!("client:{client}"),
             time: self.storage.state.now.wall,
             count: 1,
@@ -487,6 +487,13 @@ impl State {
     pub(crate) fn named_store(&self, name: &str) -> Option<StoreKey> {
         self.queues.get(name).or_else(|| self.channels.get(name)).copied()
     }
+}
+
+/// An address that says the kind for which its sender's right was checked, so that a retry goes to no other store of that name.
+fn with_kind(address: &str, kind: Option<postroad_model::address::Kind>) -> String {
+    let parsed = Address::parse(address, kind).ok();
+    let differs = parsed.filter(|parsed| Address::parse(address, None).ok().as_ref() != Some(parsed));
+    differs.map_or_else(|| address.to_owned(), |parsed| parsed.to_string())
 }
 
 fn cut_short(text: &str) -> String {

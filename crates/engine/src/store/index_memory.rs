@@ -54,7 +54,8 @@ enum Level {
 pub(crate) struct Weight {
     /// Bytes of its extra facts.
     extra: u64,
-    has_topics: bool,
+    /// Its events have texts that clients choose: topics, or the ids of their publishers.
+    has_texts: bool,
     has_dead: bool,
 }
 
@@ -76,7 +77,7 @@ impl Store {
             let bytes = bytes + extra.dead.as_deref().map_or(0, weight_of_dead);
             self.weight.extra = self.weight.extra.max(bytes as u64);
             self.weight.has_dead |= extra.dead.is_some();
-            self.weight.has_topics |= extra.topic.is_some();
+            self.weight.has_texts |= extra.topic.is_some() || extra.publisher.is_some();
         }
         self.weight.extra + SLOT * if gap < PAGE as u64 { gap + 1 } else { 1 }
     }
@@ -212,7 +213,7 @@ impl State {
     fn cold_publications(&self) -> (u64, String) {
         let (mut all, mut largest) = (0, (0, ""));
         for store in self.stores.awake().filter(|store| Some(store.key) != self.topics.retained_log()) {
-            if store.weight.has_topics || store.backlog_of.is_some() {
+            if store.weight.has_texts || store.backlog_of.is_some() {
                 let (_, cold) = store.index_bytes();
                 all += cold;
                 largest = largest.max((cold, &*store.name));
@@ -229,6 +230,9 @@ impl State {
     pub(crate) fn check_backlogs(&self, store: &Store, topic: Option<&str>) -> Result<(), Refusal> {
         if store.is_queue() {
             return Ok(());
+        }
+        if !store.is_hidden && store.weight.has_texts && store.has_backlog() && self.index_memory.is_full() {
+            return Err(self.index_memory.refusal(&store.name));
         }
         let (topic, mut wanting) = (topic.filter(|_| store.is_hidden).unwrap_or(&store.name), Vec::new());
         self.topics.filters.matches(topic, &mut wanting);

@@ -78,3 +78,24 @@ fn what_one_client_leaves_in_memory_goes_to_the_disk_before_others_have_to_wait(
     assert_eq!(broker.consumers["S"].got.len(), SENT);
     continue_with(&mut broker, "crash\nstored left =\npublish left 1\nstored left = 1");
 }
+
+#[test]
+fn the_connection_that_holds_too_many_deliveries_loses_links() {
+    let mut broker = Broker::with(BrokerSettings { memory: 16 << 20, ..Broker::settings() });
+    continue_with(&mut broker, "channel c\nconsume modest c credit=10");
+    (0..101).for_each(|number| continue_with(&mut broker, &format!("consume C{number} c conn=greedy")));
+    continue_with(
+        &mut broker,
+        "publish c 1..1000{mem}\nwait 1000\nended C0 = LIMIT_REACHED\nview c consumers=100",
+    );
+}
+
+#[test]
+fn long_addresses_of_producers_count_as_memory_of_clients() {
+    let mut broker = Broker::with(BrokerSettings { client_memory: 4 << 20, ..Broker::settings() });
+    let is_attached = |number: &usize| {
+        let address = Address::parse(&format!("topic://{number:<010000}"), None).unwrap();
+        broker.producer("P", ProducerTarget::Address(address)).is_ok()
+    };
+    assert!((0..100).take_while(is_attached).count() < 40);
+}

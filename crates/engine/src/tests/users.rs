@@ -170,6 +170,16 @@ fn the_address_of_a_subscribed_queue_has_a_length() {
 }
 
 #[test]
+fn an_administrator_who_is_one_no_more_loses_his_consumers() {
+    let mut broker = check("queue PAYROLL");
+    let groups = BTreeMap::from([("anonymous".to_owned(), vec!["admin".to_owned()])]);
+    broker.ask(Request::SetUsers(Some(groups))).unwrap();
+    continue_with(&mut broker, "consume A PAYROLL");
+    allow(&mut broker, &[], &[]);
+    continue_with(&mut broker, "ended A = NOT_AUTHORIZED");
+}
+
+#[test]
 fn a_connection_that_was_refused_does_nothing() {
     let mut broker = check("channel c\nconsume A c durable=X global=X\ndetach A\npublish c 1");
     let (conn, link) = (crate::ConnId(999), crate::LinkNo(0));

@@ -70,7 +70,8 @@ impl Abroad {
         self.subscriptions.range::<str, _>(behind).map(|(filter, _)| &**filter)
     }
 
-    fn note(&mut self, filter: &str, more: bool, durable: bool) {
+    /// `is_channel`: a channel of that name may be due, too.
+    fn note(&mut self, filter: &str, more: bool, durable: bool, is_channel: bool) {
         let filter: Arc<str> = filter.into();
         let (all, kept) = self.subscriptions.entry(Arc::clone(&filter)).or_default();
         let change = |count: &mut u32| *count = if more { *count + 1 } else { count.saturating_sub(1) };
@@ -80,7 +81,7 @@ impl Abroad {
         }
         if *all == 0 {
             self.subscriptions.remove(&filter);
-            if !self.told.contains_key(&filter) {
+            if !is_channel && !self.told.contains_key(&filter) {
                 // Nobody has heard of it. Without links nothing else would take it out.
                 self.due.remove(&filter);
                 return;
@@ -143,7 +144,8 @@ impl Engine {
 impl Storage {
     /// A subscription to topics began or ended.
     pub(crate) fn note_topics(&mut self, filter: &str, more: bool, durable: bool) {
-        self.state.topics.abroad.note(filter, more, durable);
+        let is_channel = self.state.channels.contains_key(filter);
+        self.state.topics.abroad.note(filter, more, durable, is_channel);
         self.tell_topics_soon();
     }
 
@@ -191,8 +193,11 @@ impl State {
 
     /// Refuses a filter that is new here while the table of the network is half full. At its limit links would end.
     pub(super) fn check_room_abroad(&self, filter: &str) -> Result<(), Refusal> {
-        let is_crowded = self.links.network.as_ref().is_some_and(Network::is_crowded);
-        if !is_crowded || self.topics.abroad.subscriptions.contains_key(filter) {
+        let is_crowded =
+            !self.links.table.is_empty() && self.links.network.as_ref().is_some_and(Network::is_crowded);
+        let is_known =
+            || self.topics.abroad.subscriptions.contains_key(filter) || self.channels.contains_key(filter);
+        if !is_crowded || is_known() {
             return Ok(());
         }
         let text = "linked brokers remember too many topic filters, also those that ended within the last minute: use fewer or shorter ones";

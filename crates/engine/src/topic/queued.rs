@@ -276,11 +276,6 @@ impl State {
 
     /// Checks the rights of a user who subscribes a queue: to receive the topics, and to send to the queue (AU-9).
     fn check_subscriber(&self, user: &str, settings: &TopicReader) -> Result<(), Refusal> {
-        if user.is_empty() && self.knows_users() {
-            // Nothing would be withheld from a subscription that is nobody's.
-            let text = "the command has no user, as it came by a join or as a dead event: send it to the stream's queue";
-            return Err(Refusal::new(Code::NotAuthorized, &settings.filter, text));
-        }
         let topics = Subject::Topic(before_wildcards(&settings.filter).to_owned());
         self.check_right(user, Right::Receive, &topics)?;
         self.check_filled(user, &settings.to)

@@ -23,6 +23,9 @@ const ACCEPT_COST: usize = 16;
 /// The same for a delivery that may become a dead letter.
 const OUTCOME_COST: usize = 1_024;
 
+/// Bytes of the reason that a spoilt transaction keeps. It may quote what the client wrote.
+const MAX_REASON: usize = 1_024;
+
 /// The coordinator of all transactions, at work on the engine.
 pub(crate) struct Coordinator<'a> {
     pub(super) engine: &'a mut Engine,
@@ -288,8 +291,12 @@ impl<'a> Coordinator<'a> {
     }
 
     /// A message was refused, so the transaction can't be committed; what else was sent in it is given up now.
-    pub(crate) fn spoil(&mut self, conn: ConnId, txn: TxnNo, refusal: Refusal) {
+    pub(crate) fn spoil(&mut self, conn: ConnId, txn: TxnNo, mut refusal: Refusal) {
         let now = self.engine.state().now.mono;
+        for text in [&mut refusal.object, &mut refusal.message] {
+            text.truncate(text.floor_char_boundary(MAX_REASON));
+            text.shrink_to_fit();
+        }
         let Ok(transaction) = self.engine.transactions.used(conn, txn, now) else { return };
         transaction.failed.get_or_insert(refusal);
         let puts = std::mem::take(&mut transaction.puts);

@@ -71,7 +71,7 @@ pub enum OnRegress {
 pub enum Operators {
     /// Nothing.
     None,
-    /// Look at everything.
+    /// Look at everything. At a broker with logins that leaves out the contents of messages.
     #[default]
     View,
     /// Look at everything and change it.

@@ -501,6 +501,12 @@ async fn permit(
     {
         return error.into_response();
     }
+    let may_only_look = from_afar.as_ref().is_some_and(|from_afar| !from_afar.may_manage);
+    if may_only_look && right == Right::Browse && app.info.logins.watch().is_some() {
+        let text =
+            "operators of other brokers may not read messages here: set 'operators' of the link to manage";
+        return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
+    }
     if right != Right::Manage {
         let turn = if takes_turns { Some(app.info.answers.turn().await) } else { None };
         if let Some(Err(error)) = turn {
@@ -508,7 +514,7 @@ async fn permit(
         }
         return rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
     }
-    if from_afar.as_ref().is_some_and(|from_afar| !from_afar.may_manage) {
+    if may_only_look {
         let text =
             "operators of other brokers may only look at this one: set 'operators' of the link to manage";
         return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 /// A login ends when it was not used for so long.
 const IDLE: Duration = Duration::from_secs(12 * 3_600);
-/// Logins at a time. Beyond that the one that was not used for the longest time ends.
+/// Logins at a time. Beyond that the one that was not used for the longest time ends: of the same user, if there is one.
 const MOST: usize = 1_000;
 
 /// The logins of consoles, by their tokens. Clones share them.
@@ -51,8 +51,10 @@ impl Sessions {
         let mut open = self.open();
         open.retain(|_, session| session.used.elapsed() < IDLE);
         if open.len() >= MOST
-            && let Some(oldest) =
-                open.iter().min_by_key(|(_, session)| session.used).map(|(token, _)| token.clone())
+            && let Some(oldest) = open
+                .iter()
+                .min_by_key(|(_, session)| (session.caller.user != caller.user, session.used))
+                .map(|(token, _)| token.clone())
         {
             open.remove(&oldest);
         }

@@ -1,0 +1,74 @@
+//! Limits for all consumers together. Each has a bound for its deliveries without outcome, and each queue for its message groups;
+//! but clients can have thousands of both.
+
+use crate::broker::Broker;
+use crate::command::ConsumerKey;
+use postroad_model::refusal::{Code, Refusal};
+use std::cmp::Reverse;
+
+/// Milliseconds between two counts.
+const EVERY_MS: u64 = 1_000;
+/// Bytes that a delivery without outcome takes. All of them may take a quarter of `[limits] memory`.
+const DELIVERY: u64 = 96;
+/// Deliveries without outcome that there may be with any memory.
+const LEAST_DELIVERIES: u64 = 100_000;
+/// Message groups whose first message is remembered.
+const GROUPS: usize = 2_000_000;
+
+/// Counts what consumers hold, if that is due, and takes back what is too much.
+pub(crate) fn watch(broker: &mut Broker) {
+    let now = broker.storage.state.now.mono;
+    if now >= broker.clients.next_count {
+        broker.clients.next_count = now + EVERY_MS;
+        limit_deliveries(broker);
+        limit_groups(broker);
+    }
+}
+
+/// Ends links of the connections that hold most. Their messages go back.
+fn limit_deliveries(broker: &mut Broker) {
+    let (clients, most) =
+        (&broker.clients, (broker.storage.state.settings.memory / 4 / DELIVERY).max(LEAST_DELIVERIES));
+    let held = |key: &ConsumerKey| clients.consumers[*key].held();
+    let by_conn = clients.conns.values().map(|conn| (conn.consumers.iter().map(held).sum::<u64>(), conn));
+    let mut all: u64 = by_conn.clone().map(|(held, _)| held).sum();
+    if all <= most {
+        return;
+    }
+    let mut conns: Vec<_> = by_conn.collect();
+    conns.sort_by_key(|(held, _)| Reverse(*held));
+    let (client, address) =
+        conns.first().map_or(("", ""), |(_, conn)| (&conn.client.id, &conn.client.address));
+    tracing::warn!(
+        all,
+        most,
+        client,
+        address,
+        "consumers hold too many messages without an outcome: links are ended, this client's first"
+    );
+    let text = format!(
+        "consumers hold {all} messages without an outcome, the limit is {most}: acknowledge sooner, or give less credit"
+    );
+    let mut ended = Vec::new();
+    for key in conns.iter().flat_map(|(_, conn)| conn.consumers.iter()).filter(|key| held(key) > 0) {
+        if all <= most {
+            break;
+        }
+        all -= held(key);
+        ended.push(*key);
+    }
+    for key in ended {
+        broker.throw_out(key, Refusal::new(Code::LimitReached, "deliveries", text.clone()));
+    }
+}
+
+/// Groups keep their consumers; their next messages are marked as first ones again.
+fn limit_groups(broker: &mut Broker) {
+    let stores = &mut broker.storage.state.stores;
+    let groups: usize = stores.awake().filter_map(|store| Some(store.queue()?.groups.begun())).sum();
+    if groups > GROUPS {
+        tracing::warn!(groups, "too many message groups have begun and not ended: they begin again");
+        stores
+            .change_awake(|store| store.queue_mut().into_iter().for_each(|queue| queue.groups.begin_again()));
+    }
+}
