@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
+import pathlib
 import re
 import socket
 
@@ -132,3 +133,27 @@ def test_the_login_of_a_context_goes_to_its_broker_alone(secure):
     assert "both name a broker" in shell(f"postroad queue list --url {url} --context prod").stderr
     assert "no context 'prod'" in shell("postroad context rm prod; postroad status --context prod").stderr
     proves("CON-9")
+
+
+def test_a_login_has_a_small_body(secure):
+    body = {"user": "admin", "password": "secret", "pad": "x" * 10_000}
+    assert ask(secure, "POST", "/session", {"Content-Type": "application/json"}, body).status == 413
+
+
+def test_the_manager_of_a_topic_does_not_end_a_subscription_of_an_operator(secure):
+    manager = user(secure, "manager")
+    secure.api.must("PUT", "topics", "a", body={"string": "a"})
+    secure.api.must("PUT", "queues", "audit", body={})
+    secure.api.must("PUT", "authorities", "a", body={"who": "group:manager", "topic": "a", "allow": RIGHTS})
+    for name, topic in [("plain", "a/b"), ("wide", "a/#")]:
+        secure.api.must("PUT", "subscriptions", name, body={"topic": topic, "to": "audit"})
+    assert manager.call("DELETE", "channels", "a/b", "named-objects", "plain").code == "ILLEGAL_STATE"
+    assert manager.call("GET", "channels", "a/#", "named-objects", "wide", "events").code == "NOT_AUTHORIZED"
+
+
+def test_a_reload_does_not_switch_rights_off(secure):
+    nobody = user(secure, "nobody")
+    file = pathlib.Path(secure.api.must("GET", "config", "diff")["file"])
+    file.write_text(file.read_text() + '\n[security]\nmode = "open"\n')
+    assert secure.api.must("POST", "config", "reload")["needs_restart"] == ["[security]"]
+    assert nobody.call("GET", "queues").status == 403

@@ -245,7 +245,8 @@ impl Broker {
             }
         };
         let mut applied = config.clone();
-        // A broker keeps its name and its folder until it stops.
+        // A broker keeps its name, its folder and whether it asks for logins until it stops.
+        applied.security.mode = self.config.borrow().security.mode;
         applied.broker.name.clone_from(&self.config.borrow().broker.name);
         applied.data_dir.clone_from(&self.config.borrow().data_dir);
         self.config.send_replace(applied);

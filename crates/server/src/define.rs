@@ -238,8 +238,10 @@ pub(crate) fn user(item: DefinitionView) -> Option<(String, UserSettings)> {
 /// # Errors
 /// If the broker stops meanwhile.
 pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Reload, AdminError> {
-    let before = handle.file();
-    let mut application = Application::new(config);
+    let (before, mut running) = (handle.file(), config.clone());
+    // Logins keep their mode until the broker stops, and rights must go with them.
+    running.security.mode = before.started.as_deref().unwrap_or(config).security.mode;
+    let mut application = Application::new(&running);
     while let Some(request) = application.next() {
         let mut change = handle.change().await;
         if let Request::Configure(written) = &request

@@ -79,6 +79,12 @@ impl Broker {
 }
 
 impl Storage {
+    /// Whether further objects must fetch their copies later, although the events may be replaced by then. Events that are about to
+    /// be replaced are offered in a step that can't be cut.
+    pub(super) fn has_copied_too_much(&self) -> bool {
+        self.work.is_step_full() && self.state.bodies.has_sent_enough()
+    }
+
     /// Makes the queue of an object that is about to be made. It has the name by which operators know the object, and nobody
     /// can address it.
     pub(crate) fn create_backlog(

@@ -108,7 +108,7 @@ impl Broker {
         // The publisher matters only where a reader leaves out what its own client published (AM-10). Who is a reader when a
         // message is due is not known yet.
         let named = store.channel().is_some_and(|channel| due.is_some() || channel.readers.no_local > 0)
-            || self.storage.state.has_no_local_topics();
+            || (!store.is_queue() && self.storage.state.has_no_local_topics());
         let own = self.clients.publish_extra(conn, store, message_id, named);
         // A command may do what its sender may do.
         let user = takes_commands.then(|| self.user_of(conn).to_owned());

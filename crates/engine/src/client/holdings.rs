@@ -62,13 +62,20 @@ fn limit_deliveries(broker: &mut Broker) {
     }
 }
 
-/// Groups keep their consumers; their next messages are marked as first ones again.
+/// The queue with most groups forgets them. Their next messages are marked as first ones, and may go to other consumers.
 fn limit_groups(broker: &mut Broker) {
     let stores = &mut broker.storage.state.stores;
-    let groups: usize = stores.awake().filter_map(|store| Some(store.queue()?.groups.begun())).sum();
-    if groups > GROUPS {
-        tracing::warn!(groups, "too many message groups have begun and not ended: they begin again");
-        stores
-            .change_awake(|store| store.queue_mut().into_iter().for_each(|queue| queue.groups.begin_again()));
+    let mut queues: Vec<_> =
+        stores.awake().filter_map(|store| Some((store.queue()?.groups.begun(), store.key))).collect();
+    let mut all: usize = queues.iter().map(|(groups, _)| groups).sum();
+    if all > GROUPS {
+        queues.sort_unstable();
+    }
+    while all > GROUPS
+        && let Some((groups, key)) = queues.pop()
+    {
+        tracing::warn!(queue = %stores[key].name, groups, all, "too many message groups have not ended: these begin again");
+        stores[key].expect_queue_mut().groups.begin_again();
+        all -= groups;
     }
 }

@@ -11,7 +11,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
 use crate::work::Task;
-use postroad_model::address::Options;
+use postroad_model::address::{Kind, Options};
 use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
@@ -112,11 +112,15 @@ impl Broker {
         message: &Incoming,
         refusal: &Refusal,
     ) -> bool {
-        let address = match store {
-            Some(store) => self.storage.state.address_of(store),
-            None => message.to.clone().unwrap_or_default(),
+        let state = &self.storage.state;
+        let (address, kind) = match store.and_then(|store| state.store(store)) {
+            Some(store) => (
+                state.address_of(store.key),
+                Some(if store.is_queue() { Kind::Queue } else { Kind::Channel }),
+            ),
+            None => (message.to.clone().unwrap_or_default(), message.to_kind),
         };
-        self.dead_letter_unresolved(conn, &address, message, refusal)
+        self.dead_letter_unresolved(conn, (&address, kind), message, refusal)
     }
 
     /// Publishes, and says for which earlier step the answer must wait besides the one under way.

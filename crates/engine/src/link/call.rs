@@ -5,6 +5,7 @@ use crate::command::{Call, Caller, Client, ConnId, Neighbour};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::LinkKey;
+use crate::link::identity::check_login;
 use crate::link::identity::mismatch;
 use crate::state::State;
 use crate::storage::Storage;
@@ -274,6 +275,7 @@ impl Engine {
             Err(refusal) => {
                 let is_itself = neighbour.hello.id == BrokerId(self.state().broker_id);
                 let state = &mut self.broker.storage.state;
+                let is_itself = is_itself && check_login(&neighbour, state.may_link(&neighbour.user)).is_ok();
                 match &neighbour.call {
                     Some(call) => self.storage().call_failed(call, &refusal.message),
                     // The link that has called says so.
@@ -321,7 +323,7 @@ impl Engine {
         // They may have changed while the call was under way.
         link.connected_with = link.called_with.take().filter(|_| neighbour.call.is_some());
         link.connected_with.get_or_insert_with(|| Arc::clone(&settings));
-        link.connected_at = now;
+        (link.connected_at, link.given_up) = (now, false);
         link.neighbour = Some(neighbour);
         link.note(Concern::Clock, clock);
         let (name, peer) = (Arc::clone(&link.name), link.peer());

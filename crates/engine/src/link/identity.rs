@@ -69,12 +69,15 @@ fn own_name_for(hello: &Hello, own: &str) -> String {
 impl Storage {
     /// The link that a neighbour belongs to; one that called and is not known gets a link of its own.
     pub(super) fn place_neighbour(&mut self, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+        if neighbour.call.is_none() {
+            // First of all: other refusals name brokers and their addresses.
+            check_login(neighbour, self.state.may_link(&neighbour.user))?;
+        }
         self.state.check_neighbour(&neighbour.hello)?;
         if let Some(call) = &neighbour.call {
             self.state.check_id(neighbour)?;
             return self.state.called_link(call, neighbour);
         }
-        check_login(neighbour, self.state.may_link(&neighbour.user))?;
         self.state.check_id(neighbour)?;
         let hello = &neighbour.hello;
         let Some(key) = self.state.waiting_link(hello)? else { return self.make_link_for(hello) };

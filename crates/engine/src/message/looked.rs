@@ -22,8 +22,6 @@ const COPY: u64 = 64;
 
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
-/// Copies of a turn that can't end, as it offers events before they are replaced. They are in one step, which has its limit.
-const COPIES: u64 = 32 * DELIVERIES;
 /// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
 const SORTING: u64 = 64 * TURN;
 
@@ -99,9 +97,9 @@ impl Bodies {
         self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
     }
 
-    /// Whether further subscriptions must fetch their copies later, although the events may be gone by then.
-    pub(crate) fn has_copied_too_much(&self) -> bool {
-        self.looked.sent.get() >= COPIES
+    /// Whether the turn has sent or copied more messages than it should.
+    pub(crate) fn has_sent_enough(&self) -> bool {
+        self.looked.sent.get() >= DELIVERIES
     }
 
     /// Notes that so many subscriptions were found for a new publication.
@@ -121,7 +119,7 @@ impl Bodies {
 
     /// Whether others are to have their turn.
     pub(crate) fn is_turn_over(&self) -> bool {
-        self.have_looked_enough() || self.looked.sent.get() >= DELIVERIES
+        self.have_looked_enough() || self.has_sent_enough()
     }
 
     /// Whether the turn has cost enough. A piece of work asks after each message, so that it gets on in every turn.

@@ -24,9 +24,11 @@ impl SessionKeeper<'_> {
         if known == Some(checksum) {
             return self.broker.accept_repeated(producer, tag);
         }
-        let has_many = self.session(key).is_some_and(|session| session.taken.len() >= FEW_OPEN);
+        let has_many =
+            known.is_none() && self.session(key).is_some_and(|session| session.taken.len() >= FEW_OPEN);
         if has_many && let Err(refusal) = self.state().check_room_in_session() {
-            // The client comes back, releases what is open, and sends this again.
+            // The client comes back, releases what is open, and sends this again. Nothing may overtake it.
+            self.broker.close_producer_quietly(producer);
             let work = &mut self.broker.storage.work;
             return work.emit(work.latest_step(), Effect::HangUp { conn, refusal });
         }

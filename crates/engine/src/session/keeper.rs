@@ -286,10 +286,10 @@ impl<'a> SessionKeeper<'a> {
     ) {
         let taken = &self.state().sessions.all[&key].taken;
         let is_repeated = packet.is_some_and(|(id, checksum)| taken.get(&id) == Some(&checksum));
-        let address = Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() };
+        let (user, subject) = (self.broker.user_of(conn), Subject::Topic(topic.to_owned()));
         // The message itself is refused, too, and that is told.
         if !is_repeated
-            && self.broker.check_address(conn, &address, Right::Send).is_ok()
+            && self.broker.storage.state.check_right(user, Right::Send, &subject).is_ok()
             && self.state().topic_to_publish(topic).is_ok()
         {
             self.broker.forget_retained(topic);

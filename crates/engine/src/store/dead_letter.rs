@@ -11,7 +11,7 @@ use crate::store::Store;
 use crate::store::event_log::Hold;
 use crate::work::Task;
 use bytes::Bytes;
-use postroad_model::address::{Address, Options};
+use postroad_model::address::{Address, Kind, Options};
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, JoinKey, StoreKey};
 use postroad_model::message::Incoming;
@@ -286,7 +286,7 @@ impl Broker {
     pub(crate) fn dead_letter_unresolved(
         &mut self,
         conn: ConnId,
-        address: &str,
+        (address, kind): (&str, Option<Kind>),
         message: &Incoming,
         refusal: &Refusal,
     ) -> bool {
@@ -294,7 +294,7 @@ impl Broker {
             return false;
         }
         // The size is looked at behind the right. Any other refusal may have come before it.
-        let subject = self.storage.state.subject_written(address, message.to_kind);
+        let subject = self.storage.state.subject_written(address, kind);
         if refusal.code != Code::MsgTooBig
             && self.storage.state.check_right(self.user_of(conn), Right::Send, &subject).is_err()
         {
@@ -316,11 +316,11 @@ impl Broker {
         let dead = DeadLetter {
             reason: refusal.code.as_str().to_owned(),
             reason_code: refusal.code.mq_code().unwrap_or(0),
-            dest: Address::parse(address, message.to_kind).map_or_else(|_| address.to_owned(), |a| a.name),
+            dest: Address::parse(address, kind).map_or_else(|_| address.to_owned(), |a| a.name),
             dest_broker: None,
             event_id: 0,
             named_object: None,
-            address: Some(with_kind(address, message.to_kind)),
+            address: Some(with_kind(address, kind)),
             component: format!("client:{client}"),
             time: self.storage.state.now.wall,
             count: 1,
@@ -490,7 +490,7 @@ impl State {
 }
 
 /// An address that says the kind for which its sender's right was checked, so that a retry goes to no other store of that name.
-fn with_kind(address: &str, kind: Option<postroad_model::address::Kind>) -> String {
+fn with_kind(address: &str, kind: Option<Kind>) -> String {
     let parsed = Address::parse(address, kind).ok();
     let differs = parsed.filter(|parsed| Address::parse(address, None).ok().as_ref() != Some(parsed));
     differs.map_or_else(|| address.to_owned(), |parsed| parsed.to_string())

@@ -62,7 +62,7 @@ impl Broker {
         let asked = Asked { queue: &queue, command: &command, message: &message, data: &data, event: &event };
         if user_of(&asked).is_empty() && self.storage.state.knows_users() {
             // No entry that denies something to its sender would hold.
-            let text = "the command has no user, as it came by a join or as a dead event: send it to the stream's queue";
+            let text = "the command has no user, as it came by a join, as a dead event, or before this was a stream: send it to the stream's queue";
             return self.dead_letter_from_queue(key, id, Code::NotAuthorized, text);
         }
         let outcome = self.carry_out(&asked);
