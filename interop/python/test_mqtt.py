@@ -159,3 +159,14 @@ def test_qos_2_is_exactly_once_while_the_broker_is_killed(broker):
     assert queue.drain(1) == []
     assert reader.take(count) == expected and reader.is_quiet()
     proves("MQTT-6")
+
+
+def test_a_bridge_does_not_get_its_own_messages_back(broker):
+    bridge, other = Device(broker.mqtt_port, "bridge", version=3), Device(broker.mqtt_port, "other")
+    bridge.paho.enable_bridge_mode()
+    bridge.connect(), other.connect()
+    bridge.subscribe("loop/#")
+    bridge.publish("loop/a", "own")
+    other.publish("loop/a", "foreign", retain=True)
+    message = bridge.receive()
+    assert (message.payload, message.retain) == (b"foreign", True)

@@ -142,7 +142,7 @@ def test_a_login_has_a_small_body(secure):
 
 def test_the_manager_of_a_topic_does_not_end_a_subscription_of_an_operator(secure):
     manager = user(secure, "manager")
-    secure.api.must("PUT", "topics", "a", body={"string": "a"})
+    secure.api.must("PUT", "topics", "a", body={"topic_string": "a"})
     secure.api.must("PUT", "queues", "audit", body={})
     secure.api.must("PUT", "authorities", "a", body={"who": "group:manager", "topic": "a", "allow": RIGHTS})
     for name, topic in [("plain", "a/b"), ("wide", "a/#")]:

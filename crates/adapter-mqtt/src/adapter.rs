@@ -10,7 +10,9 @@ use bytes::BytesMut;
 use postroad_engine::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent};
 use postroad_model::login::{Farewell, LoginRequest};
 use postroad_model::refusal::Refusal;
-use postroad_mqtt::{Ack, AckKind, DecodeError, Disconnect, Packet, Properties, Version, decode, reason};
+use postroad_mqtt::{
+    Ack, AckKind, DecodeError, Dialect, Disconnect, Packet, Properties, Version, decode, reason,
+};
 use postroad_wire::{Outgoing, Output, Share};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub struct Adapter {
     pub(crate) config: Arc<AdapterConfig>,
     pub(crate) peer_address: String,
     pub(crate) version: Version,
+    pub(crate) dialect: Dialect,
     pub(crate) stage: Stage,
     pub(crate) request: Option<Box<LoginRequest>>,
     /// The user that the client's certificate names.
@@ -64,6 +67,7 @@ impl Adapter {
             config,
             peer_address,
             version: Version::default(),
+            dialect: Dialect::default(),
             stage: Stage::Fresh,
             request: None,
             certified: None,

@@ -122,6 +122,7 @@ impl Adapter {
 
     /// Asks the engine for the client's session.
     fn open(&mut self, connect: Connect, user: String, commands: &mut Vec<Command>) {
+        self.dialect = connect.dialect;
         let properties = connect.properties.map(|properties| *properties).unwrap_or_default();
         let wanted = match (connect.version, connect.clean) {
             (Version::V3, true) => 0,
@@ -190,8 +191,11 @@ impl Adapter {
             maximum_packet_size: u32::try_from(self.config.max_packet).ok(),
             ..Properties::default()
         };
-        let answer =
-            ConnAck { session_present: present, reason: reason::SUCCESS, properties: properties.boxed() };
+        let answer = ConnAck {
+            session_present: present && !self.dialect.is_3_1,
+            reason: reason::SUCCESS,
+            properties: properties.boxed(),
+        };
         self.send(&Packet::ConnAck(answer));
         for &id in owed {
             self.delivering.owe(id);

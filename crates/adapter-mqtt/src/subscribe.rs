@@ -67,6 +67,8 @@ impl Adapter {
                 continue;
             }
             answers.push(None);
+            let is_bridge = self.dialect.is_bridge && !is_elsewhere(&filter);
+            let (no_local, retain_as_published) = (no_local || is_bridge, retain_as_published || is_bridge);
             let options = FilterOptions { qos: qos as u8, no_local, retain_as_published, id: number };
             subscriptions.push(Subscription {
                 filter,

@@ -95,7 +95,8 @@ impl Importer<'_> {
         }
         self.reading.attribute(attributes, "jmsEngine", Fate::Needless, "");
         children(entry).for_each(|element| self.part(element, &mut settings));
-        let name = normalise_channel_name(&self.reading.text(attributes, "name").unwrap_or_default());
+        let written = self.reading.text(attributes, "name").unwrap_or_default();
+        let name = normalise_channel_name(&written);
         let defined = if is_queue {
             let ChannelSettings { store_type, ttl, capacity, honour_capacity, .. } = settings;
             let base = QueueSettings::default();
@@ -110,7 +111,16 @@ impl Importer<'_> {
             Ok(head) => self.reading.note(attributes, Fate::Taken, head),
             Err(refusal) => self.reading.note(attributes, Fate::Missing, &refusal.message),
         }
-        self.reading.attribute(attributes, "name", Fate::Taken, "name");
+        if name == written {
+            self.reading.attribute(attributes, "name", Fate::Taken, "name");
+        } else {
+            self.reading.attribute(
+                attributes,
+                "name",
+                Fate::Changed,
+                &format!("programs must write '{name}'"),
+            );
+        }
     }
 
     /// An element beside the attributes of a store.

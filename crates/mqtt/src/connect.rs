@@ -13,6 +13,8 @@ use std::fmt;
 pub struct Connect {
     /// What it speaks.
     pub version: Version,
+    /// How it differs from that version.
+    pub dialect: Dialect,
     /// It begins with a new session. In 3.1.1 that session ends with the connection, too.
     pub clean: bool,
     /// Seconds within which it sends something; 0: it does not say.
@@ -28,6 +30,18 @@ pub struct Connect {
     /// Properties.
     pub properties: Option<Box<Properties>>,
 }
+
+/// The ways in which a client may differ from version 3.1.1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Dialect {
+    /// It speaks 3.1, whose CONNACK says nothing of a session.
+    pub is_3_1: bool,
+    /// It is a bridge of another broker, as Mosquitto has them: it wants none of its own messages, and retain flags as published.
+    pub is_bridge: bool,
+}
+
+/// The bit of the protocol level that a bridge sets.
+const BRIDGE: u8 = 0x80;
 
 impl fmt::Debug for Connect {
     /// Never shows the password.
@@ -82,9 +96,9 @@ mod flag {
 
 impl Connect {
     pub(crate) fn read(mut reader: Reader) -> Result<Self, DecodeError> {
-        let name = reader.text()?;
-        let version = match (name.as_str(), reader.u8()?) {
-            // Bridges set the highest bit.
+        let (name, level) = (reader.text()?, reader.u8()?);
+        let dialect = Dialect { is_3_1: name == "MQIsdp", is_bridge: level & BRIDGE != 0 };
+        let version = match (name.as_str(), level) {
             ("MQTT", 4 | 0x84) | ("MQIsdp", 3 | 0x83) => Version::V3,
             ("MQTT", 5) => Version::V5,
             ("MQTT" | "MQIsdp", level) => return Err(DecodeError::Version(level)),
@@ -108,13 +122,18 @@ impl Connect {
         }
         reader.end()?;
         let clean = flags & flag::CLEAN != 0;
-        Ok(Self { version, clean, keep_alive, client_id, will, user, password, properties })
+        Ok(Self { version, dialect, clean, keep_alive, client_id, will, user, password, properties })
     }
 
     pub(crate) fn write(&self, out: &mut BytesMut) -> Result<(), EncodeError> {
-        write::text(out, "MQTT")?;
-        out.put_u8(if self.version == Version::V5 { 5 } else { 4 });
         let bit = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        let (name, level) = match self.version {
+            Version::V5 => ("MQTT", 5),
+            Version::V3 if self.dialect.is_3_1 => ("MQIsdp", 3),
+            Version::V3 => ("MQTT", 4),
+        };
+        write::text(out, name)?;
+        out.put_u8(level | bit(self.dialect.is_bridge, BRIDGE));
         let will = self
             .will
             .as_ref()

@@ -20,7 +20,7 @@ mod subscribe;
 mod tests;
 mod write;
 
-pub use connect::{ConnAck, Connect, Will};
+pub use connect::{ConnAck, Connect, Dialect, Will};
 pub use error::{DecodeError, EncodeError};
 pub use packet::{Ack, AckKind, Disconnect, Packet, decode};
 pub use properties::{Properties, fits, read_user_properties, write_user_properties};

@@ -77,7 +77,17 @@ fn connect() -> impl Strategy<Value = Packet> {
             let properties = Properties { user: user_properties, ..Properties::default() }.boxed();
             let password = password.flatten();
             let version = Version::V5;
-            let connect = Connect { version, clean, keep_alive, client_id, will, user, password, properties };
+            let connect = Connect {
+                version,
+                dialect: Dialect::default(),
+                clean,
+                keep_alive,
+                client_id,
+                will,
+                user,
+                password,
+                properties,
+            };
             Packet::Connect(Box::new(connect))
         },
     )
@@ -232,6 +242,7 @@ fn a_packet_names_5_000_filters_at_most() {
 #[test]
 fn a_password_is_never_printed() {
     let connect = Connect {
+        dialect: Dialect::default(),
         version: Version::V3,
         clean: true,
         keep_alive: 0,

@@ -104,13 +104,10 @@ impl Entries {
         self.brokers.iter().map(|(&id, broker)| (id, broker))
     }
 
-    /// Clears the questions to a neighbour that is gone, so that another one can be asked.
-    pub(crate) fn forget_questions(&mut self, to: BrokerId) {
-        for broker in
-            self.brokers.values_mut().filter(|broker| broker.asked.is_some_and(|(whom, _)| whom == to))
-        {
-            broker.asked = None;
-        }
+    /// Clears the questions that will get no answer, by whom and when they were asked. Whether there were any.
+    pub(crate) fn forget_questions(&mut self, is_in_vain: impl Fn(BrokerId, u64) -> bool) -> bool {
+        let forget = |broker: &mut Broker| broker.asked.take_if(|(whom, at)| is_in_vain(*whom, *at));
+        self.brokers.values_mut().filter_map(forget).count() > 0
     }
 
     /// The version that this table has of a broker; zero for an unknown one.

@@ -108,12 +108,16 @@ impl Table {
     /// A neighbour is connected. Its first message is the checksum.
     pub(crate) fn attach(&mut self, id: BrokerId) {
         self.neighbours.insert(id, Neighbour { sum: true, ..Neighbour::default() });
+        // What another neighbour answers about it counts no more, so it must be asked itself.
+        if let Some(broker) = self.entries.broker_mut(id) {
+            broker.asked = None;
+        }
     }
 
     /// A neighbour is gone. The others are compared with again, because it may have left questions unanswered.
     pub(crate) fn detach(&mut self, id: BrokerId) {
         self.neighbours.remove(&id);
-        self.entries.forget_questions(id);
+        self.entries.forget_questions(|whom, _| whom == id);
         self.compare_all();
     }
 
@@ -329,6 +333,10 @@ impl Table {
         let own = self.own;
         self.entries.tidy(now, |id| id == own || is_there(id));
         self.excess.retain(|id, _| self.entries.broker(*id).is_some());
+        // Other neighbours that have the same entries were not asked meanwhile.
+        if self.entries.forget_questions(|_, at| at.saturating_add(ASK_AGAIN) <= now) {
+            self.compare_all();
+        }
         // Once a tick at most. Two brokers that run with the same id would otherwise flood the network with incarnations.
         let Some(heard) = self.echo.take() else { return };
         if let Some(own) = self.entries.broker_mut(self.own).filter(|own| heard >= own.version.incarnation) {

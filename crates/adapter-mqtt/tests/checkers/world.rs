@@ -263,6 +263,7 @@ fn frame(at: usize) -> FramePlace {
 /// A client that comes back to its session.
 pub fn connect(client: &str) -> Connect {
     Connect {
+        dialect: postroad_mqtt::Dialect::default(),
         version: Version::V3,
         clean: false,
         keep_alive: 0,

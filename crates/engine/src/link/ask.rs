@@ -6,6 +6,7 @@ use crate::effect::{Effect, Step};
 use crate::storage::Storage;
 use crate::work::Task;
 use bytes::Bytes;
+use postroad_model::refusal::Code;
 use postroad_network::Control;
 use postroad_resolver::{Ask, Explanation, Intent, Place};
 use serde_json::{Value, json};
@@ -99,10 +100,18 @@ impl Storage {
 
     /// Asks the next broker, if the address leads further on.
     fn trace_on(&mut self, asker: Asker, explanation: &Explanation, mut trace: Trace) {
-        let own = explanation.json(trace.verbose);
+        let mut own = explanation.json(trace.verbose);
         let next = self.state.next_on_way(explanation);
         let name = Value::from(self.state.settings.name.as_str());
         let is_loop = trace.passed.contains(&name);
+        if is_loop {
+            let (code, message) = (
+                Code::RouteLoop.as_str(),
+                "the message comes back to this broker, and is a dead letter here",
+            );
+            own["text"] = format!("{}  {code} {message}\n", own["text"].as_str().unwrap_or_default()).into();
+            own["error"] = json!({ "reason": code, "object": name, "message": message });
+        }
         let may_ask =
             !is_loop && trace.within_ms > STEP_MS && self.state.links.questions.open.len() < MAX_OPEN;
         let (Some((conn, to)), Ok(Place::Away { queue, broker, .. }), true) =

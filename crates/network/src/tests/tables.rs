@@ -13,6 +13,34 @@ fn pair() -> (Network, Network) {
     (a, b)
 }
 
+/// Broker C, which has asked B for the entries of A and has no answer yet; and A, which has a consumer of `orders`.
+fn with_open_question() -> (Network, Network) {
+    let (mut a, _) = pair();
+    a.set(queue("orders"), Some(wanted(1)), 0);
+    let mut c = Network::new(id(2), "C", 1);
+    c.attach(id(1));
+    let known = vec![(id(0), Version { incarnation: 1, number: 2 })];
+    c.hear(id(1), Say::Versions { reach: Reach::Wide, all: true, known }, 0).unwrap();
+    while c.say(id(1)).is_some() {}
+    (a, c)
+}
+
+#[test]
+fn a_broker_that_connects_while_another_is_asked_about_it_is_asked_itself() {
+    let (mut a, mut c) = with_open_question();
+    a.attach(id(2));
+    c.attach(id(0));
+    talk(&mut a, &mut c, 50);
+    assert!(c.is_wanted(&queue("orders")));
+}
+
+#[test]
+fn a_question_without_an_answer_leads_to_a_comparison_with_the_next_tick() {
+    let (_, mut c) = with_open_question();
+    c.tick(1_000);
+    assert!(matches!(c.say(id(1)), Some(Say::Sum { .. })));
+}
+
 #[test]
 fn channels_are_told_to_neighbours_only() {
     let (mut a, mut b) = pair();

@@ -100,6 +100,7 @@ fn write(packet: &Packet, output: &mut BytesMut) -> io::Result<()> {
 
 fn connect() -> Packet {
     Packet::Connect(Box::new(Connect {
+        dialect: postroad_mqtt::Dialect::default(),
         version: Version::V3,
         clean: false,
         keep_alive: 10,
