@@ -126,6 +126,8 @@ def test_notices_outlive_restarts_and_reach_programs(make_broker):
         broker.queues(name)
         with broker.connect() as client:
             [body] = client.receiver("audit", selector="code = 'CHANGED' AND broker = 'A'").accept(1)
+            # The broker may not read the outcome of a client that is cut off.
+            client.close()
         assert json.loads(body)["text"] == f"Define queue {name}"
         broker.stop()
         with open(broker.data / "notices.jsonl", "a") as file:
