@@ -79,12 +79,6 @@ impl Broker {
 }
 
 impl Storage {
-    /// Whether further objects must fetch their copies later, although the events may be replaced by then. Events that are about to
-    /// be replaced are offered in a step that can't be cut.
-    pub(super) fn has_copied_too_much(&self) -> bool {
-        self.work.is_step_full() && self.state.bodies.has_sent_enough()
-    }
-
     /// Makes the queue of an object that is about to be made. It has the name by which operators know the object, and nobody
     /// can address it.
     pub(crate) fn create_backlog(
@@ -146,11 +140,11 @@ impl Storage {
         let store = &mut self.state.stores[queue];
         store.last_after = store.last_after.max(after);
         let leaves = store.leaves_at(&event);
+        self.state.bodies.note_copy(&event);
         self.record(Record::Stored { store: queue, event }, durable);
         if leaves != 0 {
             self.watch_expiry(queue, leaves);
         }
-        self.state.bodies.note_copy();
     }
 
     /// A consumer brings a selector to a shared object to which selectors are bound. It becomes the object's while nobody

@@ -205,7 +205,9 @@ impl Broker {
         }
         if let Some(queue) = reader.backlog {
             let is_decided = reader.filter.is_none() || self.storage.state.is_here(reader.store, id);
-            if is_decided && !self.storage.has_copied_too_much() && !self.storage.waits_for_memory(key, queue)
+            if is_decided
+                && !self.storage.state.bodies.has_copied_too_much()
+                && !self.storage.waits_for_memory(key, queue)
             {
                 self.storage.fill(key, queue, id);
             } else {

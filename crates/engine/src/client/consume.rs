@@ -98,7 +98,7 @@ impl Broker {
             return Ok((self.create_from_template(conn, settings).ok_or_else(connection_gone)?, None, None));
         }
         self.storage.state.check_no_foreign_wildcards(address)?;
-        self.storage.state.check_no_leading_slash(address)?;
+        super::place::check_no_leading_slash(self, conn, address)?;
         let placed = self.place_for(conn, address, Intent::Get)?;
         let topics = placed.topic.map(|topic| topic.name.to_string());
         let topics = topics

@@ -237,7 +237,7 @@ impl Broker {
             }
             ProducerTarget::Address(address) | ProducerTarget::Heard(address) => {
                 self.check_address(conn, address, Right::Send)?;
-                self.storage.state.check_no_leading_slash(address)?;
+                super::place::check_no_leading_slash(self, conn, address)?;
                 let placed = self.place_for(conn, address, Intent::Put)?;
                 if let Some(topic) = self.storage.state.unheard(&placed) {
                     self.report_unheard(conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;

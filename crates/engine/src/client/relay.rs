@@ -39,6 +39,7 @@ impl Broker {
         }
         let address = relay_address(message)?;
         self.check_address(conn, &address, Right::Send)?;
+        super::place::check_no_leading_slash(self, conn, &address)?;
         let (placed, options) = (self.place_for(conn, &address, Intent::Put)?, address.options);
         // Queues come and go without a change of the definitions.
         let is_channel = self.storage.state.store(placed.store).is_some_and(|store| !store.is_queue());

@@ -4,6 +4,7 @@ use crate::message::bodies::Bodies;
 use crate::store::event_log::EventLog;
 use crate::view::View;
 use postroad_model::id::EventId;
+use postroad_record::StoredEvent;
 use postroad_selector::Selector;
 use std::cell::Cell;
 
@@ -22,6 +23,9 @@ const COPY: u64 = 64;
 
 /// Deliveries of a turn: one publication may have thousands.
 const DELIVERIES: u64 = 8_192;
+/// Bytes of the copies of a turn that can't end, as it offers events before they are replaced; and those of a usual copy.
+const COPIED: u64 = 32 << 20;
+const RECORD: u64 = 128;
 /// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
 const SORTING: u64 = 64 * TURN;
 
@@ -34,6 +38,8 @@ pub(crate) struct Looked {
     quick_until: Cell<Option<u64>>,
     /// Messages that were sent to consumers.
     sent: Cell<u64>,
+    /// Bytes of the copies for subscriptions.
+    copied: Cell<u64>,
     /// Copies of publications that went to many subscriptions at once.
     wide: Cell<u64>,
     /// The cost of the subscriptions that were found for new publications.
@@ -92,14 +98,16 @@ impl Bodies {
     }
 
     /// Notes that an event was put into the queue of a subscription. That costs about as much as a delivery.
-    pub(crate) fn note_copy(&self) {
+    pub(crate) fn note_copy(&self, event: &StoredEvent) {
+        let publisher = event.extra.as_ref().and_then(|extra| extra.publisher.as_deref()).map_or(0, str::len);
+        self.looked.copied.set(self.looked.copied.get() + RECORD + publisher as u64);
         self.note_delivery();
         self.looked.in_turn.set(self.looked.in_turn.get() + COPY);
     }
 
-    /// Whether the turn has sent or copied more messages than it should.
-    pub(crate) fn has_sent_enough(&self) -> bool {
-        self.looked.sent.get() >= DELIVERIES
+    /// Whether further subscriptions must fetch their copies later, although the events may be replaced by then.
+    pub(crate) fn has_copied_too_much(&self) -> bool {
+        self.looked.copied.get() >= COPIED
     }
 
     /// Notes that so many subscriptions were found for a new publication.
@@ -119,7 +127,7 @@ impl Bodies {
 
     /// Whether others are to have their turn.
     pub(crate) fn is_turn_over(&self) -> bool {
-        self.have_looked_enough() || self.has_sent_enough()
+        self.have_looked_enough() || self.looked.sent.get() >= DELIVERIES
     }
 
     /// Whether the turn has cost enough. A piece of work asks after each message, so that it gets on in every turn.
@@ -136,6 +144,7 @@ impl Bodies {
     pub(crate) fn begin_turn(&self) {
         self.looked.in_turn.set(0);
         self.looked.sent.set(0);
+        self.looked.copied.set(0);
         self.looked.wide.set(0);
         self.looked.sorted.set(0);
     }

@@ -301,3 +301,11 @@ fn a_dead_letter_names_the_channel_and_the_object() {
     let text = format!("{dead:?}");
     assert!(text.contains("channel:c") && text.contains("\"s\""), "{text}");
 }
+
+#[test]
+fn a_commit_gives_shared_objects_also_the_events_that_it_replaces() {
+    let mut broker = check("channel c publish_keys=[{\"name\":\"k\"}]\nobject c::s type=shared\nbegin T");
+    let text = "x".repeat(600_000);
+    (1..=3).for_each(|n| continue_with(&mut broker, &format!("publish c {n}{{k=1,pad={text}}} txn=T")));
+    continue_with(&mut broker, "commit T\nowed c::s = 1 2 3");
+}

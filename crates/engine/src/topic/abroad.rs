@@ -65,6 +65,11 @@ impl Abroad {
         self.streams.inward(name).into()
     }
 
+    /// Whether a subscription here has just this filter.
+    pub(crate) fn has_filter(&self, filter: &str) -> bool {
+        self.subscriptions.contains_key(filter)
+    }
+
     /// The filters of subscriptions here in their order.
     pub(super) fn filters_behind(&self, behind: (Bound<&str>, Bound<&str>)) -> impl Iterator<Item = &str> {
         self.subscriptions.range::<str, _>(behind).map(|(filter, _)| &**filter)
@@ -195,8 +200,7 @@ impl State {
     pub(super) fn check_room_abroad(&self, filter: &str) -> Result<(), Refusal> {
         let is_crowded =
             !self.links.table.is_empty() && self.links.network.as_ref().is_some_and(Network::is_crowded);
-        let is_known =
-            || self.topics.abroad.subscriptions.contains_key(filter) || self.channels.contains_key(filter);
+        let is_known = || self.topics.abroad.has_filter(filter) || self.channels.contains_key(filter);
         if !is_crowded || is_known() {
             return Ok(());
         }

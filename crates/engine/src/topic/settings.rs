@@ -12,7 +12,6 @@ use postroad_model::definition::{
 use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::MadeBy;
 use postroad_topics::{ANY, ONE, below, upwards};
 use std::sync::Arc;
 
@@ -121,20 +120,6 @@ impl State {
             "'{name}' has wildcards of ActiveMQ: subscribe to '{ours}', and publish with / between the levels"
         );
         Err(Refusal::new(Code::BadTopic, name, text))
-    }
-
-    /// Refuses the name of a defined channel as Universal Messaging writes it. It would be another topic here, which nothing stores.
-    pub(crate) fn check_no_leading_slash(&self, address: &Address) -> Result<(), Refusal> {
-        let name = address
-            .name
-            .strip_prefix('/')
-            .filter(|_| address.kind == Some(Kind::Topic) && address.object.is_none());
-        let is_defined = |name: &&str| {
-            self.channels.get(*name).is_some_and(|key| self.stores[*key].made_by != MadeBy::FirstUse)
-        };
-        let Some(name) = name.filter(is_defined) else { return Ok(()) };
-        let text = format!("the topic '/{name}' is not the channel '{name}': leave the first / out");
-        Err(Refusal::new(Code::BadTopic, &address.name, text))
     }
 
     /// Whether any topic object says something, so that settings have to be looked up.
