@@ -135,3 +135,16 @@ def test_a_damaged_backup_is_refused_and_does_not_spoil_the_next(broker, tmp_pat
     later, warnings = fill_and_save(broker, tmp_path / "backups", "b")
     assert ("is damaged" in warnings) == (place == 0)
     assert restore(broker, later).depth("q", "queues") == 120
+
+
+def test_a_backup_that_was_renamed_is_not_the_newest(broker, tmp_path):
+    folders = [json.loads(must(broker.cli("backup", str(tmp_path / "backups"), "--json")))["folder"] for _ in range(2)]
+    os.rename(folders[0], tmp_path / "backups" / "before-upgrade")
+    said = must(broker.cli("restore", str(tmp_path / "backups"), "--instead", "--data-dir", str(tmp_path / "new")))
+    assert folders[1] in said
+
+
+def test_no_broker_starts_on_a_restore_that_was_broken_off(broker, tmp_path):
+    (tmp_path / "half" / "restore.unfinished").mkdir(parents=True)
+    started = broker.cli("serve", "--data-dir", str(tmp_path / "half"), "--listen", "amqp://127.0.0.1:0")
+    assert started.returncode != 0 and "was broken off" in started.stderr

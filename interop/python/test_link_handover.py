@@ -105,6 +105,8 @@ def test_default_transmission_queues_that_face_each_other_keep_no_message(make_b
     finder = b if b.depth("DLQ", "queues") else a
     assert letters(finder) == [("lost", "ROUTE_LOOP", 0)]
     assert (a.show("links", "B")["given"], a.show("links", "B")["waiting"]) == (0, 0)
+    traced = a.cli("explain", "Q@NOWHERE", "--trace")
+    assert traced.returncode == 1 and "ROUTE_LOOP" in traced.stdout
     proves("addressing:49", "ARR-6")
 
 

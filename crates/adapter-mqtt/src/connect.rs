@@ -197,7 +197,7 @@ impl Adapter {
             properties: properties.boxed(),
         };
         self.send(&Packet::ConnAck(answer));
-        for &id in owed {
+        for id in crate::deliver::in_order(owed) {
             self.delivering.owe(id);
             self.send_ack(AckKind::PubRel, id, reason::SUCCESS);
         }

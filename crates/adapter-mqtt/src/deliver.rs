@@ -302,3 +302,27 @@ impl Adapter {
         }
     }
 }
+
+/// Ascending packet ids of a session in the order of their messages. The ids go round, so the oldest is behind the widest gap. Some
+/// clients give a message to their program only at its PUBREL.
+pub(crate) fn in_order(ids: &[u16]) -> impl Iterator<Item = u16> {
+    let gap_before = |at: &usize| {
+        let before = ids[at.checked_sub(1).unwrap_or(ids.len() - 1)];
+        (u64::from(ids[*at]) + SESSION_IDS).saturating_sub(before.into()) % SESSION_IDS
+    };
+    let (newer, older) = ids.split_at((0..ids.len()).max_by_key(gap_before).unwrap_or(0));
+    older.iter().chain(newer).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn packet_ids_that_have_gone_round_come_last() {
+        let ordered = |ids: &[u16]| in_order(ids).collect::<Vec<_>>();
+        assert_eq!(ordered(&[1, 2, 32_766, 32_767]), [32_766, 32_767, 1, 2]);
+        assert_eq!(ordered(&[5, 6, 90]), [5, 6, 90]);
+        assert!(ordered(&[]).is_empty());
+    }
+}

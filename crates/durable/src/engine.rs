@@ -197,7 +197,7 @@ impl<R> DurableEngine<R> {
         }
         let mut pieces = Vec::new();
         self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
-        if !self.log.has_room_for(&pieces) {
+        if !self.log.has_room_for(&pieces, self.engine.engine().live_segments().len()) {
             return Ok(());
         }
         self.checkpoints += 1;

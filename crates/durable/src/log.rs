@@ -55,6 +55,8 @@ pub(crate) struct Log {
     checkpoint_every: u64,
     /// Bytes of the last checkpoint.
     checkpoint_bytes: u64,
+    /// Segments with messages when that was measured. The state shrinks with them.
+    measured_in: usize,
     /// Segments that it filled.
     checkpoint_segments: u64,
     /// The first frame of the checkpoint that is being appended.
@@ -132,6 +134,7 @@ impl Log {
             before_checkpoint: 0,
             checkpoint_every,
             checkpoint_bytes: 0,
+            measured_in: 0,
             checkpoint_segments: 0,
             checkpoint: None,
             completing: false,
@@ -268,7 +271,9 @@ impl Log {
         let gain = self.gain(used);
         if let Space::Full { left } = self.journal.space() {
             // Room is made as soon as that is possible without filling up what is left.
-            let needed = self.checkpoint_bytes.saturating_mul(2).saturating_add(ROOM_WHEN_FULL);
+            let has_shrunk = used < self.measured_in && used <= self.measured_in / 2;
+            let expected = if has_shrunk { 0 } else { self.checkpoint_bytes };
+            let needed = expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL);
             return gain > 0 && left > needed;
         }
         let often = self.checkpoint_bytes.saturating_mul(8);
@@ -317,8 +322,9 @@ impl Log {
     }
 
     /// Whether a checkpoint fits into what room there is on a full disk. Its size is noted, so that it is not tried again and
-    /// again.
-    pub(crate) fn has_room_for(&mut self, pieces: &[Vec<u8>]) -> bool {
+    /// again, until half of the `used` segments are empty.
+    pub(crate) fn has_room_for(&mut self, pieces: &[Vec<u8>], used: usize) -> bool {
+        self.measured_in = used;
         let Some(room) = self.journal.room() else { return true };
         self.checkpoint_bytes = pieces.iter().map(|piece| piece.len() as u64).sum();
         self.checkpoint_bytes + pieces.len() as u64 * AROUND_FRAME < room

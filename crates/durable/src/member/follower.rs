@@ -80,7 +80,7 @@ impl Follower {
         let (mut pieces, engine) = (Vec::new(), self.engine.engine());
         engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
         let needed = engine.live_segments().keys().copied().collect();
-        if !self.log.has_room_for(&pieces) {
+        if !self.log.has_room_for(&pieces, self.engine.engine().live_segments().len()) {
             return Ok(());
         }
         let behind = self.replica.behind_checkpoint(at)?;

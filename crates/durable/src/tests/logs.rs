@@ -2,6 +2,7 @@
 
 use super::{Broker, words};
 use crate::{OpenError, StopMark, Use};
+use postroad_engine::admin::{Request, StoreKind};
 use postroad_journal::{Disk, JournalId, Label, MemDisk, Options, Recovery, Stop};
 use postroad_record::Record;
 use std::sync::Arc;
@@ -261,6 +262,34 @@ fn a_checkpoint_that_does_not_fit_on_a_full_disk_holds_up_nobody() {
     broker.settle();
     assert!(!broker.engine.is_full() && !broker.engine.is_checkpointing());
     assert_eq!(broker.engine.checkpoints(), begun + 1);
+}
+
+#[test]
+fn a_state_that_has_shrunk_gets_its_checkpoint_on_a_full_disk() {
+    let (disk, name) = (MemDisk::new(), |number: usize| format!("{number:0200}"));
+    let mut broker = with_messages(&disk, 1 << 20, 20, 10_000);
+    (0..500).for_each(|number| broker.make_queue(&name(number)));
+    disk.set_capacity(Some(0));
+    for _ in 0..3 {
+        drop(broker);
+        broker = Broker::start_with(&disk, 1 << 20, 160 << 10);
+    }
+    let begun = broker.engine.checkpoints();
+    for name in (0..500).map(name) {
+        let request = Request::DeleteStore {
+            kind: StoreKind::Queue,
+            name,
+            cascade: false,
+            force: false,
+            discard: true,
+        };
+        broker.engine.ask(broker.now, Box::new(request));
+        broker.turn();
+        broker.settle();
+    }
+    assert!(broker.engine.is_full() && broker.engine.checkpoints() == begun);
+    assert_eq!(broker.consume("q"), 20);
+    assert!(broker.engine.checkpoints() > begun);
 }
 
 #[test]

@@ -11,7 +11,7 @@ const EVERY_MS: u64 = 1_000;
 /// Bytes that a delivery without outcome takes. All of them may take a quarter of `[limits] memory`.
 const DELIVERY: u64 = 96;
 /// Deliveries without outcome that there may be with any memory.
-const LEAST_DELIVERIES: u64 = 100_000;
+const LEAST_DELIVERIES: u64 = 500_000;
 /// Message groups whose first message is remembered.
 const GROUPS: usize = 2_000_000;
 

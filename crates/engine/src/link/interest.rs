@@ -60,6 +60,8 @@ pub(crate) enum Standing {
     },
     /// The last subscriber has left. The join ends at this monotonic time.
     Left(u64),
+    /// The neighbour is connected again, and has until the first time to say what it wants. Should it go, it is away as before.
+    Back(u64, Option<u64>),
     /// The neighbour is not connected. Events are held for it, up to this monotonic time if there is one.
     Away(Option<u64>),
 }
@@ -138,16 +140,21 @@ impl Plan<'_> {
             return Err("no link leads to the neighbour any more");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
-        let standing = match (links.interest.standing(join.key).0, links.is_connected(to)) {
+        let standing = match (links.interest.standing(join.key).0, !links.is_cut_off(to)) {
             (Standing::Wanted { .. }, true) => leaves(settings.interest_linger),
-            (Standing::Away(_), true) => leaves(settings.interest_linger.max(SETTLE_MS)),
+            (Standing::Away(held), true) => {
+                Standing::Back(now.saturating_add(settings.interest_linger.max(SETTLE_MS)), held)
+            }
+            (Standing::Back(_, held), false) => Standing::Away(held),
             (Standing::Wanted { durable }, false) => {
                 Standing::Away((!durable).then(|| now.saturating_add(settings.interest_grace)))
             }
             (same, _) => same,
         };
         match standing {
-            Standing::Left(until) if until <= now => Err("the neighbour has no subscriber any more"),
+            Standing::Left(until) | Standing::Back(until, _) if until <= now => {
+                Err("the neighbour has no subscriber any more")
+            }
             Standing::Away(Some(until)) if until <= now => Err("the neighbour was away for too long"),
             _ => Ok(standing),
         }
@@ -271,7 +278,7 @@ impl Storage {
             let both_wanted = [before, standing].iter().all(|one| matches!(one, Standing::Wanted { .. }));
             let since = if both_wanted { since } else { self.state.now.wall };
             self.state.links.interest.joins.insert(key, (standing, since));
-            if let Standing::Left(until) | Standing::Away(Some(until)) = standing {
+            if let Standing::Left(until) | Standing::Back(until, _) | Standing::Away(Some(until)) = standing {
                 self.wake_interest(channel, until);
             }
         }
@@ -373,6 +380,17 @@ impl Links {
     pub(crate) fn sending_link(&self, broker: BrokerId) -> Option<&Link> {
         let sends = |link: &&Link| link.conn.is_some() && link.sends();
         self.table.values().filter(sends).find(|link| link.peer() == Some(broker))
+    }
+
+    /// Whether events can't go to a neighbour for now: no link to it is connected, or none of those that send.
+    fn is_cut_off(&self, neighbour: &str) -> bool {
+        let sending = || {
+            self.table
+                .values()
+                .filter(|link| link.sends() && link.neighbour_name().is_none_or(|name| name == neighbour))
+        };
+        let is_down = sending().next().is_some() && sending().all(|link| link.conn.is_none());
+        is_down || !self.is_connected(neighbour)
     }
 
     /// Whether a link to the neighbour is connected.

@@ -9,11 +9,14 @@ use crate::queue::routes::RemoteConsumers;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Hold;
+use crate::view::View;
+use crate::work::Task;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Reroute;
 use postroad_model::transit::Transit;
 use postroad_network::Key;
 use postroad_record::{Extra, Removal, StoredEvent};
+use postroad_selector::Selector;
 use std::sync::Arc;
 
 /// Milliseconds that a message rests at most where messages of the queue go back and forth.
@@ -102,9 +105,17 @@ impl Engine {
             let (event, is_ready) = (entry.event.clone(), matches!(entry.hold, Hold::Ready));
             at = event.id + 1;
             let Some(path) = passed(&event).filter(|_| is_ready) else { continue };
-            if self.broker.storage.state.leads_on(key, &of, path)
-                || !self.broker.storage.state.leads_on(key, &of, &[])
-            {
+            let is_selective =
+                consuming(self.state().stores[key].expect_queue()).any(|demand| !demand.selectors.is_empty());
+            if is_selective && !self.broker.load_or_wait(key, event.id, Task::Talk) {
+                return (again, Some(event.id));
+            }
+            let state = &mut self.broker.storage.state;
+            let wanted = state.brokers_that_want(key, &event);
+            if state.leads_on(&wanted, &of, path) || !state.leads_on(&wanted, &of, &[]) {
+                if state.bodies.have_looked_enough() {
+                    break;
+                }
                 continue;
             }
             let here = &self.state().stores[key].expect_queue().rings;
@@ -139,11 +150,18 @@ impl State {
 }
 
 impl State {
-    /// Whether a message of a queue that has passed these brokers can reach somebody who wants it.
-    fn leads_on(&mut self, key: StoreKey, of: &Key, passed: &[BrokerId]) -> bool {
-        let queue = self.store(key).and_then(Store::queue);
-        let wanted: Vec<BrokerId> =
-            queue.map_or_else(Vec::new, |queue| consuming(queue).map(|demand| demand.broker).collect());
+    /// The other brokers with consumers whose selectors let a message of a queue pass.
+    fn brokers_that_want(&self, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
+        let view = self.bodies.get(event.body).map(|message| View { message, event });
+        let passes =
+            |selector: &Selector| view.as_ref().is_some_and(|view| self.bodies.passes(selector, view));
+        let wants =
+            |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
+        consuming(self.stores[key].expect_queue()).filter(wants).map(|demand| demand.broker).collect()
+    }
+
+    /// Whether a message that has passed some brokers can reach one of those that want it.
+    fn leads_on(&mut self, wanted: &[BrokerId], of: &Key, passed: &[BrokerId]) -> bool {
         let open = self.links.table.values().filter(|link| link.conn.is_some());
         let links: Vec<Arc<str>> = open.map(|link| Arc::clone(&link.name)).collect();
         let Some(network) = self.links.network.as_mut() else { return false };

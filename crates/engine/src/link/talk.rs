@@ -108,8 +108,9 @@ impl Storage {
         if self.state.links.demand.begin_to_tell() {
             self.state.tell_all_demand();
             self.state.tell_all_topics();
-            self.state.links.interest.look_at_all();
         }
+        // Of two links to one neighbour only one may send.
+        self.state.links.interest.look_at_all();
         let Some(network) = self.state.links.network.as_mut() else { return };
         let state = LinkState::new(peer, &settings);
         network.set(Key::Link(Arc::clone(link)), Some(Value::Link(Arc::new(state))), now);
@@ -120,6 +121,7 @@ impl Storage {
     /// A link is down.
     pub(crate) fn withdraw_link(&mut self, link: &Arc<str>, peer: BrokerId) {
         let (now, is_last) = (self.state.now.mono, self.state.links.conn_to(peer).is_none());
+        self.state.links.interest.look_at_all();
         let Some(network) = self.state.links.network.as_mut() else { return };
         network.set(Key::Link(Arc::clone(link)), None, now);
         if is_last {

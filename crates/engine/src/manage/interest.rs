@@ -119,6 +119,9 @@ impl State {
             (Standing::Away(_), _) => ("held", "the neighbour is not connected".to_owned()),
             (_, Some(reason)) => ("blocked", reason.to_owned()),
             (Standing::Left(_), None) => ("leaving", "the last subscriber has left".to_owned()),
+            (Standing::Back(..), None) => {
+                ("leaving", "the neighbour is back, and has named no subscriber".to_owned())
+            }
             (Standing::Wanted { .. }, None) => ("forwarding", String::new()),
         };
         view.since = since;

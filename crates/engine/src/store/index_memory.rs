@@ -54,7 +54,7 @@ enum Level {
 pub(crate) struct Weight {
     /// Bytes of its extra facts.
     extra: u64,
-    /// Its events have texts that clients choose: topics, or the ids of their publishers.
+    /// Its events have texts that clients choose: topics, or in a temporary topic the ids of their publishers.
     has_texts: bool,
     has_dead: bool,
 }
@@ -77,7 +77,8 @@ impl Store {
             let bytes = bytes + extra.dead.as_deref().map_or(0, weight_of_dead);
             self.weight.extra = self.weight.extra.max(bytes as u64);
             self.weight.has_dead |= extra.dead.is_some();
-            self.weight.has_texts |= extra.topic.is_some() || extra.publisher.is_some();
+            self.weight.has_texts |=
+                extra.topic.is_some() || (extra.publisher.is_some() && self.owner.is_some());
         }
         self.weight.extra + SLOT * if gap < PAGE as u64 { gap + 1 } else { 1 }
     }

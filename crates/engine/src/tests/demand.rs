@@ -133,6 +133,22 @@ fn equal_ways_take_turns() {
 }
 
 #[test]
+fn messages_go_back_past_a_consumer_further_on_that_wants_others() {
+    let mut net = network(&["a", "b", "c"], &[(0, 1, 1), (1, 2, 1)]);
+    continue_with(&mut net.brokers[2], "queue jobs\nconsume C jobs selector=\"k = 2\"");
+    continue_with(&mut net.brokers[1], "queue jobs\nconsume B jobs credit=0");
+    continue_with(&mut net.brokers[0], "queue jobs\npublish jobs 1{k=1}");
+    net.settle();
+    continue_with(&mut net.brokers[1], "close B");
+    continue_with(&mut net.brokers[0], "consume A jobs");
+    for _ in 0..8 {
+        net.wait(1_000);
+        net.settle();
+    }
+    continue_with(&mut net.brokers[0], "got A = 1");
+}
+
+#[test]
 fn messages_go_back_when_their_consumer_left_and_another_is_there() {
     let mut net = network(&["a", "b"], &[(0, 1, 1)]);
     continue_with(&mut net.brokers[0], "queue jobs");

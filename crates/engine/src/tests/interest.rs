@@ -177,6 +177,22 @@ fn events_wait_for_a_neighbour_that_is_away() {
 }
 
 #[test]
+fn events_wait_while_only_the_link_from_the_neighbour_runs() {
+    let mut net = Network::new(&["n0", "n1"]);
+    let one_way = |enabled| LinkSettings { direction: Direction::Out, enabled, ..LinkSettings::default() };
+    net.link(0, "there", 1, one_way(true));
+    net.link(1, "back", 0, one_way(true));
+    at(&mut net, 0, "channel c can_send=true");
+    at(&mut net, 1, "channel c can_receive=true\nconsume D c durable=D\ndetach D");
+    net.link(0, "there", 1, one_way(false));
+    cut(&mut net, 10, "publish c 1");
+    net.link(0, "there", 1, one_way(true));
+    wait(&mut net, 5);
+    at(&mut net, 0, "publish c 2");
+    assert_eq!(held(&mut net, 1), "1 2");
+}
+
+#[test]
 fn two_brokers_without_clients_have_nothing_to_say() {
     let mut net = line(2);
     for broker in 0..2 {

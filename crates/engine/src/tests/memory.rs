@@ -83,8 +83,8 @@ fn what_one_client_leaves_in_memory_goes_to_the_disk_before_others_have_to_wait(
 fn the_connection_that_holds_too_many_deliveries_loses_links() {
     let mut broker = Broker::with(BrokerSettings { memory: 16 << 20, ..Broker::settings() });
     continue_with(&mut broker, "channel c\nconsume modest c credit=10");
-    let conn_of = |number| if number < 70 { "greedy" } else { "other" };
-    (0..120).for_each(|n| continue_with(&mut broker, &format!("consume C{n} c conn={}", conn_of(n))));
+    let conn_of = |number| if number < 70 { "greedy".to_owned() } else { format!("other{}", number / 50) };
+    (0..520).for_each(|n| continue_with(&mut broker, &format!("consume C{n} c conn={}", conn_of(n))));
     continue_with(
         &mut broker,
         "publish c 1..1000{mem}\nwait 1000\nended C0 = LIMIT_REACHED\ncredit modest 11",
