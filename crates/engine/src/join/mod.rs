@@ -303,27 +303,39 @@ impl Storage {
     /// The standbys of a join that is deleted go on where it stopped, with what it was to offer again.
     fn bequeath(&mut self, key: JoinKey) {
         let Some(primary) = self.state.joins.get(&key) else { return };
-        let (name, cursor, at) = (primary.name.clone(), primary.cursor, self.state.join_position(key));
-        let (source, reoffers) = (primary.source, primary.reoffers.clone());
-        let of_primary =
-            |join: &&mut Join| join.source == source && join.settings.standby_for.as_deref() == Some(&name);
-        let mut heirs = Vec::new();
-        for join in self.state.joins.values_mut().filter(of_primary) {
-            join.cursor = join.cursor.max(cursor);
-            join.reoffers.extend(reoffers.iter().copied());
-            heirs.push((join.key, join.reader));
+        let of_primary = |join: &&Join| {
+            join.source == primary.source && join.settings.standby_for.as_ref() == Some(&primary.name)
+        };
+        let heirs: Vec<JoinKey> = self.state.joins.values().filter(of_primary).map(|join| join.key).collect();
+        for heir in heirs {
+            self.inherit(heir, key);
         }
-        for (key, reader) in heirs {
-            self.unpark(reader, at);
-            self.work.schedule(Task::Join(key));
-        }
+    }
+
+    /// A standby goes on where its primary is.
+    fn inherit(&mut self, heir: JoinKey, primary: JoinKey) {
+        let (at, primary) = (self.state.join_position(primary), &self.state.joins[&primary]);
+        let (cursor, reoffers) = (primary.cursor, primary.reoffers.clone());
+        let join = &mut self.state.joins[&heir];
+        join.cursor = join.cursor.max(cursor);
+        join.reoffers.extend(reoffers);
+        let reader = join.reader;
+        self.unpark(reader, at);
+        self.work.schedule(Task::Join(heir));
     }
 
     /// New settings; a new filter holds for events above `filter_from` (FIL-4).
     pub(crate) fn change_join(&mut self, key: JoinKey, settings: JoinSettings, filter_from: EventId) {
         let Some(join) = self.state.joins.get(&key) else { return };
-        let (reader, source) = (join.reader, join.source);
-        if join.settings.filter != settings.filter {
+        let (reader, source, has_new_filter) =
+            (join.reader, join.source, join.settings.filter != settings.filter);
+        if join.settings.role == JoinRole::Standby && settings.role != JoinRole::Standby {
+            match self.state.primary_of(join) {
+                Some(primary) => self.inherit(key, primary.key),
+                None => self.unpark(reader, 0),
+            }
+        }
+        if has_new_filter {
             let at = self.state.join_position(key);
             self.state.leave_tail(reader);
             let new = settings.filter.as_deref().and_then(|text| Selector::parse(text).ok());

@@ -43,6 +43,8 @@ pub(crate) struct Demand {
     in_transit: BTreeMap<StoreKey, u64>,
     /// Queues with messages at rest.
     pub(super) resting: BTreeMap<StoreKey, Resting>,
+    /// One of these is being read. It stays in memory only until the next turn.
+    pub(super) reads_resting: bool,
 }
 
 impl Demand {

@@ -184,7 +184,17 @@ impl State {
         // A link that both ends define has one name, or waits to be called.
         let found = links.clone().find(|link| *link.name == *hello.link).or_else(|| {
             let own = own_name_for(hello, &self.settings.name);
-            links.find(|link| *link.name == *own || !link.calls_itself() && link.conn.is_none())
+            // The neighbour may have noticed the end of its last connection before this broker has.
+            let is_its = |link: &&Link| {
+                let before =
+                    link.neighbour.as_ref().filter(|before| before.call.is_none() && link.conn.is_some());
+                *link.name == *own
+                    || before.is_some_and(|it| it.hello.id == hello.id && it.hello.link == hello.link)
+            };
+            links
+                .clone()
+                .find(is_its)
+                .or_else(|| links.find(|link| !link.calls_itself() && link.conn.is_none()))
         });
         match found {
             Some(link) if !link.settings.enabled => {

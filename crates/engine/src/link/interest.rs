@@ -383,7 +383,7 @@ impl Links {
     }
 
     /// Whether events can't go to a neighbour for now: no link to it is connected, or none of those that send.
-    fn is_cut_off(&self, neighbour: &str) -> bool {
+    pub(crate) fn is_cut_off(&self, neighbour: &str) -> bool {
         let sending = || {
             self.table
                 .values()

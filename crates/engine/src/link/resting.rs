@@ -108,6 +108,7 @@ impl Engine {
             let is_selective =
                 consuming(self.state().stores[key].expect_queue()).any(|demand| !demand.selectors.is_empty());
             if is_selective && !self.broker.load_or_wait(key, event.id, Task::Talk) {
+                self.broker.storage.state.links.demand.reads_resting = true;
                 return (again, Some(event.id));
             }
             let state = &mut self.broker.storage.state;

@@ -56,7 +56,8 @@ impl Engine {
         if self.state().links.table.is_empty() {
             return self.follow_topics() | self.follow_interest();
         }
-        if now >= self.state().links.next_tick {
+        let is_tick = now >= self.state().links.next_tick;
+        if is_tick {
             self.broker.storage.state.links.next_tick = now.saturating_add(TICK_MS);
             self.storage().work.wake_at(now.saturating_add(TICK_MS), Task::Talk);
             if let Some(network) = self.broker.storage.state.links.network.as_mut() {
@@ -67,8 +68,10 @@ impl Engine {
             if self.state().links.joins_move {
                 Detours::new(&mut self.broker).plan_joins();
             }
-            self.wake_resting();
             self.broker.storage.state.topics.distant.tick();
+        }
+        if std::mem::take(&mut self.broker.storage.state.links.demand.reads_resting) || is_tick {
+            self.wake_resting();
         }
         self.storage().give_up_questions();
         self.tell_demand();

@@ -176,7 +176,9 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
 
 /// Makes up for the timers that were dropped while a store was deleted. Tasks for the other kind of store do nothing.
 pub(super) fn wake(storage: &mut Storage, key: StoreKey) {
-    for task in [Task::Expire, Task::Due, Task::Undelay, Task::Dispatch, Task::FanOut, Task::Evict] {
+    for task in
+        [Task::Expire, Task::Due, Task::Undelay, Task::Dispatch, Task::FanOut, Task::Evict, Task::Unblock]
+    {
         storage.work.schedule(task(key));
     }
 }

@@ -200,6 +200,10 @@ impl State {
             return Err(Refusal::new(Code::BadValue, name, text));
         };
         let primary = self.join_names.get(primary).and_then(|key| self.joins.get(key));
+        if primary.is_some_and(|primary| primary.settings.archive) {
+            let text = format!("join '{name}' can't be a standby for an archive join");
+            return Err(Refusal::new(Code::BadValue, name, text));
+        }
         let Some(primary) = primary.filter(|primary| primary.source != source) else { return Ok(()) };
         let text = format!(
             "join '{name}' can't be a standby for '{}', which reads '{}': name a join that reads '{}' too",

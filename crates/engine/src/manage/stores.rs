@@ -270,7 +270,9 @@ fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
     let shared = readers
         .filter_map(|reader| state.readers[*reader].backlog)
         .map(|queue| state.stores[queue].log.len());
-    let (name, count) = (&store.name, shared.fold(store.log.len(), u64::max) + store.schedule.len());
+    let for_joins = (store.spool.len() + store.arrivals.len()) as u64;
+    let (name, count) =
+        (&store.name, shared.fold(store.log.len().max(for_joins), u64::max) + store.schedule.len());
     let (code, noun, what) = match store.is_queue() {
         true => (Code::QueueNotEmpty, Noun::Queue, "message"),
         false => (Code::ChannelNotEmpty, Noun::Channel, "event"),

@@ -139,6 +139,7 @@ fn messages_go_back_past_a_consumer_further_on_that_wants_others() {
     continue_with(&mut net.brokers[1], "queue jobs\nconsume B jobs credit=0");
     continue_with(&mut net.brokers[0], "queue jobs\npublish jobs 1{k=1}");
     net.settle();
+    net.brokers[1].engine.broker.storage.state.settings.cache = 0;
     continue_with(&mut net.brokers[1], "close B");
     continue_with(&mut net.brokers[0], "consume A jobs");
     for _ in 0..8 {

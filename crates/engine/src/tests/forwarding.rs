@@ -437,6 +437,24 @@ fn a_standby_takes_over_where_its_primary_stopped() {
     proves("ORD-3");
 }
 
+#[test]
+fn a_standby_that_is_made_active_holds_its_events() {
+    for between in ["", "restart"] {
+        check(&format!(
+            "channel a retention=interest\nqueue d
+             join a->d name=a->d
+             join a->d name=s->d via=other role=standby standby_for=a->d
+             publish a 1
+             alter s->d role=active standby_for=null
+             delete a->d
+             pause s->d
+             publish a 2 3\n{between}
+             resume s->d
+             stored d = 1..3"
+        ));
+    }
+}
+
 /// Deleted while it has something to offer again that has got further hops (the simulator's seed 60001912).
 #[test]
 fn a_standby_offers_again_what_its_primary_had_still_to_offer() {

@@ -221,7 +221,7 @@ impl Follower<'_> {
             _ if !links.may_lead_to(via) => Fate::Ends,
             Some(heard) if heard.durable != durable => Fate::Ends,
             Some(heard) if heard.via.as_ref() == Some(via) => Fate::Stays,
-            Some(heard) if heard.via.is_some() && links.is_connected(via) => self.fate_of_replaced(way),
+            Some(heard) if heard.via.is_some() && !links.is_cut_off(via) => self.fate_of_replaced(way),
             _ if !durable => Fate::Ends,
             // While its link is down, publications come that others have sent this way only.
             Some(_) => Fate::Stays,
