@@ -2,7 +2,6 @@
 
 use super::{Broker, words};
 use crate::{OpenError, StopMark, Use};
-use postroad_engine::admin::{Request, StoreKind};
 use postroad_journal::{Disk, JournalId, Label, MemDisk, Options, Recovery, Stop};
 use postroad_record::Record;
 use std::sync::Arc;
@@ -265,30 +264,24 @@ fn a_checkpoint_that_does_not_fit_on_a_full_disk_holds_up_nobody() {
 }
 
 #[test]
-fn a_state_that_has_shrunk_gets_its_checkpoint_on_a_full_disk() {
-    let (disk, name) = (MemDisk::new(), |number: usize| format!("{number:0200}"));
-    let mut broker = with_messages(&disk, 1 << 20, 20, 10_000);
-    (0..500).for_each(|number| broker.make_queue(&name(number)));
-    disk.set_capacity(Some(0));
-    for _ in 0..3 {
-        drop(broker);
-        broker = Broker::start_with(&disk, 1 << 20, 160 << 10);
-    }
-    let begun = broker.engine.checkpoints();
-    for name in (0..500).map(name) {
-        let request = Request::DeleteStore {
-            kind: StoreKind::Queue,
-            name,
-            cascade: false,
-            force: false,
-            discard: true,
-        };
-        broker.engine.ask(broker.now, Box::new(request));
+fn a_full_disk_tries_a_checkpoint_again_when_its_backlog_is_gone() {
+    let disk = MemDisk::new();
+    let mut broker = Broker::start_with(&disk, 100_000, 160 << 10);
+    // Twice this state does not fit into a segment.
+    (0..90).for_each(|number| broker.make_queue(&format!("{number:0200}")));
+    broker.make_queue("q");
+    let ((_, producer), mut sent) = (broker.producer(1, "q"), 0);
+    while !broker.engine.is_full() {
+        if sent == 150 {
+            disk.set_capacity(Some(0));
+        }
+        broker.publish(producer, sent, 10_000);
         broker.turn();
         broker.settle();
+        sent += 1;
     }
-    assert!(broker.engine.is_full() && broker.engine.checkpoints() == begun);
-    assert_eq!(broker.consume("q"), 20);
+    let begun = broker.engine.checkpoints();
+    assert!(begun > 0 && broker.consume("q") >= 150);
     assert!(broker.engine.checkpoints() > begun);
 }
 
