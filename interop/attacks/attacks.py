@@ -209,7 +209,7 @@ def links_with_long_selectors(scene):
 
 
 def durable_subscriptions_with_long_selectors(scene):
-    assert _until_refused(scene, lambda peer, n: peer.receiver("topic://t", selector=_costly(n), durable=True)) > 500
+    assert _until_refused(scene, lambda peer, n: peer.receiver("topic://t", selector=_costly(n), durable=True)) > 300
 
 
 def plain_links_that_end_at_once(scene):

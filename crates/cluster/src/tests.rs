@@ -564,6 +564,21 @@ fn a_leader_whose_disk_hangs_stops_confirming_and_finds_a_successor() {
 }
 
 #[test]
+fn a_leader_with_room_refuses_publishers_when_its_majority_has_none() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(100);
+    let [leader, one, other] = world.roles();
+    for (member, is_full, lacks_room) in [(one, true, false), (other, true, true), (one, false, false)] {
+        world.group(member).set_full(is_full);
+        world.calm(20);
+        assert_eq!(world.group(leader).lacks_room(), lacks_room);
+    }
+    world.stop(one);
+    world.calm(100);
+    assert!(world.group(leader).lacks_room());
+}
+
+#[test]
 fn nothing_piles_up_at_a_follower_whose_disk_hangs() {
     let mut world = World::new(1, Sabotage::Nothing);
     world.calm(100);

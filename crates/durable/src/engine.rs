@@ -179,7 +179,7 @@ impl<R> DurableEngine<R> {
             }
         }
         self.out.steps = steps;
-        if self.log.wants_checkpoint(self.engine.engine().live_segments().len()) {
+        if self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;
         }
         for (after, effect) in self.out.effects.drain(..) {
@@ -244,6 +244,7 @@ impl<R> DurableEngine<R> {
         self.engine.became_durable(durable);
         if self.replica.is_none() {
             self.outbox.release(durable);
+            self.make_room();
         } else if let Err(error) = self.follow_group() {
             self.failure.get_or_insert(error);
         }
@@ -282,18 +283,28 @@ impl<R> DurableEngine<R> {
     /// Appends steps behind those that wait, as far as there is room. The engine hears where each lies, and gets its buffer
     /// back with the next turn.
     fn append(&mut self, steps: impl Iterator<Item = StepBytes>) -> Result<(), DurableError> {
-        let Self { engine, log, out, .. } = self;
+        let Self { engine, log, replica, out, .. } = self;
         log.append(steps, |step, place| {
             engine.placed(step.step, place);
             out.reuse(step.payload);
         })?;
-        engine.set_disk_full(log.is_full());
+        engine.set_disk_full(log.is_full() || replica.as_ref().is_some_and(|it| it.group.lacks_room()));
         Ok(())
     }
 
     /// The disk has no room for another segment: publishers are refused, consumers go on.
     pub fn no_space(&mut self) {
         self.engine.set_disk_full(true);
+        self.make_room();
+    }
+
+    /// On a full disk a few old messages may hold every segment. Those of one are written again, so that a checkpoint can free it.
+    /// Not in a cluster: all members would write them, whatever room they have.
+    fn make_room(&mut self) {
+        let cheapest = self.log.cheapest_when_full(self.engine.engine().live_segments());
+        if let Some(segment) = cheapest.filter(|_| self.replica.is_none() && !self.ending) {
+            self.engine.each(|engine| engine.clear_segment_on_full_disk(segment));
+        }
     }
 
     /// A checkpoint is complete. Says how many segments that frees. What keeps others from being freed is written again

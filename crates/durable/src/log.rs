@@ -37,6 +37,8 @@ const SOON: u64 = 2;
 const SPARSE: u64 = 3;
 /// So many sparse segments are left as they are.
 const FEW: u64 = 4;
+/// Bytes at most that a message which is written again takes beside its own.
+const AROUND_MESSAGE: u64 = 32;
 
 /// Frames from the engine's hands to the disk's.
 #[derive(Debug)]
@@ -217,7 +219,7 @@ impl Log {
 
     /// The segment that is being filled.
     fn journal_segment(&self) -> u64 {
-        self.journal.segments().last().map_or(0, |segment| segment.number.0)
+        self.journal.last_segment().map_or(0, |segment| segment.0)
     }
 
     /// The next checkpoint holds what may be taken back: it does not count before [`Self::checkpoint_is_safe`].
@@ -264,23 +266,52 @@ impl Log {
     /// held in `used` ones. Waiting for eight times the last one keeps what checkpoints write small beside all that is
     /// written, and beside what they free where that comes sooner.
     #[must_use]
-    pub(crate) fn wants_checkpoint(&self, used: usize) -> bool {
+    pub(crate) fn wants_checkpoint(&self, used: &BTreeMap<u64, SegmentUse>) -> bool {
         if self.completing || !self.waiting.is_empty() || self.since_checkpoint == 0 {
             return false;
         }
-        let gain = self.gain(used);
         if let Space::Full { left } = self.journal.space() {
             // Room is made as soon as that is possible without filling up what is left.
-            let has_shrunk = used < self.measured_in && used <= self.measured_in / 2;
-            let expected = if has_shrunk { 0 } else { self.checkpoint_bytes };
-            let needed = expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL);
-            return gain > 0 && left > needed;
+            return left > self.room_for_checkpoint(used.len()) && self.has_empty_segment(used);
         }
+        let gain = self.gain(used.len());
         let often = self.checkpoint_bytes.saturating_mul(8);
         // The sooner segments are free, the fewer new ones must be filled with zeros.
         let soon = self.journal.segment_size().saturating_mul(SOON).max(often).max(self.checkpoint_every / 4);
         let late = self.checkpoint_every.max(self.checkpoint_bytes);
         self.since_checkpoint >= self.checkpoint_every.max(often) || gain >= soon.min(late)
+    }
+
+    /// On a full disk: the bytes that must be left for a checkpoint to be tried.
+    const fn room_for_checkpoint(&self, used: usize) -> u64 {
+        let has_shrunk = used < self.measured_in && used <= self.measured_in / 2;
+        let expected = if has_shrunk { 0 } else { self.checkpoint_bytes };
+        expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL)
+    }
+
+    /// Whether a checkpoint in the segment that is being filled would free another one.
+    fn has_empty_segment(&self, used: &BTreeMap<u64, SegmentUse>) -> bool {
+        let is_copied = self.copies.iter().any(|copy| copy.strong_count() > 0);
+        let others = used.len() - usize::from(used.contains_key(&self.journal_segment()));
+        !is_copied && self.journal.segment_count() > others + 1
+    }
+
+    /// On a full disk without an empty segment: the sparse one that is cheapest to clear. That may take half of the room that is left
+    /// beside a checkpoint; the other half is for consumers.
+    pub(crate) fn cheapest_when_full(&self, used: &BTreeMap<u64, SegmentUse>) -> Option<u64> {
+        let Space::Full { left } = self.journal.space() else { return None };
+        if self.completing || !self.is_idle() || self.has_empty_segment(used) {
+            return None;
+        }
+        let room = left.saturating_sub(self.room_for_checkpoint(used.len())) / 2;
+        let mut segments = self.journal.segments();
+        segments.pop();
+        let costs = segments.iter().filter_map(|segment| {
+            let held = used.get(&segment.number.0)?;
+            let cost = held.bytes + held.messages * AROUND_MESSAGE;
+            (cost <= room && cost.saturating_mul(SPARSE) < segment.size).then_some((cost, segment.number.0))
+        });
+        costs.min().map(|(_, number)| number)
     }
 
     /// Whether a start would have so much to read that a checkpoint is worth its time at an orderly end.

@@ -351,7 +351,7 @@ impl Reading {
         engine.each(Engine::replayed);
         let mut pieces = Vec::new();
         engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
-        let mut writer = StateWriter::over(journal, Vote::default())?;
+        let mut writer = StateWriter::over(journal, resumed.saved.vote)?;
         for piece in pieces {
             writer.write(&piece)?;
         }

@@ -318,6 +318,12 @@ impl Journal {
         self.segments.table().live.len()
     }
 
+    /// The segment that is being filled, or was last.
+    #[must_use]
+    pub fn last_segment(&self) -> Option<SegmentNumber> {
+        self.segments.table().live.last_key_value().map(|(number, _)| *number)
+    }
+
     /// The segments of the log, in order; the one being filled is the last.
     #[must_use]
     pub fn segments(&self) -> Vec<SegmentInfo> {

@@ -472,11 +472,15 @@ impl Recovery {
     }
 
     /// Sees to it that there is a segment for the first frame. `Ok(true)`: the disk is too full for one.
+    ///
+    /// The rest of the last segment is not given up for less: on a full disk it is all the room that consumers have.
     fn make_first_ready(&mut self) -> Result<bool, Error> {
-        if !self.folder.spare.is_empty() {
+        let Options { segment_size, first_segment_size, .. } = self.options;
+        let left = self.behind.last().map_or(0, |last| last.segment.file.size.saturating_sub(last.end));
+        let size = if left > first_segment_size { segment_size } else { first_segment_size };
+        if self.folder.spare.iter().any(|spare| spare.size >= size) {
             return Ok(false);
         }
-        let size = self.options.first_segment_size;
         let name = file_name(self.folder.next_file);
         self.folder.next_file = self.folder.next_file.wrapping_add(1);
         match create_spare(self.disk.as_ref(), &name, size) {

@@ -225,6 +225,12 @@ impl Network {
         self.ways.graph.neighbours().collect()
     }
 
+    /// Whether a neighbour's entries about its channels have arrived since it connected. Only then a missing entry means something.
+    #[must_use]
+    pub fn has_heard(&self, neighbour: BrokerId) -> bool {
+        self.near.has_heard(neighbour)
+    }
+
     /// The entry of a neighbour about its channel of this name.
     #[must_use]
     pub fn said(&self, broker: BrokerId, channel: &Key) -> Option<&Wanted> {

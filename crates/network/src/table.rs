@@ -60,6 +60,8 @@ struct Neighbour {
     /// The neighbour must be told all versions.
     all_versions: bool,
     sum: bool,
+    /// The version that its own entries had when it first spoke on this connection.
+    own_version: Option<Version>,
 }
 
 impl Neighbour {
@@ -123,6 +125,18 @@ impl Table {
 
     pub(crate) fn waiting(&self) -> impl Iterator<Item = BrokerId> {
         self.neighbours.iter().filter(|(_, neighbour)| neighbour.is_waiting()).map(|(&id, _)| id)
+    }
+
+    /// Whether this table has what a neighbour had to say of itself when it connected.
+    pub(crate) fn has_heard(&self, id: BrokerId) -> bool {
+        let said = self.neighbours.get(&id).and_then(|neighbour| neighbour.own_version);
+        said.is_some_and(|said| self.entries.version(id) >= said)
+    }
+
+    fn note_own_version(&mut self, of: BrokerId, version: Version) {
+        if let Some(neighbour) = self.neighbours.get_mut(&of) {
+            neighbour.own_version.get_or_insert(version);
+        }
     }
 
     /// Sends every neighbour the checksum.
@@ -209,8 +223,9 @@ impl Table {
     pub(crate) fn hear(&mut self, from: BrokerId, say: Say, now: u64) -> Result<(), Fault> {
         match say {
             Say::Sum { sum, .. } => {
-                let differs = sum != self.sum(from);
-                if let Some(neighbour) = self.neighbours.get_mut(&from).filter(|_| differs) {
+                if sum == self.sum(from) {
+                    self.note_own_version(from, self.entries.version(from));
+                } else if let Some(neighbour) = self.neighbours.get_mut(&from) {
                     neighbour.all_versions = true;
                 }
             }
@@ -218,6 +233,7 @@ impl Table {
                 let known: BTreeMap<_, _> = known.into_iter().collect();
                 known.iter().for_each(|(&id, &theirs)| self.compare(from, id, theirs, all, now));
                 if all {
+                    self.note_own_version(from, known.get(&from).copied().unwrap_or_default());
                     let lacking: Vec<_> = self.compared(from).map(|(id, _)| id).collect();
                     for id in lacking.into_iter().filter(|id| !known.contains_key(id)) {
                         self.compare(from, id, Version::default(), all, now);

@@ -151,6 +151,15 @@ impl Group {
         better.max_by_key(|(_, answer)| answer.priority).map(|(id, _)| *id)
     }
 
+    /// Whether no majority can be had without a voter whose disk is full. Its last room must be kept for what consumers take.
+    #[must_use]
+    pub fn lacks_room(&self) -> bool {
+        let is_full = |id: &&MemberId| self.answers.get(id).is_some_and(|answer| answer.priority.is_none());
+        let voters = &self.members.voters;
+        let with_room = || voters.iter().filter(|id| !is_full(id) && self.is_reached(**id));
+        voters.iter().any(|id| is_full(&id)) && 2 * with_room().count() <= voters.len()
+    }
+
     fn is_reached(&self, member: MemberId) -> bool {
         member == self.me
             || self.answers.get(&member).is_some_and(|answer| self.now < answer.came + PROMISE_MS)

@@ -55,7 +55,7 @@ impl Follower {
         for entry in safe {
             self.apply(&entry)?;
         }
-        if self.log.wants_checkpoint(self.engine.engine().live_segments().len())
+        if self.log.wants_checkpoint(self.engine.engine().live_segments())
             && !self.replica.group.is_changing()
         {
             self.checkpoint()?;

@@ -14,7 +14,7 @@ impl<R> DurableEngine<R> {
             engine.placed(step.step, place);
             out.reuse(step.payload);
         })?;
-        engine.set_disk_full(log.is_full());
+        engine.set_disk_full(log.is_full() || replica.group.lacks_room());
         if replica.group.leading() != Some(replica.term) {
             return Err(DurableError::Deposed);
         }

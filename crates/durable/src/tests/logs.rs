@@ -235,6 +235,55 @@ fn a_start_on_a_full_disk_serves_consumers() {
     }
 }
 
+/// The disk has no room for a usual segment, but for the small one with which a broker begins.
+#[test]
+fn a_start_on_a_nearly_full_disk_keeps_the_room_of_its_last_segment() {
+    const SEGMENT: u64 = 256 << 10;
+    let disk = MemDisk::new();
+    let mut broker = Broker::start_with(&disk, 1 << 20, SEGMENT);
+    broker.make_queue("q");
+    disk.set_capacity(Some(4 * SEGMENT + SEGMENT / 2));
+    let ((_, producer), mut accepted) = (broker.producer(1, "q"), 0);
+    while !broker.engine.is_full() {
+        broker.publish(producer, accepted, 4_000);
+        broker.turn();
+        broker.settle();
+        accepted += 1;
+    }
+    drop(broker);
+    broker = Broker::start_with(&disk, 1 << 20, SEGMENT);
+    assert_eq!(broker.consume("q"), accepted);
+    assert!(!broker.engine.is_full());
+}
+
+#[test]
+fn a_full_disk_gets_room_although_each_segment_has_a_message_that_stays() {
+    const SEGMENT: u64 = 256 << 10;
+    let disk = MemDisk::new();
+    let mut broker = Broker::start_with(&disk, 1 << 20, SEGMENT);
+    broker.make_queue("q");
+    broker.make_queue("backlog");
+    disk.set_capacity(Some(12 * SEGMENT));
+    let ((_, stays), (_, goes), mut kept) = (broker.producer(1, "q"), broker.producer(2, "backlog"), 0);
+    while !broker.engine.is_full() {
+        broker.publish(stays, kept as u64, 10);
+        broker.publish(goes, kept as u64, 4_000);
+        broker.turn();
+        broker.settle();
+        kept += 1;
+    }
+    broker.consume("backlog");
+    for _ in 0..10 {
+        let wanted = broker.engine.take_loads();
+        broker.engine.loaded(broker.now, crate::read_messages(&broker.reader, &wanted));
+        broker.turn();
+        broker.settle();
+    }
+    assert!(!broker.engine.is_full());
+    drop(broker);
+    assert_eq!(Broker::start_with(&disk.crash(1), 1 << 20, SEGMENT).depth(), kept);
+}
+
 /// A checkpoint that finds no room must not hold up what comes behind it, and must not use up what room there is.
 #[test]
 fn a_checkpoint_that_does_not_fit_on_a_full_disk_holds_up_nobody() {

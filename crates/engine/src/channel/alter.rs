@@ -30,7 +30,7 @@ impl Storage {
         (object.name, object.settings) = (name, settings.into());
         (object.low, object.begin) = (low, object.begin.min(low));
         object.page_counts = PageCounts::new();
-        if object.settings.selector.is_some() {
+        if !object.settings.binds_selectors() {
             // Selectors of its consumers do not count any more.
             object.bound = None;
         }

@@ -434,6 +434,18 @@ impl Storage {
             Start::Oldest => channel.log.first().map_or(channel.next_id, |e| e.event.id),
             Start::At(id) => id.max(1),
         };
+        self.create_object_at((store, low), owner, name, settings, made_by)
+    }
+
+    /// The same for one that begins at the event `low`, whatever its settings say.
+    pub(crate) fn create_object_at(
+        &mut self,
+        (store, low): (StoreKey, EventId),
+        owner: Owner,
+        name: &str,
+        settings: NamedObjectSettings,
+        made_by: MadeBy,
+    ) -> Option<ObjectKey> {
         let object = ObjectKey(self.state.next_object);
         let durable = settings.persistent;
         let has_queue = match &settings.topics {

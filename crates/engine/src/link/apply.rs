@@ -72,6 +72,7 @@ impl Storage {
             self.work.schedule(Task::Link(link));
         }
         self.state.definitions_changed += 1;
+        self.state.links.joins_move = true;
         let key = (definition.noun(), name);
         self.file_topic_object(&key, Some(&definition));
         if let Definition::Authority(entry) = &definition {
@@ -92,6 +93,7 @@ impl Storage {
             self.work.schedule(Task::Talk);
         }
         self.state.definitions_changed += 1;
+        self.state.links.joins_move = true;
         let key = (noun, name);
         self.file_topic_object(&key, None);
         if noun == Noun::Authority {

@@ -5,6 +5,7 @@ use crate::command::{Call, Caller, Client, ConnId, Neighbour};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::LinkKey;
+use crate::link::detour::Detours;
 use crate::link::identity::check_login;
 use crate::link::identity::mismatch;
 use crate::state::State;
@@ -218,7 +219,13 @@ impl Link {
     /// The neighbour's name, if it is known.
     pub(crate) fn neighbour_name(&self) -> Option<&str> {
         let connected = self.neighbour.as_ref().map(|neighbour| neighbour.hello.name.as_str());
-        connected.or(Some(self.settings.to.as_str()).filter(|to| !to.is_empty()))
+        let met = self.met.as_ref().map(|(name, _)| name.as_str());
+        connected.or(Some(self.settings.to.as_str()).filter(|to| !to.is_empty())).or(met)
+    }
+
+    /// Whether it leads to this neighbour, or has its name.
+    pub(crate) fn leads_to(&self, broker: &str) -> bool {
+        self.neighbour_name() == Some(broker) || *self.name == *broker
     }
 }
 
@@ -226,6 +233,10 @@ impl Engine {
     /// Does what a link needs now: call, hang up, or attach what it carries.
     pub(crate) fn run_link(&mut self, key: LinkKey) -> bool {
         self.storage().make_served_queues(key);
+        let receiving = self.state().links.table.get(&key).filter(|link| !link.sends());
+        if let Some(queue) = receiving.and_then(Link::transmission_queue).map(str::to_owned) {
+            Detours::new(&mut self.broker).drop_unserved(&queue);
+        }
         let Some(link) = self.state().links.table.get(&key) else { return false };
         if let Some(conn) = link.conn {
             if !link.settings.enabled {

@@ -166,7 +166,7 @@ impl<'a> Detours<'a> {
         // A link whose neighbour is not known yet may be for it.
         let serves = |link: &Link| {
             let served = link.served_queues();
-            served.is_empty() || served.iter().any(|queue| queue == name)
+            link.sends() && (served.is_empty() || served.iter().any(|queue| queue == name))
         };
         let is_served = state.links.table.values().any(serves);
         let is_idle =
@@ -232,8 +232,6 @@ impl State {
         self.links.served_by(name).filter(|next| passed.contains(next))?;
         let broker = *self.links.named_brokers.get(broker)?;
         let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
-        let mut links = self.links.table.values();
-        let link = links.find(|link| link.conn.is_some() && link.peer() == Some(next))?;
-        self.queues.get(link.transmission_queue()?).copied()
+        self.queues.get(self.links.sending_link(next)?.transmission_queue()?).copied()
     }
 }

@@ -5,6 +5,7 @@
 //! stays in doubt (docs/internals/link-protocol.md).
 
 use crate::command::{ConnId, ConsumerKey, FlowAttach, ProducerKey};
+use crate::link::LinkKey;
 use crate::link::detour::Detour;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
@@ -44,6 +45,8 @@ pub(crate) struct Outflow {
     pub(crate) logged: Option<(String, u64)>,
     /// What it takes, if it leads another way than its messages mostly go.
     pub(crate) detour: Option<Detour>,
+    /// For a route: the links to the neighbour that lead to a consumer.
+    pub(crate) carriers: Vec<LinkKey>,
 }
 
 /// A message that was given to a neighbour.
@@ -108,6 +111,7 @@ impl Outflow {
             refused: None,
             logged: None,
             detour: None,
+            carriers: Vec::new(),
         }
     }
 

@@ -183,6 +183,22 @@ impl Broker {
         }
     }
 
+    /// Takes a flow off a link that may not carry it. Another link attaches it, and goes on from what the neighbour has.
+    pub(crate) fn leave_wrong_link(&mut self, key: FlowKey) {
+        let state = &self.storage.state;
+        let Some(Outline { conn, attach, open, .. }) = state.links.outflows[key].line else { return };
+        if state.links.of_conn(conn).is_none_or(|link| state.may_carry(link.key, key)) {
+            return;
+        }
+        self.storage.state.links.outflows[key].line = None;
+        self.storage.state.links.attaches.remove(&attach);
+        if let Some((_, consumer)) = open {
+            self.remove_consumer(consumer);
+        }
+        let after = self.storage.work.latest_step();
+        self.storage.work.emit(after, Effect::DetachFlow { conn, attach, forget: false });
+    }
+
     /// Ends a flow for good, at both ends.
     pub(crate) fn end_flow(&mut self, flow: FlowKey, line: Option<Outline>) {
         let state = &self.storage.state;
@@ -211,7 +227,8 @@ impl Storage {
         let Some(link) = self.state.links.table.get(&key) else { return };
         let Some(to) = link.neighbour_name().map(str::to_owned) else { return };
         let mut unserved = None;
-        for name in link.served_queues() {
+        // A link that only receives is no way to its neighbour.
+        for name in if link.sends() { link.served_queues() } else { Vec::new() } {
             match self.transmission_queue(&name) {
                 Ok(queue) => drop(self.flow_to(queue, &to, None)),
                 Err(refusal) => unserved = Some(refusal.message),
@@ -414,7 +431,9 @@ impl State {
         }
         let Some(store) = self.store(flow.queue) else { return false };
         if !store.is_transmission() {
-            return true;
+            // While none of its own links runs, any other one can ask the neighbour what it has.
+            let runs = |key| self.links.table.get(key).is_some_and(|link| link.conn.is_some());
+            return flow.carriers.contains(&link.key) || !flow.carriers.iter().any(runs);
         }
         match link.settings.xmitq.as_slice() {
             // Detours lead over any of them.

@@ -16,7 +16,7 @@ use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
-use postroad_network::{Key, Value, Wanted};
+use postroad_network::{Key, Network, Value, Wanted};
 use postroad_record::{MadeBy, Record, StoredEvent};
 use postroad_selector::Selector;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ pub(crate) const INTEREST_JOIN: &str = "$interest/";
 const CHANNELS_PER_TURN: usize = 256;
 /// A channel with more subscribers than this wants every event: their selectors are not compared.
 const SELECTORS_READ: usize = 256;
-/// Milliseconds that a neighbour has after a new connection to say what its subscribers want.
+/// Milliseconds that the subscribers of a neighbour have to come back, when it is connected again and has been heard.
 const SETTLE_MS: u64 = 5_000;
 /// Milliseconds until a join is tried again that a full disk prevented.
 const RETRY_MS: u64 = 1_000;
@@ -42,7 +42,7 @@ pub(crate) struct Interest {
     all_due: bool,
     /// When channels are due again, in monotonic milliseconds.
     alarms: BTreeSet<(u64, Arc<str>)>,
-    /// The neighbours at the last look.
+    /// The neighbours that had said what they want, at the last look.
     neighbours: Vec<BrokerId>,
     /// Rises with every channel that is looked at, because something about it has changed.
     pub(crate) changes: u64,
@@ -140,17 +140,18 @@ impl Plan<'_> {
             return Err("no link leads to the neighbour any more");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
-        let standing = match (links.interest.standing(join.key).0, !links.is_cut_off(to)) {
-            (Standing::Wanted { .. }, true) => leaves(settings.interest_linger),
-            (Standing::Away(held), true) => {
-                Standing::Back(now.saturating_add(settings.interest_linger.max(SETTLE_MS)), held)
-            }
-            (Standing::Back(_, held), false) => Standing::Away(held),
-            (Standing::Wanted { durable }, false) => {
-                Standing::Away((!durable).then(|| now.saturating_add(settings.interest_grace)))
-            }
-            (same, _) => same,
-        };
+        let standing =
+            match (links.interest.standing(join.key).0, !links.is_cut_off(to) && links.has_heard(to)) {
+                (Standing::Wanted { .. }, true) => leaves(settings.interest_linger),
+                (Standing::Away(held), true) => {
+                    Standing::Back(now.saturating_add(settings.interest_linger.max(SETTLE_MS)), held)
+                }
+                (Standing::Back(_, held), false) => Standing::Away(held),
+                (Standing::Wanted { durable }, false) => {
+                    Standing::Away((!durable).then(|| now.saturating_add(settings.interest_grace)))
+                }
+                (same, _) => same,
+            };
         match standing {
             Standing::Left(until) | Standing::Back(until, _) if until <= now => {
                 Err("the neighbour has no subscriber any more")
@@ -299,8 +300,8 @@ impl State {
     /// Notes the channels that are due because links changed, or because their time has come.
     fn find_due_channels(&mut self) {
         let (links, now) = (&mut self.links, self.now.mono);
-        let neighbours =
-            links.network.as_mut().map(postroad_network::Network::neighbours).unwrap_or_default();
+        let mut neighbours = links.network.as_mut().map(Network::neighbours).unwrap_or_default();
+        neighbours.retain(|id| links.network.as_ref().is_some_and(|network| network.has_heard(*id)));
         let interest = &mut links.interest;
         if neighbours != interest.neighbours {
             interest.neighbours = neighbours;
@@ -391,6 +392,12 @@ impl Links {
         };
         let is_down = sending().next().is_some() && sending().all(|link| link.conn.is_none());
         is_down || !self.is_connected(neighbour)
+    }
+
+    /// Whether a neighbour has said what it wants. On a thin line its words may come long after the connection.
+    fn has_heard(&self, neighbour: &str) -> bool {
+        let links = self.table.values().filter(|link| link.neighbour_name() == Some(neighbour));
+        links.filter_map(Link::peer).any(|peer| self.interest.neighbours.contains(&peer))
     }
 
     /// Whether a link to the neighbour is connected.

@@ -81,7 +81,7 @@ pub(crate) struct Links {
     pub(crate) network: Option<Network>,
     /// Which state of all links the ways and routes are made for.
     pub(crate) topology: u64,
-    /// A join has a flow of an earlier way, which has yet to end.
+    /// Definitions have changed, or a join has a flow of an earlier way, which has yet to end.
     pub(crate) joins_move: bool,
     /// The transmission queue that leads to each broker further on.
     pub(crate) ways: BTreeMap<Arc<str>, Arc<str>>,
@@ -170,7 +170,7 @@ impl Links {
 
     /// Whether a link leads to this neighbour.
     pub(crate) fn lead_to(&self, broker: &str) -> bool {
-        self.table.values().any(|link| link.neighbour_name() == Some(broker) || *link.name == *broker)
+        self.table.values().any(|link| link.leads_to(broker))
     }
 
     /// The same, or a link has not learned its neighbour's name since the start.

@@ -12,7 +12,7 @@ use postroad_model::definition::{Balance, Crossing, DestinationKind, LinkSetting
 use postroad_model::id::{BrokerId, FlowKey, StoreKey};
 use postroad_network::{Key, Network};
 use postroad_selector::Selector;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A connected link over which messages leave.
@@ -49,9 +49,12 @@ impl Engine {
             exit.priorities = demand.iter().map(way).collect();
         }
         let target = Address { name: of.name().to_string(), ..Address::default() }.to_string();
-        let (mut wanted, mut shares) = (BTreeSet::new(), Vec::new());
+        let (mut wanted, mut shares) = (BTreeMap::<FlowKey, Vec<LinkKey>>::new(), Vec::new());
         for exit in exits.iter().filter(|exit| exit.priorities.iter().any(Option::is_some)) {
-            wanted.insert(self.storage().flow_to(key, &exit.to, Some(target.clone())));
+            wanted
+                .entry(self.storage().flow_to(key, &exit.to, Some(target.clone())))
+                .or_default()
+                .push(exit.link);
             self.storage().work.schedule(Task::Link(exit.link));
             let share = share_of(exit, &exits, &consumers);
             shares.push((Arc::clone(&exit.to), share, !exit.settings.hop_priority));
@@ -66,9 +69,13 @@ impl Engine {
             }
         }
         let flows = self.state().links.outflows.of_queue(key).map(|flow| flow.key);
-        let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains(flow)).collect();
+        let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
         for flow in unwanted {
             self.end_route(flow);
+        }
+        for (flow, carriers) in wanted {
+            self.broker.storage.state.links.outflows[flow].carriers = carriers;
+            self.broker.leave_wrong_link(flow);
         }
         self.storage().work.schedule(Task::Dispatch(key));
     }

@@ -159,7 +159,8 @@ impl Storage {
                 continue;
             }
             let Some(next) = network.next_hop(broker, &[], None, 0) else { continue };
-            let next = links.table.values().find(|link| link.conn.is_some() && link.peer() == Some(next));
+            let mut sending = links.table.values().filter(|link| link.conn.is_some() && link.sends());
+            let next = sending.find(|link| link.peer() == Some(next));
             if let Some(queue) = next.and_then(Link::transmission_queue)
                 && links.ways.get(&name).is_none_or(|known| **known != *queue)
             {

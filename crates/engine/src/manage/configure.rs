@@ -111,7 +111,12 @@ impl Engine {
     ) -> Result<(bool, Vec<Change>), Refusal> {
         let running = self.state().plain::<S>(name);
         let (settings, changes) = words.settle(name, running)?;
-        let created = self.define(name, settings.wrap(), MadeBy::Configuration)?;
+        let definition = settings.wrap();
+        // A refusal would keep the broker from starting.
+        if let Err(refusal) = self.state().check_strands_nothing(name, &definition) {
+            tracing::warn!(link = %name, error = %refusal, "messages wait until the link has its former settings again");
+        }
+        let created = self.define(name, definition, MadeBy::Configuration)?;
         Ok((created, changes))
     }
 

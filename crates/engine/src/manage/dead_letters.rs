@@ -42,6 +42,10 @@ impl Engine {
             return Ok(Response::Resent { resent, stuck, next, last });
         }
         for event in events {
+            if self.state().store(key).is_none_or(|store| store.log.get(event.id).is_none()) {
+                // An earlier one has pushed it out.
+                continue;
+            }
             match self.resend_one(key, &event, to) {
                 Ok(()) => resent += 1,
                 Err(refusal) => stuck.push(Stuck { id: event.id, reason: refusal.to_string() }),
@@ -138,7 +142,11 @@ impl Engine {
             self.broker
                 .arrive_after_all(placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
         } else {
-            self.broker.post(placed, sent, &facts, extra)?;
+            // What it pushes out there may come here, and push out the letter itself.
+            self.storage().state.bodies.hold(event.body, false);
+            let posted = self.broker.post(placed, sent, &facts, extra);
+            self.storage().state.bodies.release(event.body, false);
+            posted?;
         }
         self.broker.take_out(key, &[event.id], Removal::Forwarded);
         Ok(())

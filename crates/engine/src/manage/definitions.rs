@@ -22,6 +22,7 @@ impl Engine {
     pub(super) fn put_definition(&mut self, name: &str, definition: Definition) -> Result<Response, Refusal> {
         let noun = definition.noun();
         self.state().check_changeable(noun, name)?;
+        self.state().check_strands_nothing(name, &definition)?;
         let created = self.define(name, definition, MadeBy::Operator)?;
         if noun == Noun::Link {
             self.follow_settings(name);

@@ -7,7 +7,7 @@ use crate::link::flow::Outflow;
 use crate::state::State;
 use crate::store::Store;
 use postroad_api::LinkState;
-use postroad_model::definition::{Definition, Noun};
+use postroad_model::definition::{Definition, Direction, Noun};
 use postroad_model::id::{EventId, FlowKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Record, Removal};
@@ -159,6 +159,14 @@ impl State {
             to.unwrap_or_default()
         );
         Err(Refusal::new(Code::IllegalState, name, text))
+    }
+
+    /// The same for new settings with which a link would leave the flows that it has.
+    pub(super) fn check_strands_nothing(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
+        let (Definition::Link(new), Some(link)) = (definition, self.links.named(name)) else { return Ok(()) };
+        let is_same_neighbour = new.to.is_empty() || link.neighbour_name() == Some(&new.to);
+        let serves_on = new.xmitq == link.settings.xmitq && new.direction != Direction::In;
+        if is_same_neighbour && serves_on { Ok(()) } else { self.check_nothing_in_doubt(name) }
     }
 
     /// Whether a flow has nothing under way, and nothing that only its link can send.

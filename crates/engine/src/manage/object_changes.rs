@@ -89,8 +89,9 @@ impl Broker {
         }
         state.check_unused(object, "alter")?;
         let last = state.store(object.store).map_or(0, Store::last_id);
-        if wanted.selector != held.selector && low <= last {
-            let before = held.selector.clone().or_else(|| object.bound.clone());
+        let before = held.selector.clone().or_else(|| object.bound.clone());
+        let bound = object.bound.as_ref().filter(|_| wanted.binds_selectors());
+        if wanted.selector.as_ref().or(bound) != before.as_ref() && low <= last {
             wanted.earlier.push((last, before));
         }
         let done =

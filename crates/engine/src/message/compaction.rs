@@ -16,6 +16,8 @@ pub(crate) struct Compaction {
     segments: BTreeSet<u64>,
     /// Every message below this one was looked at.
     at: BodyId,
+    /// It was measured against the room on a full disk.
+    fits: bool,
 }
 
 impl Engine {
@@ -23,8 +25,19 @@ impl Engine {
     /// [`Engine::snapshot`] nothing needs the segments any more. Not before those that are being cleared are done with: a
     /// set that each snapshot replaces would be begun again and again, and never come to its end.
     pub fn clear_segments(&mut self, segments: BTreeSet<u64>) {
-        if !segments.is_empty() && self.broker.reads.compaction.segments.is_empty() {
-            self.broker.reads.compaction = Compaction { segments, at: BodyId(0) };
+        self.begin_compaction(segments, false);
+    }
+
+    /// The same for a segment whose messages fit into the room that a full disk has left. Any other compaction ends when the disk
+    /// is full.
+    pub fn clear_segment_on_full_disk(&mut self, segment: u64) {
+        self.begin_compaction(BTreeSet::from([segment]), true);
+    }
+
+    fn begin_compaction(&mut self, segments: BTreeSet<u64>, fits: bool) {
+        let running = &mut self.broker.reads.compaction;
+        if !segments.is_empty() && (running.segments.is_empty() || (fits && !running.fits)) {
+            *running = Compaction { segments, at: BodyId(0), fits };
             self.storage().work.schedule(Task::Compact);
         }
     }
@@ -33,6 +46,10 @@ impl Engine {
 impl Broker {
     /// Moves some messages; whether there is more to do.
     pub(crate) fn compact(&mut self) -> bool {
+        if self.storage.state.disk_full && !self.reads.compaction.fits {
+            self.reads.compaction = Compaction::default();
+            return false;
+        }
         let mut bytes = 0;
         while bytes < BYTES_PER_TASK {
             let (found, at) =

@@ -203,6 +203,10 @@ impl Broker {
         let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.settings.exclusive);
         let offer = Offer { store, queue, bodies, groups, now };
         if queue.settings.exclusive && !queue.rings.is_empty() {
+            if store.backlog_of.is_some() && !queue.delayed.is_empty() {
+                // Named objects that keep their order wait for an event that is delayed (AK-7).
+                return Found::Nothing;
+            }
             let active = queue.rings.active().into_iter();
             return best_of(active, &offer, &mut self.clients.consumers, tries, first);
         }

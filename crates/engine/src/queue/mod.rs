@@ -313,7 +313,11 @@ impl Storage {
         for _ in 0..UNDELAYED_PER_TASK {
             let mono = self.state.now.mono;
             let queue = self.state.stores[key].expect_queue_mut();
-            let Some(&(due, id)) = queue.delayed.first() else { return false };
+            let Some(&(due, id)) = queue.delayed.first() else {
+                // Others may have waited for one that has left meanwhile.
+                self.work.schedule(Task::Dispatch(key));
+                return false;
+            };
             if due > mono {
                 self.work.wake_at(due, Task::Undelay(key));
                 return false;

@@ -68,7 +68,9 @@ impl Broker {
         let component =
             object.map_or_else(|| format!("queue:{known_as}"), |object| object.component(&known_as));
         let named_object = object.map(|object| object.name.clone());
-        let target = self.storage.state.dead_letter_target(&queue.settings.redelivery, &known_as);
+        // Topics are without number: there the subscription counts as the source.
+        let per = if source.is_hidden { named_object.as_deref().unwrap_or(&source.name) } else { &known_as };
+        let target = self.storage.state.dead_letter_target(&queue.settings.redelivery, per);
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations: None };
         if self.dead_letter_copy(key, id, &target, &cause) {
             self.storage.state.count(key, |c| c.dead_lettered_total += 1);

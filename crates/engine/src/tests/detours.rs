@@ -5,7 +5,9 @@ use super::links::{define, sent};
 use super::network::Network;
 use super::script::continue_with;
 use crate::admin::{NetworkRequest, Request, Response};
-use postroad_model::definition::{Definition, LinkSettings};
+use postroad_model::definition::{
+    Definition, DestinationKind, DestinationPattern, Direction, LinkSettings, Noun,
+};
 
 /// The settings of a link.
 fn settings_of(broker: &Broker, link: &str) -> LinkSettings {
@@ -64,6 +66,52 @@ fn messages_for_a_neighbour_go_another_way_while_its_link_is_down() {
     assert!(inflows.clone().all(|inflow| inflow.name != "c"), "b has forgotten the detours: {inflows:?}");
 }
 
+#[test]
+fn a_link_that_only_receives_is_no_way_to_its_neighbour() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    continue_with(&mut net.brokers[2], "queue PAY\nqueue COPY");
+    net.link(2, "a", 0, LinkSettings { direction: Direction::Out, ..LinkSettings::default() });
+    for (from, name, to) in [(0, "b", 1), (1, "c", 2)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    pass(&mut net, 2);
+    sent(&mut net.brokers[0], "PAY@c", &["1"]);
+    continue_with(&mut net.brokers[0], "channel news\njoin news->COPY@c\npublish news 2");
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[2], "stored PAY = 1\nstored COPY = 2");
+}
+
+#[test]
+fn messages_in_doubt_are_not_left_behind_by_new_settings_or_a_restart() {
+    let mut net = Network::new(&["a", "b"]);
+    continue_with(&mut net.brokers[1], "queue PAY");
+    net.link(0, "uplink", 1, LinkSettings::default());
+    net.settle();
+    net.stalled = Some(0);
+    sent(&mut net.brokers[0], "PAY@b", &["1"]);
+    net.settle();
+    net.crash(0);
+    let (a, name) = (&mut net.brokers[0], "uplink".to_owned());
+    let before = settings_of(a, "uplink");
+    let changes = [
+        LinkSettings { direction: Direction::In, ..before.clone() },
+        LinkSettings { to: "c".into(), ..before.clone() },
+        LinkSettings { xmitq: vec!["other".into()], ..before },
+    ];
+    let put = |settings| Request::PutDefinition {
+        name: name.clone(),
+        definition: Definition::Link(Box::new(settings)),
+    };
+    for request in changes
+        .map(put)
+        .into_iter()
+        .chain([Request::DeleteDefinition { noun: Noun::Link, name: name.clone() }])
+    {
+        let refusal = a.ask(request).unwrap_err();
+        assert!(refusal.message.contains("was given 1 messages"), "{refusal}");
+    }
+}
+
 /// In a ring the neighbour on the detour may know the way back as the shortest one as soon as the link is up again.
 #[test]
 fn no_message_is_sent_back_when_the_link_returns() {
@@ -119,4 +167,44 @@ fn queues_of_a_link_stay_while_nothing_is_in_them() {
     net.cut();
     pass(&mut net, 3);
     continue_with(&mut net.brokers[0], "view X1 depth=0\nview X2 depth=0");
+}
+
+#[test]
+fn a_join_takes_another_way_when_its_dead_link_is_deleted() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    continue_with(&mut net.brokers[2], "queue COPY");
+    for (from, name, to) in [(0, "b", 1), (0, "c", 2), (1, "c", 2)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    pass(&mut net, 2);
+    enable(&mut net.brokers[0], "c", false);
+    continue_with(&mut net.brokers[0], "channel news\njoin news->COPY@c\npublish news 1");
+    pass(&mut net, 10);
+    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "c".into() }).unwrap();
+    pass(&mut net, 3);
+    continue_with(&mut net.brokers[2], "stored COPY = 1");
+}
+
+#[test]
+fn of_two_links_to_a_neighbour_each_carries_the_queues_that_it_includes() {
+    let mut net = Network::new(&["a", "b"]);
+    for name in ["one", "two"] {
+        let include = vec![DestinationPattern { kind: DestinationKind::Queue, pattern: name.into() }];
+        net.link(0, name, 1, LinkSettings { to: "b".into(), include, ..LinkSettings::default() });
+    }
+    net.settle();
+    continue_with(&mut net.brokers[0], "queue one\nqueue two\npublish one 1\npublish two 2");
+    continue_with(&mut net.brokers[1], "queue one\nqueue two\nconsume A one\nconsume B two");
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[1], "got A = 1\ngot B = 2");
+    // The other link asks for what was in doubt, and hands the queue back.
+    net.stalled = Some(0);
+    continue_with(&mut net.brokers[0], "publish two 3");
+    net.settle();
+    enable(&mut net.brokers[0], "two", false);
+    net.stalled = None;
+    pass(&mut net, 2);
+    enable(&mut net.brokers[0], "two", true);
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[1], "got B = 3");
 }

@@ -30,8 +30,12 @@ fn at(net: &mut Network, broker: usize, script: &str) {
 
 /// To how many neighbours the first broker sends publications.
 fn ways(net: &Network) -> usize {
+    ways_of(net, 0)
+}
+
+fn ways_of(net: &Network, broker: usize) -> usize {
     let mut readers = Vec::new();
-    net.brokers[0].engine.state().topics.filters.matches("t/x", &mut readers);
+    net.brokers[broker].engine.state().topics.filters.matches("t/x", &mut readers);
     readers.len()
 }
 
@@ -116,6 +120,28 @@ fn an_old_way_ends_only_when_it_has_taken_what_came_while_both_were_used() {
     pass(&mut net, 70);
     assert_eq!(ways(&net), 1);
     at(&mut net, 2, "got S = 1");
+}
+
+/// From b the new way to d leads back through a, so what a has kept for b can only take the old one.
+#[test]
+fn an_old_way_stays_while_publications_wait_further_up() {
+    let mut net = Network::new(&["a", "b", "c", "d"]);
+    for (from, name, to) in [(0, "b", 1), (1, "c", 2), (2, "d", 3)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    at(&mut net, 3, SUBSCRIBE);
+    pass(&mut net, 2);
+    enable(&mut net.brokers[0], "b", false);
+    at(&mut net, 0, "publish topic://t/x 1");
+    net.link(0, "d", 3, LinkSettings::default());
+    pass(&mut net, 10);
+    net.stalled = Some(0);
+    enable(&mut net.brokers[0], "b", true);
+    pass(&mut net, 30);
+    net.stalled = None;
+    pass(&mut net, 30);
+    at(&mut net, 3, "got S = 1");
+    assert_eq!([ways_of(&net, 0), ways_of(&net, 1)], [1, 1], "the old ways have ended");
 }
 
 #[test]

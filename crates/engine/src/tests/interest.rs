@@ -291,3 +291,23 @@ fn operators_define_their_own_joins_beside_those_of_interest() {
     assert_eq!(joins(&net, 0), 0);
     assert!(!net.brokers[0].engine.broker.storage.state.queues.keys().any(|name| name.starts_with("$join/")));
 }
+
+#[test]
+fn a_backlog_stays_while_the_words_of_a_returning_neighbour_are_on_their_way() {
+    let mut net = line(2);
+    at(&mut net, 0, "channel c can_send=true");
+    at(&mut net, 1, "channel c can_receive=true\nconsume S c durable=S");
+    net.apart = true;
+    net.cut();
+    at(&mut net, 0, "publish c 1");
+    wait(&mut net, 100);
+    (net.apart, net.stalled, net.is_mute) = (false, Some(0), true);
+    wait(&mut net, 60);
+    net.crash(0);
+    net.cut();
+    wait(&mut net, 60);
+    assert_eq!(joins(&net, 0), 1);
+    net.stalled = None;
+    wait(&mut net, 20);
+    assert_eq!(held(&mut net, 1), "1");
+}

@@ -5,7 +5,7 @@ use super::broker::Broker;
 use super::script::{check, continue_with};
 use crate::admin::{ObjectChange, Request};
 use crate::{Command, ConnId, SessionAsk, Subscription};
-use postroad_model::settings::{JoinSettings, NamedObjectSettings};
+use postroad_model::settings::{FilterBinding, JoinSettings, NamedObjectSettings, ObjectType};
 use postroad_record::FilterOptions;
 
 /// Publishes to `c`, and carries out a request before any task has its turn.
@@ -30,6 +30,18 @@ fn the_old_filter_of_a_join_holds_for_all_that_was_stored() {
     let request = Request::AlterJoin { name: "c->q".into(), settings };
     ask_behind(&mut broker, "1..200{a=0} 201{a=1} 202..400{a=0}", request);
     continue_with(&mut broker, "publish c 401{a=1} 402{a=2}\nstored q = 201 402");
+}
+
+#[test]
+fn a_bound_selector_ends_when_the_object_binds_selectors_no_more() {
+    let shared = NamedObjectSettings { object_type: ObjectType::Shared, ..Default::default() };
+    let unbound = NamedObjectSettings { filter_binding: FilterBinding::Consumer, ..shared };
+    for settings in [unbound, NamedObjectSettings::default()] {
+        let mut broker =
+            check("channel c\nobject c::d type=shared\nconsume A c::d selector=\"a = 1\"\ndetach A");
+        broker.ask(change_of_d(ObjectChange::Settings(Box::new(settings)))).unwrap();
+        continue_with(&mut broker, "publish c 1{a=2}\ncrash\nconsume B c::d\ngot B = 1");
+    }
 }
 
 #[test]

@@ -58,6 +58,11 @@ pub(super) struct Network {
     next_conn: u64,
     /// No call is answered.
     pub(super) apart: bool,
+    /// The messages that this broker gives away wait here, as behind a long backlog.
+    pub(super) stalled: Option<usize>,
+    /// So do its words about the network.
+    pub(super) is_mute: bool,
+    held: Vec<(usize, Effect)>,
     /// Messages about the network that were sent so far, and all other frames.
     pub(super) said: usize,
     pub(super) sent: usize,
@@ -78,6 +83,9 @@ impl Network {
             lines: Vec::new(),
             next_conn: LINKS_FROM,
             apart: false,
+            stalled: None,
+            is_mute: false,
+            held: Vec::new(),
             said: 0,
             sent: 0,
             regressed: 0,
@@ -129,7 +137,9 @@ impl Network {
 
     /// Does what a broker asks of the world about links.
     pub(super) fn carry_out(&mut self, broker: usize) -> bool {
-        let effects: Vec<Effect> = self.brokers[broker].linked.drain(..).collect();
+        let held = self.held.extract_if(.., |(of, _)| *of == broker && self.stalled != Some(broker));
+        let mut effects: Vec<Effect> = held.map(|(_, effect)| effect).collect();
+        effects.extend(self.brokers[broker].linked.drain(..));
         let moved = !effects.is_empty();
         for effect in effects {
             self.perform(broker, effect);
@@ -157,6 +167,10 @@ impl Network {
             }
             Effect::DetachFlow { conn, attach, forget } => {
                 self.send(broker, conn, Frame::Detached(attach, forget));
+            }
+            Effect::Transfer(_) if self.stalled == Some(broker) => self.held.push((broker, effect)),
+            Effect::Tell { .. } if self.stalled == Some(broker) && self.is_mute => {
+                self.held.push((broker, effect))
             }
             Effect::Transfer(transfer) => self.send(broker, transfer.conn, Frame::Transfers(vec![*transfer])),
             Effect::Tell { conn, words } => self.send(broker, conn, Frame::Said(words)),

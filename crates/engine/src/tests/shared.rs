@@ -230,6 +230,23 @@ fn objects_of_one_active_consumer_hand_over() {
 }
 
 #[test]
+fn objects_of_one_active_consumer_wait_for_an_event_that_is_delayed() {
+    check(
+        "channel c
+         object c::s type=serial redelivery_delay=5000
+         consume A c::s credit=1
+         publish c 1 2
+         got A = 1
+         fail A 1
+         detach A
+         consume B c::s
+         got B =
+         wait 5000
+         got B = 1*1 2",
+    );
+}
+
+#[test]
 fn a_subscription_that_is_shared_and_not_durable_ends_with_its_last_consumer() {
     check(
         "channel c

@@ -315,6 +315,35 @@ fn a_subscription_fills_a_queue_and_what_it_can_not_take_is_a_dead_letter() {
 }
 
 #[test]
+fn a_subscription_that_is_replaced_or_ended_gets_what_was_published_before() {
+    check(
+        "queue Q capacity=1
+         queue DLQ capacity=1
+         queue OTHER
+         subscription s topic=a/# to=Q
+         publish topic://a/b 1 2 3 4
+         subscription s topic=a/# to=OTHER
+         stored OTHER = 3 4
+         publish topic://a/b 5{retain}
+         subscription s topic=a/# to=OTHER form=rfh2
+         view OTHER depth=3",
+    );
+    check(
+        "queue Sport stream=true
+         queue R
+         command Sport RegSub Topic=a QName=R
+         command Sport Publish Topic=a data=1
+         command Sport RegSub Topic=a QName=R
+         command Sport Publish Topic=a data=2
+         command Sport DeregSub Topic=a QName=R
+         command Sport Publish Topic=a data=3
+         topic Sport
+         consume R R
+         got R = a:1 a:2",
+    );
+}
+
+#[test]
 fn a_new_subscriber_gets_the_latest_retained_publication_first() {
     check(
         "publish topic://t 1{retain} 2{retain} 3

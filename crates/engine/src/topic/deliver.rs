@@ -18,8 +18,8 @@ use postroad_model::definition::Form;
 use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::TopicReader;
-use postroad_record::{Extra, Record, StoredEvent};
+use postroad_model::settings::{NamedObjectSettings, TopicReader};
+use postroad_record::{Extra, MadeBy, Owner, Record, StoredEvent};
 use postroad_resolver::Intent;
 use postroad_rfh::Version;
 use std::sync::Arc;
@@ -28,6 +28,8 @@ use std::sync::Arc;
 const RETRY_MS: u64 = 1_000;
 /// How often one message may come back to the subscriptions of a broker.
 const ROUNDS: usize = 3;
+/// Publications at which a subscription still looks when it is ended.
+const LAST_LOOKS: usize = 256;
 
 impl Broker {
     /// Puts an event of `$topics` into the queue that its reader fills. False if nothing can take it now: the reader stays
@@ -55,6 +57,52 @@ impl Broker {
         } else if !self.put_into(key, id) {
             self.storage.fall_behind(key, id);
         }
+    }
+
+    /// Makes a subscription that fills a queue. It goes on where the one of that name stands, if there is one.
+    pub(super) fn replace_filling(
+        &mut self,
+        name: &str,
+        settings: NamedObjectSettings,
+        made_by: MadeBy,
+    ) -> Option<ObjectKey> {
+        let log = self.storage.topic_log();
+        let state = &self.storage.state;
+        let before = state.find_object(log, &Owner::Native, name);
+        let low = before.map_or(state.stores[log].next_id, |before| state.next_to_put(before));
+        if let Some(before) = before {
+            self.delete_object_now(before);
+        }
+        self.storage.create_object_at((log, low), Owner::Native, name, settings, made_by)
+    }
+
+    /// Ends a subscription that fills a queue. It still gets what was published just before.
+    pub(super) fn end_filling(&mut self, object: ObjectKey) {
+        let Object { reader, store, ref name, .. } = *self.storage.state.objects[&object];
+        let (name, mut next) = (name.clone(), self.storage.state.next_to_put(object));
+        for _ in 0..LAST_LOOKS {
+            let state = &self.storage.state;
+            let Some(event) = state.stores[store].log.first_from(next).map(|entry| &entry.event) else {
+                break;
+            };
+            let id = event.id;
+            let is_put = state.is_here(store, id)
+                && !self.storage.work.is_step_long()
+                && (!state.reader_wants(reader, event) || self.put_into(reader, id));
+            // A delivery ends a subscription whose time is over.
+            if !self.storage.state.objects.contains_key(&object) {
+                return;
+            }
+            if !is_put {
+                break;
+            }
+            next = id + 1;
+        }
+        let unread = self.storage.state.stores[store].log.len_from(next);
+        if unread > 0 {
+            tracing::warn!(subscription = %name, unread, "a subscription ends before it has looked at all publications");
+        }
+        self.delete_object_now(object);
     }
 
     /// A subscription is to get what is retained of its topics, before anything newer; how many that are.
@@ -208,6 +256,12 @@ impl State {
         // Invariant: such a reader is made with a named object that has these settings.
         let object = &self.objects[&self.readers[key].who.object().expect("the reader is a named object's")];
         (object, object.settings.topics.as_deref().expect("the object subscribes to topics"))
+    }
+
+    /// The next publication that a subscription has to look at.
+    fn next_to_put(&self, object: ObjectKey) -> EventId {
+        let object = &self.objects[&object];
+        self.readers[object.reader].next_unread(self.stores[object.store].expect_channel().offered)
     }
 
     /// Refuses a subscription into a topic. Its queue need not exist yet.

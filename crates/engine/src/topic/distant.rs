@@ -5,6 +5,9 @@
 //! after a start. So the filters of durable subscriptions are on disk here, until their own broker says that they have ended.
 //! A broker that is gone for good says nothing. So each broker tells for whom it keeps filters, and a way ends when the next
 //! broker on it has given up: that begins where the link is deleted.
+//!
+//! When a better way appears, publications may still wait on the *old way*. They can't take the new one where that leads back to a
+//! broker that they have passed. So each broker tells where its old ways lead, and they end one after the other, from the publisher on.
 
 use crate::engine::Engine;
 use crate::link::interest::INTEREST_JOIN;
@@ -43,13 +46,25 @@ pub(crate) struct Distant {
     /// How many durable ways lead to each broker, and the brokers of which others have not been told that.
     awaited: BTreeMap<String, u32>,
     untold: BTreeSet<String>,
+    /// Durable ways beside which there is a better one, and their filters.
+    old: BTreeMap<Way, BTreeSet<Arc<str>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Use {
     durable: bool,
-    /// Since when there is a better way, and the last publication before that.
-    replaced: Option<(u64, EventId)>,
+    replaced: Option<Replaced>,
+}
+
+/// What an old way has to take before it ends.
+#[derive(Clone, Copy, Debug)]
+struct Replaced {
+    /// Since when there is a better way, and no other old way leads here.
+    since: u64,
+    /// The last publication that the better way may have missed.
+    up_to: EventId,
+    /// The last message of the join's transmission queue, once all those publications have been put there.
+    queued: Option<EventId>,
 }
 
 /// The words of one broker about a filter.
@@ -81,6 +96,22 @@ impl Distant {
         let count = if begins { before + 1 } else { before - 1 };
         self.awaited.extend((count > 0).then(|| (broker.to_owned(), count)));
         self.untold.extend((before == 0 || count == 0).then(|| broker.to_owned()));
+    }
+
+    fn note_old(&mut self, way: &Way, filter: &Arc<str>, is_old: bool) {
+        let was_there = self.old.contains_key(way);
+        if is_old {
+            self.old.entry(way.clone()).or_default().insert(Arc::clone(filter));
+        } else if self.old.get_mut(way).is_some_and(|filters| filters.remove(filter) && filters.is_empty()) {
+            self.old.remove(way);
+        }
+        self.untold.extend((was_there != self.old.contains_key(way)).then(|| way.0.clone()));
+    }
+
+    /// The neighbours to which old ways to a broker lead.
+    fn old_ways<'a>(&'a self, broker: &'a str) -> impl Iterator<Item = &'a str> {
+        let ways = self.old.range((broker.to_owned(), String::new())..).map(|(way, _)| way);
+        ways.take_while(move |(to, _)| to == broker).map(|(_, via)| via.as_str())
     }
 
     /// Links have changed.
@@ -164,7 +195,11 @@ impl Follower<'_> {
         let heard = self.heard();
         let ways = self.storage.state.topics.distant.wanted.get(&self.filter).cloned().unwrap_or_default();
         for (way, Use { durable, .. }) in ways {
-            match self.fate(&way, durable, heard.get(&way.0)) {
+            let fate = self.fate(&way, durable, heard.get(&way.0));
+            let best = heard.get(&way.0).and_then(|heard| heard.via.as_ref());
+            let is_old = durable && !matches!(fate, Fate::Ends) && best.is_some_and(|best| *best != way.1);
+            self.storage.state.topics.distant.note_old(&way, &self.filter, is_old);
+            match fate {
                 Fate::Stays => {}
                 Fate::Ends => self.storage.record(record(&self.filter, way, false), durable),
                 Fate::Undecided => {
@@ -245,20 +280,32 @@ impl Follower<'_> {
         }
     }
 
-    /// An old way ends when it has taken all publications that the new one did not get.
+    /// An old way ends when its neighbour has all publications that the new one did not get.
     fn fate_of_replaced(&mut self, way: &Way) -> Fate {
         let state = &self.storage.state;
         let (now, last) =
             (state.now.mono, state.topics.log.and_then(|log| state.store(log)).map_or(0, Store::last_id));
-        let next =
-            state.join_names.get(&join_name(&way.1)).map_or(EventId::MAX, |join| state.join_position(*join));
+        let join = state.join_names.get(&join_name(&way.1)).copied();
+        let next = join.map_or(EventId::MAX, |join| state.join_position(join));
+        let queue = join.and_then(|join| state.store(state.queue_of(join)?));
+        let oldest_queued = queue.and_then(|queue| queue.log.first()).map(|entry| entry.event.id);
+        let last_queued = queue.map_or(0, Store::last_id);
+        let is_fed = state.is_fed_by_old_way(&way.0);
         let Some(used) = self.use_of(way) else { return Fate::Stays };
-        let (since, up_to) = used.replaced.get_or_insert((now, last));
-        if now < since.saturating_add(OVERLAP_MS) {
-            *up_to = last;
+        let anew = Replaced { since: now, up_to: last, queued: None };
+        let replaced = used.replaced.get_or_insert(anew);
+        if is_fed && used.durable {
+            *replaced = anew;
+        }
+        if now < replaced.since.saturating_add(OVERLAP_MS) {
+            replaced.up_to = last;
             return Fate::Undecided;
         }
-        if next > *up_to { Fate::Ends } else { Fate::Undecided }
+        if next <= replaced.up_to {
+            return Fate::Undecided;
+        }
+        let queued = *replaced.queued.get_or_insert(last_queued);
+        if oldest_queued.is_some_and(|oldest| oldest <= queued) { Fate::Undecided } else { Fate::Ends }
     }
 
     fn make_join(&mut self, to: &str) {
@@ -304,9 +351,25 @@ impl State {
         let Some(network) = self.links.network.as_mut() else { return };
         let distant = &mut self.topics.distant;
         for broker in std::mem::take(&mut distant.untold) {
-            let value = distant.awaited.contains_key(&broker).then(|| Value::Wanted(Wanted::new(0, [])));
+            let wanted = Wanted::new(0, distant.old_ways(&broker).map(Arc::from));
+            let value = distant.awaited.contains_key(&broker).then_some(Value::Wanted(wanted));
             network.set(Key::Awaited(broker.into()), value, self.now.mono);
         }
+    }
+
+    /// Whether another broker's old way to `broker` leads here. Old ways that form a circle don't wait for each other.
+    fn is_fed_by_old_way(&self, broker: &str) -> bool {
+        let Some(network) = self.links.network.as_ref() else { return false };
+        let awaiting = network.wanting(&Key::Awaited(broker.into()));
+        let told = awaiting.iter().filter(|demand| !demand.wanted.selectors().is_empty());
+        let mut old: BTreeMap<&str, &[Arc<str>]> = told
+            .filter_map(|demand| Some((&**network.name(demand.broker)?, demand.wanted.selectors())))
+            .collect();
+        let mut further: Vec<&str> = self.topics.distant.old_ways(broker).collect();
+        while let Some(next) = further.pop() {
+            further.extend(old.remove(next).into_iter().flatten().map(|via| &**via));
+        }
+        old.values().copied().flatten().any(|via| **via == *self.settings.name)
     }
 
     /// A way begins, durable or not, or ends.

@@ -147,16 +147,14 @@ impl Broker {
             self.charge_command(&settings.user, &settings.filter)?;
         }
         let log = self.storage.topic_log();
-        if let Some(before) = self.storage.state.find_object(log, &Owner::Native, &name) {
-            // Registered again it is replaced, so that nothing comes twice.
-            self.delete_object_now(before);
-        } else {
+        if self.storage.state.find_object(log, &Owner::Native, &name).is_none() {
             self.storage.state.check_first_use()?;
         }
         let persistent = !settings.to.starts_with("$tmp.");
         let topics = Some(Box::new(settings));
         let settings = NamedObjectSettings { persistent, topics, ..NamedObjectSettings::default() };
-        let made = self.storage.create_object(log, Owner::Native, &name, settings, MadeBy::FirstUse);
+        // Registered again it is replaced, so that nothing comes twice.
+        let made = self.replace_filling(&name, settings, MadeBy::FirstUse);
         if let Some(object) = made.filter(|_| !options.new_only) {
             self.deliver_retained(object);
         }
@@ -179,7 +177,7 @@ impl Broker {
         if !options.all {
             return self.each_subscription(asked, stream, options, |broker, registered, _| {
                 let object = broker.storage.state.registered_object(&registered.name)?;
-                broker.delete_object_now(object);
+                broker.end_filling(object);
                 Ok(())
             });
         }
@@ -197,7 +195,7 @@ impl Broker {
         let objects = self.storage.state.objects.values().map(Box::as_ref).filter(fills);
         let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
         for key in keys {
-            self.delete_object_now(key);
+            self.end_filling(key);
         }
         Outcome { some_done: true, ..Outcome::default() }
     }

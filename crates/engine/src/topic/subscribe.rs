@@ -125,13 +125,14 @@ impl Broker {
             ..NamedObjectSettings::default()
         };
         let log = self.storage.topic_log();
-        if let Some(key) = self.storage.state.find_object(log, &Owner::Native, name) {
-            if self.storage.state.objects.get(&key).is_some_and(|object| *object.settings == wanted) {
-                return;
-            }
-            self.delete_object_now(key);
+        let before = self.storage.state.find_object(log, &Owner::Native, name);
+        let held = before.map(|key| &*self.storage.state.objects[&key].settings);
+        if held == Some(&wanted) {
+            return;
         }
-        if let Some(key) = self.storage.create_object(log, Owner::Native, name, wanted, made_by) {
+        let is_same = |topics: &TopicReader| topics.filter == settings.topic && topics.to == settings.to;
+        let has_retained = held.and_then(|held| held.topics.as_deref()).is_some_and(is_same);
+        if let Some(key) = self.replace_filling(name, wanted, made_by).filter(|_| !has_retained) {
             self.deliver_retained(key);
         }
     }
@@ -144,7 +145,7 @@ impl Broker {
         let log = self.storage.state.topics.log.filter(|_| noun == Noun::Subscription);
         let object = log.and_then(|log| self.storage.state.find_object(log, &Owner::Native, name));
         if let Some(object) = object {
-            self.delete_object_now(object);
+            self.end_filling(object);
         }
     }
 }

@@ -157,6 +157,15 @@ pub struct NamedObjectSettings {
     pub redelivery: RedeliverySettings,
 }
 
+impl NamedObjectSettings {
+    /// Whether the selector of a consumer becomes the object's (SH-9).
+    #[must_use]
+    pub fn binds_selectors(&self) -> bool {
+        let is_shared = self.object_type != ObjectType::Exclusive;
+        is_shared && self.selector.is_none() && self.filter_binding == FilterBinding::Object
+    }
+}
+
 impl Default for NamedObjectSettings {
     fn default() -> Self {
         Self {
