@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from harness import Refused, eventually, proves
+from harness import Line, Refused, eventually, proves
 
 
 @pytest.fixture
@@ -225,3 +225,13 @@ def test_two_joins_over_two_links_deliver_each_event_once(make_broker):
     must(a.cli("link", "start", "tcp"))
     eventually(lambda: a.api.must("GET", "links", "tcp")["waiting"], 0)
     assert [message.body for message in b.contents("orders")] == list(range(200))
+
+
+def test_a_message_crosses_a_line_on_which_one_piece_takes_longer_than_silence_may(make_broker):
+    a, b = make_broker(name="A"), make_broker(name="B")
+    a.queues("PAY")
+    thin = Line(b.http_port, bytes_a_second=25_000)
+    a.link(b, address=[f"ws://127.0.0.1:{thin.port}"], heartbeat="250ms", dead="1500ms")
+    b.connect().sender("PAY@A").send("x" * 70_000, durable=True)
+    assert len(a.connect().receiver("PAY").receive(timeout=20).body) == 70_000
+    thin.close()

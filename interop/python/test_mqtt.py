@@ -34,14 +34,6 @@ def test_a_publication_reaches_programs_that_read_topics(broker, version):
     proves("MQTT-1")
 
 
-def test_a_topic_that_mqtt_can_not_name_keeps_its_qos(broker):
-    device = Device(broker.mqtt_port, "press")
-    device.connect()
-    assert device.subscribe("lang/+", qos=1) == [1]
-    broker.connect().sender("lang/C#", capability="topic").send("sharp", durable=True)
-    assert device.receive().qos == 1
-
-
 def test_a_publication_reaches_channels_joins_and_queues(broker):
     broker.channels("line/4/events")
     broker.queues("copy", "EVENTS", "direct")

@@ -27,6 +27,8 @@ use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it. Whoever reads has far fewer.
 const CLOGGED_FROM: usize = 256 * 1024;
+/// The same for a neighbour. Both brokers attach all their flows at once, and would else wait for each other to read.
+const NEIGHBOUR_CLOGGED_FROM: usize = 16 * 1024 * 1024;
 /// Bytes of a client's container-id.
 const MAX_CLIENT_ID: usize = 1_024;
 
@@ -254,7 +256,12 @@ impl Adapter {
     /// Whether so many answers to the client are not written that nothing more should be read from it.
     #[must_use]
     pub fn is_clogged(&self) -> bool {
-        self.amqp.answers_waiting() >= CLOGGED_FROM
+        self.amqp.answers_waiting() >= if self.peer.is_some() { NEIGHBOUR_CLOGGED_FROM } else { CLOGGED_FROM }
+    }
+
+    /// The client lives, although there is no input.
+    pub fn note_life(&mut self, now_ms: u64) {
+        self.amqp.note_life(now_ms);
     }
 
     /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.

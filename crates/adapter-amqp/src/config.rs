@@ -116,7 +116,8 @@ impl AdapterConfig {
 
     /// The room of one connection for unfinished messages.
     pub(crate) fn connection_staging(&self) -> Arc<Staging> {
-        let limit = (self.staging.limit() / 4).max(self.message_limit(None));
+        let limit =
+            (self.staging.limit() / 4).max(self.message_limit(None).saturating_add(Staging::BESIDE_MESSAGE));
         Arc::new(Staging::part_of(Arc::clone(&self.staging), limit))
     }
 

@@ -18,6 +18,9 @@ pub struct Staging {
 }
 
 impl Staging {
+    /// Bytes that a message from another broker may have beside those that its store counts.
+    pub const BESIDE_MESSAGE: u64 = crate::peer::MAX_ANNOTATIONS as u64;
+
     /// Room for `limit` bytes.
     #[must_use]
     pub const fn new(limit: u64) -> Self {

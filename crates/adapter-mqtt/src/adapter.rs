@@ -278,6 +278,13 @@ impl Adapter {
         self.out.answers() >= CLOGGED_FROM || self.publishing.is_full() || !self.deferred.is_empty()
     }
 
+    /// The client lives, although there is no input.
+    pub fn note_life(&mut self, now_ms: u64) {
+        if self.stage.is_known() {
+            self.heard = now_ms;
+        }
+    }
+
     /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {

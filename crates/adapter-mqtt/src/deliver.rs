@@ -139,15 +139,15 @@ impl Delivering {
         let (source, from_session) = (self.sources.get(&delivery.link)?, delivery.link == SESSION);
         let channel = delivery.annotations.channel.as_ref().map(|(name, _)| &**name);
         let topic = delivery.annotations.topic.as_deref().or(source.queue.as_deref()).or(channel);
+        let topic = topic.filter(|topic| is_topic(topic)).unwrap_or(QUEUES).to_owned();
         let is_repeated = from_session && delivery.event <= self.sent_up_to;
         let (options, ids) = if from_session {
             // An exchange that may have begun is completed, though its subscription has ended (section 3.10.4).
             let ended = FilterOptions { qos: if is_repeated { 2 } else { 0 }, ..FilterOptions::default() };
-            topic.and_then(|topic| self.options(topic)).unwrap_or((ended, Vec::new()))
+            self.options(&topic).unwrap_or((ended, Vec::new()))
         } else {
             (source.options, Some(source.options.id).filter(|id| *id > 0).into_iter().collect())
         };
-        let topic = topic.filter(|topic| is_topic(topic)).unwrap_or(QUEUES).to_owned();
         let qos = match QoS::of(options.qos).unwrap_or_default() {
             QoS::ExactlyOnce => published_qos(&delivery.message, delivery.durable),
             granted if delivery.durable => granted,

@@ -64,6 +64,16 @@ impl Clock {
         }
     }
 
+    pub(crate) fn heard(&mut self, now: u64) {
+        self.tick(now);
+        self.last_input = self.now;
+    }
+
+    /// After how long a silence the peer is given up. Until it has opened, the time for that counts instead.
+    fn patience(&self, remote_open: bool) -> Option<u32> {
+        self.idle_timeout.filter(|_| remote_open || self.open_timeout.is_none())
+    }
+
     pub(crate) const fn left_over(&mut self, len: usize) {
         self.left_over = len;
     }
@@ -103,7 +113,7 @@ impl Clock {
             return None;
         }
         let late = self.open_timeout.filter(|ms| !remote_open && passed(self.started, *ms));
-        let silent = self.idle_timeout.filter(|ms| passed(self.last_input, *ms));
+        let silent = self.patience(remote_open).filter(|ms| passed(self.last_input, *ms));
         let late = late.map(|ms| PeerMisbehaved::NotOpenedInTime { ms });
         late.or_else(|| silent.map(|ms| PeerMisbehaved::Silent { ms }))
     }
@@ -114,7 +124,7 @@ impl Clock {
         }
         let open =
             self.open_timeout.filter(|_| !remote_open).map(|ms| self.started.saturating_add(ms.into()));
-        let silence = self.idle_timeout.map(|ms| self.last_input.saturating_add(ms.into()));
+        let silence = self.patience(remote_open).map(|ms| self.last_input.saturating_add(ms.into()));
         let beat = self.beat().filter(|_| local_open).map(|beat| self.last_output.saturating_add(beat));
         [open, silence, beat].into_iter().flatten().min()
     }

@@ -220,6 +220,11 @@ impl Connection {
         some
     }
 
+    /// The peer lives, although there is no input: its bytes are on their way through a layer below, or are not being read.
+    pub fn note_life(&mut self, now_ms: u64) {
+        self.clock.heard(now_ms);
+    }
+
     /// When [`handle_deadline`](Self::handle_deadline) has to be called, if nothing happens before; `None`: never. It
     /// changes with every other call.
     #[must_use]

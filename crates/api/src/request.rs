@@ -378,6 +378,8 @@ pub enum Request {
     /// The broker's settings in the configuration. What can change in a running broker changes
     /// ([`BrokerSettings::follow`]).
     SetBroker(Box<BrokerSettings>),
+    /// The configuration file is being applied, piece by piece, or that is over. Meanwhile the broker deletes nothing by its rules.
+    Applying(bool),
     /// Says whether a user has a right, and which entry decides.
     ExplainRight {
         /// The user.

@@ -23,6 +23,8 @@ use std::mem::take;
 
 /// Stores whose events are cooled in one turn.
 const STORES_COOLED: usize = 4;
+/// Milliseconds that the wall clock must gain at once to count as set forward.
+const JUMP_MS: u64 = 5_000;
 /// The deterministic heart of a broker: no I/O, no clock, no threads. The same commands at the same times give
 /// the same effects, byte for byte.
 #[derive(Debug)]
@@ -414,6 +416,11 @@ impl Storage {
         if now.wall >= before.wall {
             self.state.now.wall = now.wall;
             self.work.ahead = None;
+            let jump = (now.wall - before.wall).saturating_sub(self.state.now.mono - before.mono);
+            if std::mem::replace(&mut self.work.knows_time, true) && jump >= JUMP_MS {
+                self.state.sessions.note_jump(jump);
+                self.work.schedule(Task::Sessions);
+            }
             return;
         }
         // A clock that is set back must not bring back what has expired. Nor may time stand still until

@@ -127,6 +127,8 @@ impl Task {
 pub(crate) struct Work {
     /// The wall clock was set back: the time of ours and the monotonic time when that was seen.
     pub(crate) ahead: Option<(WallMs, u64)>,
+    /// The time was told before.
+    pub(crate) knows_time: bool,
     /// True while records of the journal are read back.
     pub(crate) replaying: bool,
     entropy: Entropy,
@@ -158,6 +160,7 @@ impl Work {
     pub(crate) fn new(seed: [u8; 16]) -> Self {
         Self {
             ahead: None,
+            knows_time: false,
             replaying: false,
             entropy: Entropy::new(seed),
             tasks: VecDeque::new(),

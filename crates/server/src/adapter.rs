@@ -98,6 +98,11 @@ impl Adapter {
         each!(self, adapter => adapter.is_clogged())
     }
 
+    /// The peer lives, although there is no input for the adapter.
+    pub(crate) fn note_life(&mut self, now_ms: u64) {
+        each!(self, adapter => adapter.note_life(now_ms));
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         each!(self, adapter => adapter.is_closed())
     }
@@ -196,7 +201,10 @@ fn adapter_config(config: &Config) -> AdapterConfig {
         idle_timeout_ms: timeout(limits.idle_timeout),
         open_timeout_ms: timeout(limits.login_timeout),
         max_message_size: config.broker.max_message_size,
-        staging: Arc::new(Staging::new((config.broker.memory / 2).max(config.broker.max_message_size))),
+        staging: Arc::new(Staging::new(
+            (config.broker.memory / 2)
+                .max(config.broker.max_message_size.saturating_add(Staging::BESIDE_MESSAGE)),
+        )),
         dead_letters: dead_letter_view(config),
         anyone_may_link: open,
         ..AdapterConfig::default()

@@ -142,6 +142,8 @@ pub(crate) struct Connection<S> {
     output: Output,
     /// Since when the client has taken nothing of the output, in monotonic milliseconds.
     blocked: Option<u64>,
+    /// The stream's count of bytes when the adapter last heard of them.
+    received: u64,
     commands: Vec<Command>,
     /// Until the client has logged in and opened.
     arrival: Option<Box<Arrival>>,
@@ -235,6 +237,7 @@ impl<S: Stream> Connection<S> {
             input: BytesMut::new(),
             output: Output::new(),
             blocked: None,
+            received: 0,
             commands: Vec::new(),
             arrival: arrival.map(Box::new),
             login: None,
@@ -292,12 +295,12 @@ impl<S: Stream> Connection<S> {
                     }
                     is_busy = crowded;
                 }
-                // Frames that came while this process stood still count as in time.
-                Woken::Deadline if self.reads() => {
-                    if matches!(self.read()?, Read::End) {
+                Woken::Deadline => {
+                    // Frames that came while this process stood still count as in time.
+                    if self.reads() && matches!(self.read()?, Read::End) {
                         return Ok(());
                     }
-                    self.adapter.deadline(self.shared.clock.mono(), &mut self.commands);
+                    self.pass_deadline();
                 }
                 Woken::Writable(ready) => {
                     ready?;
@@ -310,7 +313,6 @@ impl<S: Stream> Connection<S> {
                 }
                 Woken::Effects(Some(effects)) => self.take_effects(effects),
                 Woken::Effects(None) => return Ok(()),
-                Woken::Deadline => self.adapter.deadline(self.shared.clock.mono(), &mut self.commands),
                 Woken::Impatience => {
                     self.adapter.report_unread(self.output.len());
                     return Ok(());
@@ -384,6 +386,15 @@ impl<S: Stream> Connection<S> {
         }
     }
 
+    /// A peer is not silent while a record or a message of it is coming, however slowly, nor while it is not read.
+    fn pass_deadline(&mut self) {
+        let (now, received) = (self.shared.clock.mono(), self.stream.received());
+        if std::mem::replace(&mut self.received, received) != received || self.adapter.is_clogged() {
+            self.adapter.note_life(now);
+        }
+        self.adapter.deadline(now, &mut self.commands);
+    }
+
     /// Whether what the client sends can be taken.
     fn reads(&self) -> bool {
         self.login.is_none() && !self.adapter.is_clogged()
@@ -411,6 +422,7 @@ impl<S: Stream> Connection<S> {
             Poll::Ready(Ok(0)) => Ok(Read::End),
             Poll::Ready(Ok(_)) => {
                 let full = self.input.len() == self.input.capacity();
+                self.received = self.stream.received();
                 self.adapter.input(self.shared.clock.mono(), &mut self.input, &mut self.commands);
                 Ok(if full { Read::Part } else { Read::All })
             }

@@ -34,7 +34,7 @@ impl<'c> Application<'c> {
             VecDeque::new()
         } else {
             let broker = Box::new(config.broker.clone());
-            [Request::SetUsers(people(config)), Request::SetBroker(broker), Request::ListConfigured].into()
+            [Request::Applying(true), Request::SetBroker(broker), Request::ListConfigured].into()
         };
         Self { config, waiting, at: None, outcome: Reload::default() }
     }
@@ -100,13 +100,15 @@ impl<'c> Application<'c> {
         let definitions = &self.config.definitions;
         let written = definitions.iter().map(|defined| Box::new(defined.written.clone()));
         self.waiting.extend(written.map(Request::Configure));
+        // Behind the new authority entries and before the old ones go: who moves to another group keeps his rights all the time.
+        self.waiting.push_back(Request::SetUsers(people(self.config)));
         let defined: BTreeMap<(Noun, &str), ()> = definitions
             .iter()
             .map(|defined| ((defined.written.noun, defined.written.name.as_str()), ()))
             .collect();
         let gone = known.into_iter().filter(|(noun, name)| !defined.contains_key(&(*noun, name.as_str())));
         self.waiting.extend(gone.map(|(noun, name)| Request::Unconfigure { noun, name }));
-        self.waiting.push_back(Request::ListDifferences { after: None });
+        self.waiting.extend([Request::Applying(false), Request::ListDifferences { after: None }]);
     }
 
     fn refused(&mut self, thing: Thing, refusal: Refusal) {

@@ -124,6 +124,7 @@ async fn connect(
         let stream = TcpStream::connect((host.as_str(), port)).await.map_err(|error| error.to_string())?;
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
+        crate::listener::keep_backlog_out(&stream, postroad_config::Protocol::Amqp);
         let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
         let wire = if tls {
             Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)

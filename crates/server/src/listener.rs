@@ -167,17 +167,16 @@ pub(crate) async fn accept(
     }
 }
 
-/// Keeps the backlog of a slow client of MQTT in its adapter, where a PINGRESP can go first. The system would take megabytes of it.
-/// Clients of the other protocols count any frame as a sign of life.
+/// Keeps the backlog of a slow peer in its adapter. The system would take megabytes of it, and tell of progress only when a third of
+/// that has gone. A client of MQTT must get its PINGRESP soon, which can go first only in the adapter.
 pub(crate) fn keep_backlog_out(stream: &TcpStream, protocol: Protocol) {
+    let unsent = if protocol == Protocol::Mqtt { 32 << 10 } else { 256 << 10 };
     #[cfg(target_os = "linux")]
-    if protocol == Protocol::Mqtt
-        && let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(32 * 1_024)
-    {
+    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(unsent) {
         tracing::debug!(%error, "TCP_NOTSENT_LOWAT can't be set");
     }
     #[cfg(not(target_os = "linux"))]
-    let _ = (stream, protocol);
+    let _ = (stream, unsent);
 }
 
 /// The connection of a client whose handshake succeeds. Until then it is a newcomer as all others.

@@ -3,6 +3,7 @@
 //! The library keeps a message in memory until it is whole, before any login and outside all limits. Where a message ends means
 //! nothing to our protocols. So their adapters get the bytes as they come, and apply their own limits.
 
+use crate::stream::Stream;
 use crate::wire::Wire;
 use bytes::{Buf, BufMut, BytesMut};
 use std::io::{self, Cursor};
@@ -30,17 +31,24 @@ pub(crate) struct Pieces {
     /// The header of this piece and the bytes of its payload, as far as they are not passed on.
     head: BytesMut,
     left: u64,
+    /// Bytes that were passed on.
+    passed: u64,
 }
 
 impl Pieces {
     /// For a client, of whose frames these bytes were read already.
     pub(crate) fn new(wire: Wire, read: &[u8], takes_text: bool) -> Self {
-        Self { wire, takes_text, ahead: read.into(), frame: None, head: BytesMut::new(), left: 0 }
+        Self { wire, takes_text, ahead: read.into(), frame: None, head: BytesMut::new(), left: 0, passed: 0 }
     }
 
     /// For a broker that is called: everything passes as it is, the handshake too.
     pub(crate) fn uncut(wire: Wire) -> Self {
         Self { left: u64::MAX, ..Self::new(wire, &[], false) }
+    }
+
+    /// As [`Stream::received`].
+    pub(crate) fn received(&self) -> u64 {
+        if let Wire::Tls(tls) = &self.wire { tls.received() } else { self.passed }
     }
 
     /// Begins the next piece; false if more must be read first.
@@ -103,6 +111,7 @@ impl AsyncRead for Pieces {
         let length = payload.filled().len();
         buffer.advance(length);
         this.left -= length as u64;
+        this.passed += length as u64;
         Poll::Ready(Ok(()))
     }
 }

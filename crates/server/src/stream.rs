@@ -30,6 +30,11 @@ pub(crate) trait Stream {
 
     /// The connection is over: tells the peer so, where the stream has a word for it.
     fn say_goodbye(&mut self) {}
+
+    /// Counts bytes that have come, if they can be read only as whole records or messages.
+    fn received(&self) -> u64 {
+        0
+    }
 }
 
 impl Stream for TcpStream {

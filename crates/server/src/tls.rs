@@ -21,7 +21,7 @@ impl Certificates {
     /// Does a client's handshake.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Box<Tls>> {
         let own = self.own().ok_or_else(|| io::Error::other("[tls] names no certificate"))?;
-        let accepting = TlsAcceptor::from(own).accept(Socket(Some(stream)));
+        let accepting = TlsAcceptor::from(own).accept(Socket::new(stream));
         let accepted = tokio::time::timeout(HANDSHAKE, accepting).await;
         Ok(Box::new(accepted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??.into()))
     }
@@ -54,7 +54,7 @@ impl Certificates {
         };
         let read = tokio::task::spawn_blocking(read).await.map_err(|gone| gone.to_string())?;
         let trust = read.map_err(|error| error.to_string())?;
-        let connecting = TlsConnector::from(trust.config()).connect(name, Socket(Some(stream)));
+        let connecting = TlsConnector::from(trust.config()).connect(name, Socket::new(stream));
         let connected = connecting.await.map_err(|error| reason(&error))?;
         Ok(Box::new(connected.into()))
     }
@@ -80,11 +80,19 @@ pub(crate) type Tls = TlsStream<Socket>;
 
 /// A TCP socket that can be taken out, to be served by another thread.
 #[derive(Debug)]
-pub(crate) struct Socket(pub(crate) Option<TcpStream>);
+pub(crate) struct Socket {
+    pub(crate) tcp: Option<TcpStream>,
+    /// Bytes that were read.
+    received: u64,
+}
 
 impl Socket {
+    const fn new(tcp: TcpStream) -> Self {
+        Self { tcp: Some(tcp), received: 0 }
+    }
+
     fn stream(&mut self) -> io::Result<Pin<&mut TcpStream>> {
-        self.0.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
+        self.tcp.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
 
@@ -94,7 +102,10 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.stream()?.poll_read(context, buffer)
+        let before = buffer.filled().len();
+        let read = self.stream()?.poll_read(context, buffer);
+        self.received += (buffer.filled().len() - before) as u64;
+        read
     }
 }
 
@@ -175,6 +186,10 @@ impl Stream for Tls {
 
     fn has_unsent(&self) -> bool {
         self.get_ref().1.wants_write()
+    }
+
+    fn received(&self) -> u64 {
+        self.get_ref().0.received
     }
 
     fn say_goodbye(&mut self) {

@@ -246,6 +246,10 @@ impl Stream for WebSocket {
         self.unsent
     }
 
+    fn received(&self) -> u64 {
+        self.socket.get_ref().received()
+    }
+
     fn say_goodbye(&mut self) {
         // A peer that does not take it sees the end of the TCP connection.
         let _ = Pin::new(&mut self.socket).poll_close(&mut Context::from_waker(Waker::noop()));

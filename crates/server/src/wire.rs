@@ -32,7 +32,7 @@ impl Wire {
     pub(crate) fn socket(&self) -> Option<&TcpStream> {
         match self {
             Self::Plain(socket) => Some(socket),
-            Self::Tls(tls) => tls.get_ref().0.0.as_ref(),
+            Self::Tls(tls) => tls.get_ref().0.tcp.as_ref(),
         }
     }
 
@@ -41,7 +41,7 @@ impl Wire {
         match self {
             Self::Plain(socket) => Ok(Detached { socket: socket.into_std()?, tls: None }),
             Self::Tls(mut tls) => {
-                let socket = tls.get_mut().0.0.take().ok_or(io::ErrorKind::NotConnected)?;
+                let socket = tls.get_mut().0.tcp.take().ok_or(io::ErrorKind::NotConnected)?;
                 Ok(Detached { socket: socket.into_std()?, tls: Some(tls) })
             }
         }
@@ -73,7 +73,7 @@ impl Detached {
         let socket = TcpStream::from_std(self.socket)?;
         Ok(match self.tls {
             Some(mut tls) => {
-                tls.get_mut().0.0 = Some(socket);
+                tls.get_mut().0.tcp = Some(socket);
                 Wire::Tls(tls)
             }
             None => Wire::Plain(socket),

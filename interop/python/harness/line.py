@@ -9,8 +9,9 @@ import time
 class Line:
     """A port that forwards every connection to another port."""
 
-    def __init__(self, port):
+    def __init__(self, port, bytes_a_second=None):
         self.target = port
+        self.width = bytes_a_second
         self.is_up = True
         self.held = set()
         self.seen = None
@@ -81,11 +82,13 @@ class Line:
 
     def _forward(self, direction, source, sink):
         with contextlib.suppress(OSError):
-            while data := source.recv(65536):
+            while data := source.recv(512 if self.width else 65536):
                 if self.seen is not None:
                     self.seen[direction] += data
                 if direction not in self.held:
                     sink.sendall(data)
+                if self.width:
+                    time.sleep(len(data) / self.width)
         with self.lock:
             self.sockets -= {source, sink}
         source.close()

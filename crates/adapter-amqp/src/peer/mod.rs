@@ -12,6 +12,7 @@ mod handshake;
 mod inflow;
 mod outflow;
 
+pub(crate) use carried::MAX_ANNOTATIONS;
 pub(crate) use handshake::LINK;
 pub(crate) use inflow::Inflow;
 

@@ -302,10 +302,7 @@ impl Storage {
 
     /// The standbys of a join that is deleted go on where it stopped, with what it was to offer again.
     fn bequeath(&mut self, key: JoinKey) {
-        let Some(primary) = self.state.joins.get(&key) else { return };
-        let of_primary = |join: &&Join| {
-            join.source == primary.source && join.settings.standby_for.as_ref() == Some(&primary.name)
-        };
+        let of_primary = |join: &&Join| self.state.primary_of(join).is_some_and(|primary| primary.key == key);
         let heirs: Vec<JoinKey> = self.state.joins.values().filter(of_primary).map(|join| join.key).collect();
         for heir in heirs {
             self.inherit(heir, key);

@@ -202,6 +202,11 @@ impl State {
             links.homes.insert(queue, Home { broker, down: None });
             return None;
         }
+        let mut receiving = links.table.values().filter(|link| !link.sends() && link.leads_to(name));
+        if let Some(broker) = receiving.find_map(Link::peer) {
+            // The queue is from a time when that link sent.
+            links.homes.entry(queue).or_insert(Home { broker, down: None });
+        }
         let Home { broker, down } = links.homes.get_mut(&queue)?;
         let (broker, since) = (*broker, *down.get_or_insert(now));
         if now.saturating_sub(since) < PATIENCE_MS || self.settings.routing != Routing::Learned {

@@ -87,6 +87,9 @@ impl Storage {
         if made_by == Some(MadeBy::FirstUse) && link.settings.direction != direction {
             let settings = LinkSettings { direction, ..LinkSettings::clone(&link.settings) };
             let definition = Definition::Link(Box::new(settings));
+            if let Err(refusal) = self.state.check_strands_nothing(&name, &definition) {
+                tracing::warn!(link = %name, error = %refusal, "messages wait until the neighbour's link receives again");
+            }
             self.record(Record::Defined { name, definition, made_by: MadeBy::FirstUse }, true);
         }
         Ok(key)

@@ -38,6 +38,8 @@ const RETRY_MS: u64 = 1_000;
 pub(crate) struct Interest {
     /// Channels whose settings or subscribers changed, here or at a neighbour.
     due: BTreeSet<Arc<str>>,
+    /// Channels that are due again when the configuration file is applied whole.
+    put_off: BTreeSet<Arc<str>>,
     /// Links have changed: every channel is due.
     all_due: bool,
     /// When channels are due again, in monotonic milliseconds.
@@ -75,6 +77,11 @@ impl Interest {
     /// A neighbour said something new of its channel of this name.
     pub(crate) fn look_at(&mut self, channel: Arc<str>) {
         self.due.insert(channel);
+    }
+
+    /// The channels that were put off are to be looked at.
+    pub(crate) fn look_again(&mut self) {
+        self.due.append(&mut self.put_off);
     }
 
     /// A join is gone.
@@ -199,6 +206,9 @@ impl Engine {
                     }
                     Deed::Keep(join, standing, filter) => {
                         self.storage().keep_interest(join, &name, standing, filter);
+                    }
+                    Deed::End(..) if self.state().is_half_applied => {
+                        self.broker.storage.state.links.interest.put_off.insert(Arc::clone(&name));
                     }
                     Deed::End(join, reason) => self.end_interest(join, reason),
                 }

@@ -8,7 +8,7 @@ use crate::store::Store;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{FlowKey, JoinKey, StoreKey};
 use postroad_model::settings::{QueueSettings, StoreType};
-use postroad_record::{MadeBy, StoreDefinition};
+use postroad_record::{MadeBy, Record, StoreDefinition};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 
 impl Storage {
@@ -19,16 +19,22 @@ impl Storage {
             return Some(queue);
         }
         let (next, target) = self.state.way_of_join(join, to)?;
-        // Events of a persistent channel are kept on disk on their way, too.
-        let source = self.state.joins.get(&join).and_then(|join| self.state.store(join.source));
-        let is_persistent = source.is_some_and(|store| store.store_type() == StoreType::Persistent);
-        let store_type = if is_persistent { StoreType::Persistent } else { StoreType::Mixed };
-        let settings =
-            QueueSettings { transmission: true, max_priority: 0, store_type, ..QueueSettings::default() };
-        let queue = self.create_store(&name, StoreDefinition::Queue(settings), MadeBy::Broker, true);
+        let queue = self.create_store(&name, self.state.definition_of_queue(join), MadeBy::Broker, true);
         self.flow_to(queue, &next, Some(target));
         self.wake_links();
         Some(queue)
+    }
+
+    /// A store was altered: the transmission queues of its joins follow its type.
+    pub(crate) fn refit_queues_of_joins(&mut self, source: StoreKey) {
+        let store = &self.state.stores[source];
+        for join in store.joins_out.iter().chain(&store.archives_out).copied().collect::<Vec<_>>() {
+            let definition = self.state.definition_of_queue(join);
+            let differs = |queue: &StoreKey| self.state.stores[*queue].definition() != definition;
+            if let Some(store) = self.state.queue_of(join).filter(differs) {
+                self.record(Record::StoreAltered { store, definition, made_by: MadeBy::Broker }, true);
+            }
+        }
     }
 
     /// Opens the flows that joins need on the present ways. Gives all flows of joins, each with whether its way is the present one.
@@ -52,6 +58,15 @@ impl Storage {
 }
 
 impl State {
+    /// The transmission queue that a join needs. Events of a persistent channel are kept on disk on their way, too.
+    fn definition_of_queue(&self, join: JoinKey) -> StoreDefinition {
+        let source = self.joins.get(&join).and_then(|join| self.store(join.source));
+        let is_persistent = source.is_some_and(|store| store.store_type() == StoreType::Persistent);
+        let store_type = if is_persistent { StoreType::Persistent } else { StoreType::Mixed };
+        let usual = QueueSettings::default();
+        StoreDefinition::Queue(QueueSettings { transmission: true, max_priority: 0, store_type, ..usual })
+    }
+
     /// The neighbour that gets the events of a join to another broker, and where they go from there: to a store of the neighbour,
     /// or of a broker behind it.
     fn way_of_join(&self, join: JoinKey, to: &Address) -> Option<(String, String)> {

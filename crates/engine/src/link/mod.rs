@@ -173,9 +173,10 @@ impl Links {
         self.table.values().any(|link| link.leads_to(broker))
     }
 
-    /// The same, or a link has not learned its neighbour's name since the start.
+    /// Whether a link sends to this neighbour, or to one whose name it has not learned yet.
     pub(crate) fn may_lead_to(&self, broker: &str) -> bool {
-        self.lead_to(broker) || self.table.values().any(|link| link.neighbour_name().is_none())
+        let mut sending = self.table.values().filter(|link| link.sends());
+        sending.any(|link| link.leads_to(broker) || link.neighbour_name().is_none())
     }
 
     /// The flow from a queue to a neighbour.

@@ -363,7 +363,8 @@ impl State {
         // A standby begins where its primary is, wherever that is (ORD-3).
         let primary =
             settings.standby_for.as_ref().and_then(|name| self.joins.get(self.join_names.get(name)?));
-        let primary = primary.filter(|primary| primary.source == source);
+        let primary =
+            primary.filter(|primary| primary.source == source && settings.role == JoinRole::Standby);
         primary.map_or(start, |primary| primary.cursor)
     }
 

@@ -162,9 +162,12 @@ impl State {
     }
 
     /// The same for new settings with which a link would leave the flows that it has.
-    pub(super) fn check_strands_nothing(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
+    pub(crate) fn check_strands_nothing(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
         let (Definition::Link(new), Some(link)) = (definition, self.links.named(name)) else { return Ok(()) };
-        let is_same_neighbour = new.to.is_empty() || link.neighbour_name() == Some(&new.to);
+        let is_same_neighbour = match new.to.as_str() {
+            "" => new.address == link.settings.address,
+            to => link.neighbour_name() == Some(to),
+        };
         let serves_on = new.xmitq == link.settings.xmitq && new.direction != Direction::In;
         if is_same_neighbour && serves_on { Ok(()) } else { self.check_nothing_in_doubt(name) }
     }

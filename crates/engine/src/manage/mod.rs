@@ -120,6 +120,7 @@ impl Engine {
             Request::ListConfigured => self.state().list_configured(),
             Request::ListDifferences { after } => self.state().list_differences(after),
             Request::SetUsers(users) => self.set_users(users),
+            Request::Applying(begins) => self.set_applying(begins),
             Request::SetBroker(settings) => self.set_broker(&settings),
             Request::ExplainRight { user, right, on } => self.state().right_of(&user, right, on)?,
             Request::Separate => self.separate()?,
@@ -135,6 +136,18 @@ impl Engine {
         self.broker.storage.state.set_people(users);
         self.broker.review_consumers();
         Response::Configured { created: false, changes: Vec::new() }
+    }
+
+    /// Half of a file may say what neither the old one nor the new one does.
+    fn set_applying(&mut self, begins: bool) -> Response {
+        let storage = self.storage();
+        storage.state.is_half_applied = begins;
+        if !begins {
+            storage.state.links.interest.look_again();
+            storage.work.schedule(Task::Talk);
+            storage.note_dead_letter();
+        }
+        Response::Done
     }
 
     /// The configuration file was read again.

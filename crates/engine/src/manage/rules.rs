@@ -78,6 +78,9 @@ impl Engine {
         let Some(&queue) = self.state().queues.get(&*name).filter(|_| !self.rules.all.is_empty()) else {
             return false;
         };
+        if self.state().is_half_applied {
+            return false;
+        }
         self.rules.follow(queue);
         for _ in 0..AT_ONCE {
             if self.storage().work.is_step_long() {

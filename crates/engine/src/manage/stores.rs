@@ -101,6 +101,7 @@ impl Engine {
     /// New settings of a store act at once on what waits for it.
     fn reconsider(&mut self, key: StoreKey) {
         self.storage().room_in(key);
+        self.storage().refit_queues_of_joins(key);
         let is_queue = self.state().store(key).is_some_and(Store::is_queue);
         if is_queue {
             self.broker.look_again_everywhere(key);

@@ -271,12 +271,11 @@ impl Storage {
             return true;
         }
         let delay = queue.settings.delay_before_dispatch;
-        let is_first = queue.assembling_since.is_none();
         let due = queue.assembling_since.get_or_insert(now).saturating_add(delay);
         queue.assembled = queue.rings.all().count() as u64 >= u64::from(wanted) || (delay > 0 && due <= now);
         let assembled = queue.assembled;
-        if is_first && delay > 0 && !assembled {
-            self.work.wake_at(due, Task::Dispatch(key));
+        if delay > 0 && !assembled {
+            self.work.wake_by(due, Task::Dispatch(key));
         }
         assembled
     }

@@ -322,6 +322,13 @@ impl<'a> SessionKeeper<'a> {
     pub(crate) fn run(&mut self) -> bool {
         let now = self.state().now.wall;
         for _ in 0..AT_ONCE {
+            if let Some((key, by)) = self.state().sessions.overtaken.pop_first() {
+                if let Some(left) = self.session(key).map(|session| session.left).filter(|left| *left != 0) {
+                    self.change(key, SessionChange::Left { at: left.saturating_add(by).min(now) });
+                    self.watch(key);
+                }
+                continue;
+            }
             if let Some(key) = self.state().sessions.found.pop() {
                 self.find_lost(key, now);
                 continue;

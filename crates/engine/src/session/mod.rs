@@ -56,9 +56,18 @@ pub(crate) struct Sessions {
     timer: WallMs,
     /// Sessions that a restart found, whose connections were lost with the last run.
     found: Vec<SessionKey>,
+    /// Sessions that were without a connection when the clock was set forward, and by how many milliseconds that was.
+    overtaken: BTreeMap<SessionKey, u64>,
 }
 
 impl Sessions {
+    /// The clock was set forward. No client has been away for longer by that.
+    pub(crate) fn note_jump(&mut self, by: u64) {
+        for (key, _) in self.all.iter().filter(|(_, session)| session.left != 0) {
+            *self.overtaken.entry(*key).or_default() += by;
+        }
+    }
+
     /// Bytes that all of them take.
     pub(crate) fn memory(&self) -> u64 {
         self.all.len() as u64 * SESSION + self.bytes

@@ -92,6 +92,8 @@ pub(crate) struct State {
     pub(crate) now: Now,
     /// The disk has no room for more: what adds to it is refused, what takes from it goes on.
     pub(crate) disk_full: bool,
+    /// The configuration file is being applied.
+    pub(crate) is_half_applied: bool,
     /// This start continues no clean stop.
     pub(crate) crashed: bool,
     /// Records up to this level may be written.
@@ -141,6 +143,7 @@ impl State {
             readers: Slots::default(),
             now: Now::default(),
             disk_full: false,
+            is_half_applied: false,
             crashed: false,
             level: 0,
             miscount: None,

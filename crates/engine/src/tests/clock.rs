@@ -105,3 +105,16 @@ fn delays_do_not_follow_the_wall_clock() {
         assert_eq!(got(&broker, "C"), ["again", "again"]);
     }
 }
+
+#[test]
+fn a_clock_set_forward_ends_no_session() {
+    let (mut broker, _) = queue();
+    broker.open_session("device", 60);
+    broker.cut("device");
+    broker.wait(30_000);
+    broker.set_clock(|wall| wall + HOUR);
+    for (ms, is_there) in [(1, true), (29_000, true), (2_000, false)] {
+        broker.wait(ms);
+        assert_eq!(broker.engine.state().sessions.memory() > 0, is_there, "after {ms} ms");
+    }
+}

@@ -9,7 +9,7 @@ use super::script::continue_with;
 use crate::admin::Request;
 use crate::{Command, ProducerTarget};
 use postroad_model::address::Address;
-use postroad_model::definition::{Definition, LinkSettings, Noun};
+use postroad_model::definition::{Definition, Direction, LinkSettings, Noun};
 use postroad_testkit::proves;
 
 const SUBSCRIBE: &str = "consume S topic://t/# durable=S credit=99";
@@ -142,6 +142,42 @@ fn an_old_way_stays_while_publications_wait_further_up() {
     pass(&mut net, 30);
     at(&mut net, 3, "got S = 1");
     assert_eq!([ways_of(&net, 0), ways_of(&net, 1)], [1, 1], "the old ways have ended");
+}
+
+#[test]
+fn an_old_way_stays_while_a_broker_further_up_is_away() {
+    let mut net = Network::new(&["a", "b", "c", "d", "e", "f"]);
+    for (from, name) in ["b", "c", "d", "e", "f"].into_iter().enumerate() {
+        net.link(from, name, from + 1, LinkSettings::default());
+    }
+    at(&mut net, 5, SUBSCRIBE);
+    pass(&mut net, 2);
+    enable(&mut net.brokers[0], "b", false);
+    enable(&mut net.brokers[1], "c", false);
+    at(&mut net, 0, "publish topic://t/x 1");
+    net.link(0, "c", 2, LinkSettings::default());
+    net.link(0, "f", 5, LinkSettings::default());
+    pass(&mut net, 100);
+    enable(&mut net.brokers[0], "b", true);
+    enable(&mut net.brokers[1], "c", true);
+    pass(&mut net, 60);
+    at(&mut net, 5, "got S = 1");
+    assert!((0..5).all(|broker| ways_of(&net, broker) == 1), "the old ways have ended");
+}
+
+#[test]
+fn a_way_ends_when_its_link_sends_no_more() {
+    let mut net = row();
+    at(&mut net, 2, SUBSCRIBE);
+    let settings = &net.brokers[0].engine.state().links.named("b").unwrap().settings;
+    let receiving = LinkSettings { direction: Direction::In, ..LinkSettings::clone(settings) };
+    net.link(0, "c", 2, LinkSettings::default());
+    pass(&mut net, 1);
+    define(&mut net.brokers[0], "b", Definition::Link(Box::new(receiving)));
+    at(&mut net, 0, "publish topic://t/x 1");
+    pass(&mut net, 20);
+    assert_eq!(ways(&net), 1);
+    at(&mut net, 2, "got S = 1");
 }
 
 #[test]

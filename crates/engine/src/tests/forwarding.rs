@@ -605,3 +605,21 @@ fn repeated_arrivals_are_held_up_to_the_same_limit() {
          stored q = 1 1 2 2",
     );
 }
+
+#[test]
+fn a_standby_that_was_made_active_inherits_nothing() {
+    check(
+        "channel a
+         channel d
+         queue e
+         join a->d
+         join a->e name=s->e role=standby standby_for=a->d
+         alter s->e role=active
+         pause s->e
+         publish a 1
+         delete a->d
+         crash
+         resume s->e
+         stored e = 1",
+    );
+}

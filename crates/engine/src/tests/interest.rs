@@ -2,6 +2,7 @@
 
 use super::network::Network;
 use super::script::{continue_with, stored};
+use crate::admin::Request;
 use postroad_model::definition::{Direction, LinkSettings};
 use postroad_testkit::proves;
 
@@ -310,4 +311,35 @@ fn a_backlog_stays_while_the_words_of_a_returning_neighbour_are_on_their_way() {
     net.stalled = None;
     wait(&mut net, 20);
     assert_eq!(held(&mut net, 1), "1");
+}
+
+#[test]
+fn a_backlog_stays_while_a_file_is_half_applied() {
+    let mut net = line(2);
+    at(&mut net, 0, "channel c can_send=true");
+    at(&mut net, 1, "channel c can_receive=true\nconsume S c durable=S");
+    for (in_the_end, left) in [(true, 1), (false, 0)] {
+        net.brokers[0].ask(Request::Applying(true)).unwrap();
+        at(&mut net, 0, "channel c can_send=false");
+        assert_eq!(joins(&net, 0), 1);
+        at(&mut net, 0, &format!("channel c can_send={in_the_end}"));
+        net.brokers[0].ask(Request::Applying(false)).unwrap();
+        net.settle();
+        assert_eq!(joins(&net, 0), left);
+    }
+}
+
+#[test]
+fn events_of_a_channel_that_became_persistent_are_kept_on_their_way() {
+    let mut net = line(2);
+    at(&mut net, 0, "channel c can_send=true");
+    at(&mut net, 1, "channel c can_receive=true\nconsume S c durable=S");
+    at(&mut net, 0, "publish c 1");
+    net.apart = true;
+    net.cut();
+    at(&mut net, 0, "channel c can_send=true type=persistent\npublish c 2{mem}");
+    net.crash(0);
+    net.apart = false;
+    wait(&mut net, 40);
+    assert_eq!(held(&mut net, 1), "1 2");
 }

@@ -22,6 +22,7 @@ use postroad_model::settings::{NamedObjectSettings, TopicReader};
 use postroad_record::{Extra, MadeBy, Owner, Record, StoredEvent};
 use postroad_resolver::Intent;
 use postroad_rfh::Version;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Milliseconds until a publication is tried again that not even the dead-letter queue could take.
@@ -70,10 +71,25 @@ impl Broker {
         let state = &self.storage.state;
         let before = state.find_object(log, &Owner::Native, name);
         let low = before.map_or(state.stores[log].next_id, |before| state.next_to_put(before));
+        let mut retained = VecDeque::new();
         if let Some(before) = before {
+            let Object { reader, settings: ref held, .. } = *state.objects[&before];
+            let unread = state.stores[log].log.len_from(low);
+            if filter_of(held) == filter_of(&settings) {
+                retained.clone_from(&state.readers[reader].retained);
+            } else if unread > 0 {
+                tracing::warn!(
+                    subscription = name,
+                    unread,
+                    "a new filter holds for publications that wait, too"
+                );
+            }
             self.delete_object_now(before);
         }
-        self.storage.create_object_at((log, low), Owner::Native, name, settings, made_by)
+        let object = self.storage.create_object_at((log, low), Owner::Native, name, settings, made_by)?;
+        let state = &mut self.storage.state;
+        state.readers[state.objects[&object].reader].retained = retained;
+        Some(object)
     }
 
     /// Ends a subscription that fills a queue. It still gets what was published just before.
@@ -174,7 +190,7 @@ impl Broker {
 
     /// Puts a publication into the queue of a subscription, or makes it a dead letter. False if neither has room.
     fn deliver(&mut self, object: ObjectKey, topics: &TopicReader, event: &StoredEvent) -> bool {
-        if topics.until != 0 && topics.until <= self.storage.state.now.wall {
+        if topics.until != 0 && topics.until <= event.arrived {
             return self.end_queued(object, "its time is over");
         }
         let Err(refusal) = self.put_publication(topics, event) else { return true };
@@ -230,6 +246,11 @@ impl Broker {
             Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Undecidable => Ok(()),
         }
     }
+}
+
+/// The topics and the selector of a subscription.
+fn filter_of(settings: &NamedObjectSettings) -> (Option<&String>, Option<&String>) {
+    (settings.topics.as_ref().map(|topics| &topics.filter), settings.selector.as_ref())
 }
 
 /// The refusal of a place from which a subscription's messages would be published again.

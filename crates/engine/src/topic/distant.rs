@@ -19,7 +19,7 @@ use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
 use postroad_model::settings::JoinSettings;
-use postroad_network::{Key, Value, Wanted};
+use postroad_network::{Demand, Key, Value, Wanted};
 use postroad_record::{MadeBy, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub(crate) struct Distant {
     /// How many durable ways lead to each broker, and the brokers of which others have not been told that.
     awaited: BTreeMap<String, u32>,
     untold: BTreeSet<String>,
-    /// Durable ways beside which there is a better one, and their filters.
+    /// Durable ways that are not known to be the best one, and their filters.
     old: BTreeMap<Way, BTreeSet<Arc<str>>>,
 }
 
@@ -197,7 +197,7 @@ impl Follower<'_> {
         for (way, Use { durable, .. }) in ways {
             let fate = self.fate(&way, durable, heard.get(&way.0));
             let best = heard.get(&way.0).and_then(|heard| heard.via.as_ref());
-            let is_old = durable && !matches!(fate, Fate::Ends) && best.is_some_and(|best| *best != way.1);
+            let is_old = durable && !matches!(fate, Fate::Ends) && best != Some(&way.1);
             self.storage.state.topics.distant.note_old(&way, &self.filter, is_old);
             match fate {
                 Fate::Stays => {}
@@ -290,7 +290,7 @@ impl Follower<'_> {
         let queue = join.and_then(|join| state.store(state.queue_of(join)?));
         let oldest_queued = queue.and_then(|queue| queue.log.first()).map(|entry| entry.event.id);
         let last_queued = queue.map_or(0, Store::last_id);
-        let is_fed = state.is_fed_by_old_way(&way.0);
+        let is_fed = self.storage.state.is_fed_by_old_way(&way.0);
         let Some(used) = self.use_of(way) else { return Fate::Stays };
         let anew = Replaced { since: now, up_to: last, queued: None };
         let replaced = used.replaced.get_or_insert(anew);
@@ -357,19 +357,21 @@ impl State {
         }
     }
 
-    /// Whether another broker's old way to `broker` leads here. Old ways that form a circle don't wait for each other.
-    fn is_fed_by_old_way(&self, broker: &str) -> bool {
-        let Some(network) = self.links.network.as_ref() else { return false };
+    /// Whether another broker's old way to `broker` leads here, or to a broker that can't say where its own lead. Old ways that
+    /// form a circle don't wait for each other.
+    fn is_fed_by_old_way(&mut self, broker: &str) -> bool {
+        let Some(network) = self.links.network.as_mut() else { return false };
         let awaiting = network.wanting(&Key::Awaited(broker.into()));
-        let told = awaiting.iter().filter(|demand| !demand.wanted.selectors().is_empty());
-        let mut old: BTreeMap<&str, &[Arc<str>]> = told
-            .filter_map(|demand| Some((&**network.name(demand.broker)?, demand.wanted.selectors())))
-            .collect();
-        let mut further: Vec<&str> = self.topics.distant.old_ways(broker).collect();
+        let named = |demand: &Demand<'_>| {
+            Some((network.name(demand.broker)?.clone(), demand.wanted.selectors().to_vec()))
+        };
+        let mut old: BTreeMap<Arc<str>, Vec<Arc<str>>> = awaiting.iter().filter_map(named).collect();
+        let mut further: Vec<Arc<str>> = self.topics.distant.old_ways(broker).map(Arc::from).collect();
         while let Some(next) = further.pop() {
-            further.extend(old.remove(next).into_iter().flatten().map(|via| &**via));
+            further.extend(old.remove(&next).into_iter().flatten());
         }
-        old.values().copied().flatten().any(|via| **via == *self.settings.name)
+        let mut is_silent = |name: &str| network.broker(name).is_none_or(|id| !network.is_complete(id));
+        old.values().flatten().any(|via| **via == *self.settings.name || is_silent(via))
     }
 
     /// A way begins, durable or not, or ends.

@@ -131,6 +131,7 @@ impl Broker {
             return;
         }
         let is_same = |topics: &TopicReader| topics.filter == settings.topic && topics.to == settings.to;
+        let held = held.filter(|held| held.selector == wanted.selector);
         let has_retained = held.and_then(|held| held.topics.as_deref()).is_some_and(is_same);
         if let Some(key) = self.replace_filling(name, wanted, made_by).filter(|_| !has_retained) {
             self.deliver_retained(key);
