@@ -198,6 +198,12 @@ impl Engine {
         [wall, mono].into_iter().flatten().min()
     }
 
+    /// Bytes that messages may take in memory.
+    #[must_use]
+    pub const fn memory_limit(&self) -> u64 {
+        self.broker.storage.state.settings.memory
+    }
+
     /// Bytes of the messages held, each counted once, wherever they are.
     #[must_use]
     pub const fn message_bytes(&self) -> u64 {

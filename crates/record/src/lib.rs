@@ -722,6 +722,13 @@ pub enum Record {
         /// Its id.
         id: BrokerId,
     },
+    /// The neighbour of a link has come in another way than before. Its rights decide what is kept for it while it is away.
+    LoggedIn {
+        /// The link.
+        link: String,
+        /// As which user; `None` if it was called.
+        user: Option<String>,
+    },
 }
 
 impl Record {
@@ -733,6 +740,7 @@ impl Record {
             Self::Level { .. }
             | Self::Counted { .. }
             | Self::Met { .. }
+            | Self::LoggedIn { .. }
             | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
             _ => 0,
         }

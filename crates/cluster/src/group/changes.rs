@@ -167,7 +167,7 @@ impl Group {
 
     fn is_up_to_date(&self, member: MemberId) -> bool {
         let has = self.node.raft.prs().get(member).map_or(0, |progress| progress.matched);
-        self.is_reached(member) && has > 0 && has + NEARLY >= self.safe()
+        self.is_reached(member) && has > 0 && (has + NEARLY >= self.safe() || has >= self.safe_lately.0[0])
     }
 
     /// The progress of each other member, if this one leads.

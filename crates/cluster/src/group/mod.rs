@@ -32,6 +32,10 @@ const PROMISE_MS: u64 = ELECTION as u64 * TICK_MS;
 const SLOW_DISK_MS: u64 = 5_000;
 /// Milliseconds that a member has to store the state that it fetched, and to start.
 const CATCH_UP_MS: u64 = 60_000;
+/// It has so many times as long as the fetching took besides, because it reads all of it back.
+const READING_BACK: u64 = 4;
+/// Milliseconds for which a member may lag, and still count as up to date; up to twice as many, by chance.
+const LAG_MS: u64 = 250;
 /// Milliseconds for which nobody else can lead, after a leader has sent what a majority answered. Less than [`ELECTION`].
 pub const LEASE_MS: u64 = 900;
 /// Bytes of entries in one message, unless one entry has more.
@@ -40,12 +44,22 @@ const MESSAGE: u64 = 1 << 20;
 const IN_FLIGHT: usize = 256;
 /// Bytes of entries that are kept for members that are behind.
 const KEPT: usize = 64 << 20;
-/// The same while a member fetches the state, so that it can go on behind it.
+/// The same at least while a member fetches the state, so that it can go on behind it.
 const KEPT_FOR_STATE: usize = 512 << 20;
 /// Bytes of entries that are written again behind a checkpoint, for members that lack only these.
 const KEPT_BEHIND_STATE: usize = 1 << 20;
 /// The mark that `raft` writes into the votes that it asks for after a leader has handed over.
 const HANDED_OVER: &[u8] = b"CampaignTransfer";
+
+/// A copy of the state that is being fetched, or was.
+#[derive(Clone, Copy, Debug)]
+struct Serving {
+    since: u64,
+    /// The member may still need the entries behind it up to this time.
+    until: u64,
+    /// Bytes of them that are kept.
+    most: usize,
+}
 
 /// The answers of another member to this leader. Times are by the leader's clock.
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,8 +109,10 @@ pub struct Group {
     /// Bytes of their entries.
     unwritten: usize,
     packets: Vec<Packet>,
-    /// Until then entries are kept for a member that fetches the state.
-    serving_until: u64,
+    /// Entries are kept for a member that fetches the state.
+    serving: Option<Serving>,
+    /// What was safe at the last two looks, and when the last one was.
+    safe_lately: ([u64; 2], u64),
     /// The copies that this leader made voters last, and the entry that tells their disks so.
     promoted: (Vec<MemberId>, Option<u64>),
     /// The latest entry with settings that this member proposed.
@@ -164,7 +180,8 @@ impl Group {
             held: VecDeque::new(),
             unwritten: 0,
             packets: Vec::new(),
-            serving_until: 0,
+            serving: None,
+            safe_lately: ([u64::MAX; 2], 0),
             handed_over: false,
             members: saved.members,
         };
@@ -194,6 +211,11 @@ impl Group {
         self.node.raft.set_randomized_election_timeout(ELECTION + rank * APART);
         self.node.tick();
         self.note_role();
+        if let ([_, latest], looked) = self.safe_lately
+            && now >= looked + LAG_MS
+        {
+            self.safe_lately = ([latest, self.safe()], now);
+        }
         self.promote();
         self.trim();
     }
@@ -206,7 +228,8 @@ impl Group {
             let matched = self.node.raft.prs().iter().map(|(_, progress)| progress.matched);
             self.past.everywhere = matched.fold(applied, u64::min).max(self.past.everywhere);
         }
-        let most = if self.now < self.serving_until { KEPT_FOR_STATE } else { KEPT };
+        self.serving.take_if(|serving| serving.until <= self.now);
+        let most = self.serving.map_or(KEPT, |serving| serving.most);
         self.node.mut_store().trim(applied, most);
         self.node.mut_store().trim(applied.min(self.past.everywhere), KEPT_BEHIND_STATE);
     }
@@ -339,9 +362,12 @@ impl Group {
         }
     }
 
-    /// A member is fetching the state: more entries are kept for a while, so that it can go on behind it.
-    pub const fn keep_for_copy(&mut self) {
-        self.serving_until = self.now + CATCH_UP_MS;
+    /// A member is fetching the state: more entries are kept for a while, so that it can go on behind it. They may take `memory` bytes.
+    pub fn keep_for_copy(&mut self, memory: u64) {
+        let since = self.serving.map_or(self.now, |serving| serving.since);
+        let until = self.now + CATCH_UP_MS + READING_BACK * (self.now - since);
+        let most = usize::try_from(memory).unwrap_or(usize::MAX).max(KEPT_FOR_STATE);
+        self.serving = Some(Serving { since, until, most });
     }
 
     /// Sets this member's priority: see [`Self::successor`].

@@ -42,7 +42,7 @@ impl<R> DurableEngine<R> {
     pub fn tick(&mut self, now: u64) {
         if let Some(replica) = &mut self.replica {
             if self.log.is_copied() {
-                replica.group.keep_for_copy();
+                replica.group.keep_for_copy(self.engine.engine().memory_limit());
             }
             replica.group.tick(now);
         }

@@ -10,7 +10,7 @@ use crate::join::Join;
 use crate::link::call::Link;
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::definition::Right;
+use postroad_model::definition::{Right, UserSettings};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
@@ -30,8 +30,7 @@ impl Store {
 impl State {
     /// The user as whom a neighbour logged in; `None` if it may do everything.
     fn user_of<'a>(&'a self, link: &'a Link) -> Option<&'a str> {
-        let called = link.neighbour.as_ref().filter(|neighbour| neighbour.call.is_none())?;
-        self.person(&called.user).map(|person| person.user)
+        self.person(link.user()?).map(|person| person.user)
     }
 
     /// Refuses what a neighbour brings for something to which its user may not send.
@@ -67,10 +66,10 @@ impl State {
         }
     }
 
-    /// Whether a join of publications must wait: after a start nobody knows its neighbour's user, who may be denied some topics.
+    /// Whether a join of publications must wait: nobody knows its neighbour's user, who may be denied some topics.
     pub(crate) fn awaits_login(&self, join: &Join) -> bool {
         let has_come =
-            |link: &Link| link.neighbour.is_some() && link.neighbour_name() == join.interested.as_deref();
+            |link: &Link| link.knows_login() && link.neighbour_name() == join.interested.as_deref();
         self.topics.log == Some(join.source) && self.knows_users() && !self.links.table.values().any(has_come)
     }
 
@@ -129,14 +128,27 @@ impl State {
         self.user_of(link).is_none_or(|user| self.verdict(user, Right::Receive, of).allowed)
     }
 
-    /// As [`Self::may_get`], for the neighbour of this name and a topic or channel.
+    /// As [`Self::may_get`], for the neighbour of this name and a topic or channel. A link that is down, perhaps for good, has no
+    /// say while another one runs; nor has one whose user is gone while another one may come back.
     pub(crate) fn may_hear(&self, neighbour: &str, topic: &str) -> bool {
-        let links = self.links.table.values().filter(|link| link.neighbour_name() == Some(neighbour));
-        let mut limited = links.filter(|link| self.user_of(link).is_some()).peekable();
+        if !self.knows_users() {
+            return true;
+        }
+        let links = self.links.table.values();
+        let links = links.filter(|link| link.knows_login() && link.neighbour_name() == Some(neighbour));
+        let rank = |link: &Link| (link.conn.is_some(), link.user().is_none_or(|user| self.is_user(user)));
+        let best = links.clone().map(rank).max();
+        let mut limited =
+            links.filter(|link| Some(rank(link)) == best && self.user_of(link).is_some()).peekable();
         limited.peek().is_none() || {
             let topic = Subject::Topic(topic.to_owned());
             limited.all(|link| self.may_get(link, &topic))
         }
+    }
+
+    fn is_user(&self, user: &str) -> bool {
+        let in_file = self.access.people.as_ref().is_some_and(|people| people.contains_key(user));
+        in_file || self.plain::<UserSettings>(user).is_some()
     }
 }
 

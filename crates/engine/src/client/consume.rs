@@ -399,6 +399,7 @@ impl Broker {
         store.consumers.insert(key);
         let to = to.filter(|_| !store.is_transmission());
         if let (Source::Queue, Some(state)) = (source, store.queue_mut()) {
+            state.unwanted = 0;
             if let Some(to) = to {
                 state.routes.attach(&to, key);
                 return key;

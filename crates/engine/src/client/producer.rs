@@ -358,7 +358,7 @@ impl State {
     }
 
     /// How many more messages of a neighbour may wait in the store, if it sends what consumers ask for. Those that consumers have
-    /// don't count: a consumer may want more of them than that before it settles any.
+    /// don't count: a consumer may want more of them than that before it settles any. Nor do those that none of them wants.
     fn free_window(&self, producer: &Producer) -> u64 {
         let Some((peer, all)) = producer.demand else { return u64::MAX };
         let Some(store) = producer.store().and_then(|store| self.store(store)) else { return u64::from(all) };
@@ -366,6 +366,7 @@ impl State {
             .came_from
             .get(&peer)
             .map_or(0, |arrived| arrived.held.saturating_sub(arrived.with_consumers));
-        u64::from(all).saturating_sub(wait)
+        let unwanted = store.queue().map_or(0, |queue| queue.unwanted.min(queue.ready.len()));
+        u64::from(all).saturating_sub(wait.saturating_sub(unwanted))
     }
 }

@@ -1,6 +1,6 @@
 //! Applying records about links and flows.
 
-use crate::link::call::Link;
+use crate::link::call::{Link, Login};
 use crate::link::flow::{Inflow, Outflow};
 use crate::link::{LinkKey, Links};
 use crate::state::State;
@@ -36,6 +36,12 @@ impl Storage {
                 let links = &mut self.state.links;
                 if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
                     link.met = Some((name, id));
+                }
+            }
+            Record::LoggedIn { link, user } => {
+                let links = &mut self.state.links;
+                if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
+                    link.login = Some(Login { user });
                 }
             }
             Record::TopicWanted { filter, broker, via, wanted } => {

@@ -71,6 +71,19 @@ pub(crate) enum Concern {
     Lacks(postroad_model::id::StoreKey),
 }
 
+/// How a neighbour has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Login {
+    /// As which user it has logged in; `None` if it was called.
+    pub(crate) user: Option<String>,
+}
+
+impl Login {
+    pub(super) fn of(neighbour: &Neighbour) -> Self {
+        Self { user: neighbour.call.is_none().then(|| neighbour.user.clone()) }
+    }
+}
+
 /// A link to a neighbour.
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -98,6 +111,8 @@ pub(crate) struct Link {
     pub(crate) neighbour: Option<Neighbour>,
     /// The name and id of the last one, as they are on disk.
     pub(crate) met: Option<(String, BrokerId)>,
+    /// How the last one has come, as it is on disk.
+    pub(crate) login: Option<Login>,
     /// When the next call is due, in monotonic milliseconds.
     pub(crate) next_call: u64,
     /// Messages that the neighbour has confirmed on it.
@@ -132,6 +147,7 @@ impl Link {
             is_draining: false,
             neighbour: None,
             met: None,
+            login: None,
             next_call: 0,
             forwarded: 0,
             called_with: None,
@@ -221,6 +237,19 @@ impl Link {
         let connected = self.neighbour.as_ref().map(|neighbour| neighbour.hello.name.as_str());
         let met = self.met.as_ref().map(|(name, _)| name.as_str());
         connected.or(Some(self.settings.to.as_str()).filter(|to| !to.is_empty())).or(met)
+    }
+
+    /// Whether it is known how its neighbour has come.
+    pub(crate) const fn knows_login(&self) -> bool {
+        self.neighbour.is_some() || self.login.is_some()
+    }
+
+    /// The user as whom its neighbour has logged in last, if that has called.
+    pub(crate) fn user(&self) -> Option<&str> {
+        match &self.neighbour {
+            Some(neighbour) => neighbour.call.is_none().then_some(&neighbour.user),
+            None => self.login.as_ref()?.user.as_deref(),
+        }
     }
 
     /// Whether it leads to this neighbour, or has its name.
@@ -328,7 +357,7 @@ impl Engine {
         self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
         let hello = self.state().hello(&neighbour.hello.link, direction);
         let clock = self.state().clock_difference(&neighbour);
-        self.storage().remember_neighbour(key, &neighbour.hello);
+        self.storage().remember_neighbour(key, &neighbour);
         let Some(link) = self.broker.storage.state.links.table.get_mut(&key) else { return };
         let settings = Arc::clone(&link.settings);
         // They may have changed while the call was under way.

@@ -156,6 +156,9 @@ impl Engine {
         }
         self.storage().work.schedule(Task::Dispatch(queue));
         Detours::new(&mut self.broker).end_if_over(key);
+        if self.state().links.of_conn(conn).is_some_and(|link| link.is_draining) {
+            self.stop_drained_links();
+        }
     }
 
     /// The flow's place among the consumers of its queue.

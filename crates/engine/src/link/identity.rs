@@ -4,7 +4,7 @@
 
 use crate::command::{Call, Caller, Neighbour};
 use crate::link::LinkKey;
-use crate::link::call::{Concern, Link};
+use crate::link::call::{Concern, Link, Login};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::definition::{Definition, Direction, Initiate, LinkSettings, Noun};
@@ -95,13 +95,17 @@ impl Storage {
         Ok(key)
     }
 
-    /// Keeps on disk which broker a link leads to.
-    pub(super) fn remember_neighbour(&mut self, key: LinkKey, hello: &Hello) {
-        let link = &self.state.links.table[&key];
+    /// Keeps on disk which broker a link leads to, and how that has come.
+    pub(super) fn remember_neighbour(&mut self, key: LinkKey, neighbour: &Neighbour) {
+        let (link, hello, login) = (&self.state.links.table[&key], &neighbour.hello, Login::of(neighbour));
         let is_new = link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id));
         let met = Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id };
-        if is_new && met.level() <= self.state.level {
-            self.record(met, true);
+        let has_new_login = link.login.as_ref() != Some(&login);
+        let logged_in = Record::LoggedIn { link: link.name.to_string(), user: login.user };
+        for (record, is_news) in [(met, is_new), (logged_in, has_new_login)] {
+            if is_news && record.level() <= self.state.level {
+                self.record(record, true);
+            }
         }
     }
 

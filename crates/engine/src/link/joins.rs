@@ -75,13 +75,7 @@ impl State {
         let is_interest = self.joins.get(&join)?.interested.is_some();
         let kind = if is_interest { Some(Kind::Channel) } else { to.kind };
         let there = Address { broker: None, kind, ..to.clone() }.to_string();
-        let sending = || self.links.table.values().filter(|link| link.sends());
-        let is_neighbour = if is_interest {
-            self.links.lead_to(&broker)
-        } else {
-            sending().any(|link| link.leads_to(&broker))
-        };
-        if is_neighbour {
+        if (is_interest && self.links.lead_to(&broker)) || self.links.send_to(&broker) {
             return Some((broker, there));
         }
         let Ok(Place::Away { queue, broker: named, xmitq }) =
@@ -90,7 +84,8 @@ impl State {
             // Nobody knows that broker yet.
             return Some((broker, there));
         };
-        let link = sending().find(|link| link.served_queues().contains(&xmitq));
+        let mut sending = self.links.table.values().filter(|link| link.sends());
+        let link = sending.find(|link| link.served_queues().contains(&xmitq));
         let next = link.and_then(|link| link.neighbour_name()).unwrap_or(&broker).to_owned();
         if next == named {
             return Some((next, Address { name: queue, broker: None, kind, ..to.clone() }.to_string()));

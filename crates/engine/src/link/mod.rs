@@ -173,10 +173,14 @@ impl Links {
         self.table.values().any(|link| link.leads_to(broker))
     }
 
-    /// Whether a link sends to this neighbour, or to one whose name it has not learned yet.
+    /// The same, or a link has never learned its neighbour's name.
     pub(crate) fn may_lead_to(&self, broker: &str) -> bool {
-        let mut sending = self.table.values().filter(|link| link.sends());
-        sending.any(|link| link.leads_to(broker) || link.neighbour_name().is_none())
+        self.lead_to(broker) || self.table.values().any(|link| link.neighbour_name().is_none())
+    }
+
+    /// Whether a link that sends leads to this neighbour.
+    pub(crate) fn send_to(&self, broker: &str) -> bool {
+        self.table.values().any(|link| link.sends() && link.leads_to(broker))
     }
 
     /// The flow from a queue to a neighbour.

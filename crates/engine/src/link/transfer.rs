@@ -75,7 +75,7 @@ pub(crate) fn give(
         let recorded = if entry.on_disk { recorded } else { Step(0) };
         consumer.after = consumer.after.max(entry.after).max(recorded).max(added);
         work.emit(consumer.after, Effect::Transfer(Box::new(transfer)));
-        given.push((id, entry.on_disk));
+        given.push((id, entry.on_disk.then_some(entry.event.body)));
         if consumer.has_much_uncounted() {
             crowded = clients.count_on_the_way(choice.consumer);
             if crowded.is_some() {
@@ -86,8 +86,11 @@ pub(crate) fn give(
     state.links.onward = giver.onward;
     // Invariant: dispatch chooses a message that is in memory and has not expired.
     let &(last, _) = given.last().expect("the chosen message can be given");
-    for (&(event, durable), number) in given.iter().zip(first..) {
-        broker.storage.record(Record::Given { flow: key, number, event }, durable);
+    for (&(event, on_disk), number) in given.iter().zip(first..) {
+        broker.storage.record(Record::Given { flow: key, number, event }, on_disk.is_some());
+        if let Some(body) = on_disk {
+            broker.storage.state.bodies.note_given(body, recorded);
+        }
     }
     let store = &mut broker.storage.state.stores[queue];
     store.counters.delivered_total += given.len() as u64;

@@ -6,6 +6,7 @@ use crate::link::call::Link;
 use crate::link::flow::Outflow;
 use crate::state::State;
 use crate::store::Store;
+use crate::work::Task;
 use postroad_api::LinkState;
 use postroad_model::definition::{Definition, Direction, Noun};
 use postroad_model::id::{EventId, FlowKey};
@@ -122,6 +123,11 @@ impl Engine {
             link.call_now();
         }
         self.follow_settings(name);
+        // A drain may have held their messages back.
+        let flows = self.state().links.named(name).into_iter().flat_map(|link| self.state().flows_of(link));
+        for queue in flows.map(|flow| flow.queue).collect::<Vec<_>>() {
+            self.storage().work.schedule(Task::Dispatch(queue));
+        }
         self.state().definition_response(Noun::Link, name, false)
     }
 
@@ -164,12 +170,16 @@ impl State {
     /// The same for new settings with which a link would leave the flows that it has.
     pub(crate) fn check_strands_nothing(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
         let (Definition::Link(new), Some(link)) = (definition, self.links.named(name)) else { return Ok(()) };
-        let is_same_neighbour = match new.to.as_str() {
-            "" => new.address == link.settings.address,
-            to => link.neighbour_name() == Some(to),
-        };
+        let is_same_neighbour = new.to.is_empty() || link.neighbour_name() == Some(&new.to);
         let serves_on = new.xmitq == link.settings.xmitq && new.direction != Direction::In;
-        if is_same_neighbour && serves_on { Ok(()) } else { self.check_nothing_in_doubt(name) }
+        if !is_same_neighbour || !serves_on {
+            return self.check_nothing_in_doubt(name);
+        }
+        let may_meet_another = new.to.is_empty() && new.address != link.settings.address;
+        self.check_nothing_in_doubt(name).err().filter(|_| may_meet_another).map_or(Ok(()), |mut refusal| {
+            refusal.message.push_str(". If it is the same broker at the new address, name it in 'to'");
+            Err(refusal)
+        })
     }
 
     /// Whether a flow has nothing under way, and nothing that only its link can send.

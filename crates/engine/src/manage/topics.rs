@@ -108,6 +108,12 @@ impl Storage {
         if *noun != Noun::Topic {
             return;
         }
+        let has_scope = |of: &Definition| matches!(of, Definition::Topic(topic) if topic.scope.is_some());
+        let before = self.state.definitions.get(&(*noun, name.clone())).map(|known| &known.definition);
+        if !self.work.replaying && before.into_iter().chain(definition).any(has_scope) {
+            self.state.tell_all_topics();
+            self.tell_topics_soon();
+        }
         self.state.topics.objects.retain(|_, object| object != name);
         self.file_topic_string(name, definition);
         self.renew_streams();

@@ -75,6 +75,8 @@ pub(crate) struct Bodies {
     of_channels: VecDeque<BodyId>,
     /// Read back, in the order in which they were.
     read_back: VecDeque<BodyId>,
+    /// Given to a neighbour, in a step that is not durable yet.
+    given: VecDeque<(Step, BodyId)>,
     segments: BTreeMap<u64, SegmentUse>,
     /// Nothing is forgotten while records are read back: a later one may hold it again.
     pub(crate) replaying: bool,
@@ -97,6 +99,7 @@ impl Default for Bodies {
             of_queues: VecDeque::new(),
             of_channels: VecDeque::new(),
             read_back: VecDeque::new(),
+            given: VecDeque::new(),
             segments: BTreeMap::new(),
             replaying: false,
             looked: Looked::default(),
@@ -336,9 +339,26 @@ impl Bodies {
         }
     }
 
+    /// A message on disk is given to a neighbour in this step. Its bytes are needed again only if the line breaks, so they leave
+    /// memory as soon as they may: the next messages then take the same memory, while it is in the processor's cache.
+    pub(crate) fn note_given(&mut self, id: BodyId, step: Step) {
+        self.given.push_back((step, id));
+    }
+
+    fn evict_given(&mut self, durable: Step) {
+        while let Some((_, id)) = self.given.pop_front_if(|(step, _)| *step <= durable) {
+            let is_alone = |body: &Body| body.holders == 1 && !body.pinned && body.place.is_some();
+            let evicted = self.change(id, |body| if is_alone(body) { body.message.take() } else { None });
+            if let Some(message) = evicted.flatten() {
+                self.went(message.len());
+            }
+        }
+    }
+
     /// Every step up to this one is durable: the bytes of their bodies may leave memory.
     pub(crate) fn became_durable(&mut self, step: Step) {
         self.finish_moves(step);
+        self.evict_given(step);
         while let Some(fresh) = self.fresh.pop_front_if(|fresh| fresh.step <= step) {
             let list = if fresh.in_queue { &mut self.of_queues } else { &mut self.of_channels };
             list.push_back(fresh.id);

@@ -149,12 +149,33 @@ impl Broker {
                 }
                 Found::Nothing if *tries == 0 => return Done::Searching,
                 Found::Nothing => {
+                    self.count_unwanted(key);
                     self.finish_drains(key);
                     return Done::All;
                 }
             }
         }
         Done::Part
+    }
+
+    /// Nothing more can be delivered. What nobody here wants must not keep neighbours from sending what somebody does.
+    fn count_unwanted(&mut self, key: StoreKey) {
+        let (state, consumers) = (&self.storage.state, &self.clients.consumers);
+        let queue = state.stores[key].expect_queue();
+        if state.stores[key].came_from.is_empty() || queue.ready.len() == queue.unwanted {
+            return;
+        }
+        let here = queue.rings.all().map(|consumer| consumers[consumer].window(state.settings.max_window));
+        let routes = queue.routes.open().map(|route| state.links.window_of(&consumers[route]));
+        let mut windows = here.chain(routes).peekable();
+        let are_all_idle = windows.peek().is_some() && windows.all(|window| window > 0);
+        drop(windows);
+        let (before, ready) = (queue.unwanted, queue.ready.len());
+        self.storage.state.stores[key].expect_queue_mut().unwanted =
+            if are_all_idle { ready } else { before.min(ready) };
+        if are_all_idle && ready > before {
+            self.storage.work.schedule(Task::Release(key));
+        }
     }
 
     /// Delivers a message that was chosen, or does what is to be done with it instead; false if it must be read first.

@@ -63,6 +63,8 @@ pub(crate) struct Queue {
     pub draining: BTreeSet<ConsumerKey>,
     /// The window that a consumer had when it last gave credit.
     pub window: u64,
+    /// Messages that were left when all consumers and routes had window: none of them wants these.
+    pub unwanted: u64,
     /// Its consumers.
     pub rings: Rings,
     /// Enough consumers were there to begin; until the last one leaves.
@@ -126,6 +128,7 @@ impl Queue {
             draining: BTreeSet::new(),
             window: 0,
             rings: Rings::default(),
+            unwanted: 0,
             assembled: false,
             assembling_since: None,
             groups: Groups::default(),

@@ -323,10 +323,7 @@ impl<'a> SessionKeeper<'a> {
         let now = self.state().now.wall;
         for _ in 0..AT_ONCE {
             if let Some((key, by)) = self.state().sessions.overtaken.pop_first() {
-                if let Some(left) = self.session(key).map(|session| session.left).filter(|left| *left != 0) {
-                    self.change(key, SessionChange::Left { at: left.saturating_add(by).min(now) });
-                    self.watch(key);
-                }
+                self.shift(key, by, now);
                 continue;
             }
             if let Some(key) = self.state().sessions.found.pop() {
@@ -342,6 +339,17 @@ impl<'a> SessionKeeper<'a> {
             self.broker.storage.work.end_long_step();
         }
         true
+    }
+
+    /// The clock was set forward: a session without a connection, and its will, keep the time that they had left.
+    fn shift(&mut self, key: SessionKey, by: u64, now: WallMs) {
+        let Some(session) = self.session(key).filter(|session| session.left != 0) else { return };
+        if session.will_due != 0 {
+            session.will_due = session.will_due.saturating_add(by);
+        }
+        let at = session.left.saturating_add(by).min(now);
+        self.change(key, SessionChange::Left { at });
+        self.watch(key);
     }
 
     /// The broker had ended, and the connection of a session with it.

@@ -167,6 +167,7 @@ impl Storage {
             | Record::Undefined { .. }
             | Record::WayLearned { .. }
             | Record::Met { .. }
+            | Record::LoggedIn { .. }
             | Record::TopicWanted { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }

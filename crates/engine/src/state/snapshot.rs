@@ -5,6 +5,7 @@ use crate::channel::reader::{Attempts, Reader};
 use crate::effect::Wanted;
 use crate::engine::Engine;
 use crate::join::Join;
+use crate::link::call::Login;
 use crate::message::bodies::SegmentUse;
 use crate::state::State;
 use crate::store::job::Job;
@@ -151,6 +152,9 @@ impl State {
         for (link, key) in &self.links.names {
             if let Some((name, id)) = self.links.table[key].met.clone() {
                 visit(Record::Met { link: link.to_string(), name, id });
+            }
+            if let Some(Login { user }) = self.links.table[key].login.clone() {
+                visit(Record::LoggedIn { link: link.to_string(), user });
             }
         }
         for flow in self.links.outflows.values() {

@@ -316,3 +316,20 @@ fn filters_that_come_and_go_end_no_link() {
     net.wait(61_000);
     assert!(subscribe(&mut net, 0));
 }
+
+#[test]
+fn messages_that_nobody_wants_any_more_do_not_close_the_link_for_others() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    let consumers =
+        "queue jobs\nconsume X jobs selector=\"k = 1\" credit=1\nconsume Y jobs selector=\"k = 2\" credit=9";
+    for (broker, script) in [
+        (1, consumers),
+        (0, "queue jobs\npublish jobs 1..9{k=1}"),
+        (1, "close X"),
+        (0, "publish jobs 10{k=2}"),
+    ] {
+        continue_with(&mut net.brokers[broker], script);
+        net.settle();
+    }
+    continue_with(&mut net.brokers[1], "got Y = 10");
+}

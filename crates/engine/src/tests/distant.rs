@@ -166,7 +166,21 @@ fn an_old_way_stays_while_a_broker_further_up_is_away() {
 }
 
 #[test]
-fn a_way_ends_when_its_link_sends_no_more() {
+fn publications_wait_while_their_only_link_does_not_send() {
+    let mut net = row();
+    at(&mut net, 2, SUBSCRIBE);
+    let both = LinkSettings::clone(&net.brokers[0].engine.state().links.named("b").unwrap().settings);
+    let receiving = LinkSettings { direction: Direction::In, ..both.clone() };
+    for settings in [receiving, both] {
+        define(&mut net.brokers[0], "b", Definition::Link(Box::new(settings)));
+        at(&mut net, 0, "publish topic://t/x 1");
+        pass(&mut net, 20);
+    }
+    at(&mut net, 2, "got S = 1 1");
+}
+
+#[test]
+fn an_old_way_ends_when_its_link_sends_no_more() {
     let mut net = row();
     at(&mut net, 2, SUBSCRIBE);
     let settings = &net.brokers[0].engine.state().links.named("b").unwrap().settings;
@@ -199,4 +213,26 @@ fn publications_for_a_neighbour_go_ahead_of_a_burst_for_subscribers_here() {
     net.brokers[0].run();
     at(&mut net, 0, "publish topic://t/x 2003");
     at(&mut net, 2, "got S = 1 2001..2003");
+}
+
+#[test]
+fn a_subscription_is_told_of_when_its_scope_is_lifted() {
+    let mut net = row();
+    at(&mut net, 2, &format!("topic t scope=broker\n{SUBSCRIBE}"));
+    at(&mut net, 0, "publish topic://t/x 1");
+    at(&mut net, 2, "topic t delete");
+    at(&mut net, 0, "publish topic://t/x 2");
+    at(&mut net, 2, "got S = 2");
+}
+
+#[test]
+fn an_event_that_a_join_has_renamed_reaches_filters_once_at_every_broker() {
+    let mut net = row();
+    at(&mut net, 0, "channel t/x\nchannel t/y can_send=true\njoin t/x->t/y");
+    at(&mut net, 1, "channel t/y can_receive=true\nconsume Y t/y\nconsume S topic://+/y credit=9");
+    at(&mut net, 0, "publish t/x 1");
+    at(&mut net, 1, "got Y = 1\ngot S = 1");
+    at(&mut net, 1, "channel r\njoin r->t/x@a\nconsume R topic://+/x credit=9");
+    at(&mut net, 1, "publish r 2");
+    at(&mut net, 1, "got R = 2");
 }

@@ -7,7 +7,7 @@ use super::script::{attempted, check, continue_with};
 use crate::admin::{Request, Resend, Response, Selection, StoreKind};
 use crate::{ConsumerSource, ConsumerSpec, ProducerTarget};
 use postroad_model::address::Address;
-use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Definition, LinkSettings, Right};
+use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Definition, LinkSettings, Noun, Right};
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeMap;
 
@@ -268,4 +268,49 @@ fn an_answer_is_no_command() {
     let all = |page| Request::BrowseStore { kind, name: name.clone(), selection: Selection::default(), page };
     let letters = broker.browse(all).unwrap().into_iter().filter_map(|event| event.dead_letter);
     assert_eq!(letters.map(|letter| letter.reason).collect::<Vec<_>>(), ["NOT_AUTHORIZED"]);
+}
+
+/// A broker `hub` with users, which a broker `branch` with a durable subscriber has called.
+fn hub() -> Network {
+    let mut net = Network::new(&["hub", "branch"]);
+    let may_receive = AuthoritySettings {
+        topic: BASE_TOPIC.into(),
+        who: "user:link".into(),
+        allow: vec![Right::Receive],
+        ..AuthoritySettings::default()
+    };
+    allow(&mut net.brokers[0], &[], &[(BASE_TOPIC, &[Right::Send])]);
+    let definition = Definition::Authority(may_receive);
+    net.brokers[0].ask(Request::PutDefinition { name: "L".into(), definition }).unwrap();
+    net.link(1, "hub", 0, LinkSettings::default());
+    continue_with(&mut net.brokers[1], "consume S topic://t/# durable=S credit=9");
+    net.settle();
+    net
+}
+
+#[test]
+fn a_neighbour_that_is_away_after_a_restart_holds_no_publications_in_the_log() {
+    let mut net = hub();
+    net.apart = true;
+    net.crash(0);
+    net.cut();
+    net.brokers[0].ask(Request::SetUsers(Some(BTreeMap::new()))).unwrap();
+    continue_with(&mut net.brokers[0], "publish topic://t/x 1");
+    let state = net.brokers[0].engine.state();
+    assert_eq!(state.stores[state.topics.log.unwrap()].log.len(), 0);
+    net.apart = false;
+    super::detours::pass(&mut net, 40);
+    continue_with(&mut net.brokers[1], "got S = 1");
+}
+
+#[test]
+fn the_user_of_a_dead_link_has_no_say_while_another_link_runs() {
+    let mut net = hub();
+    super::detours::enable(&mut net.brokers[1], "hub", false);
+    net.link(0, "down", 1, LinkSettings { to: "branch".into(), ..LinkSettings::default() });
+    net.settle();
+    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Authority, name: "L".into() }).unwrap();
+    continue_with(&mut net.brokers[0], "publish topic://t/x 1");
+    net.settle();
+    continue_with(&mut net.brokers[1], "got S = 1");
 }

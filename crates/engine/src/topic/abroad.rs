@@ -165,7 +165,7 @@ impl Storage {
         }
     }
 
-    fn tell_topics_soon(&mut self) {
+    pub(crate) fn tell_topics_soon(&mut self) {
         if !self.work.replaying && !self.state.links.table.is_empty() {
             self.work.schedule(Task::Talk);
         }
@@ -186,7 +186,7 @@ impl Storage {
 }
 
 impl State {
-    /// The first neighbour is there, or streams have changed: every filter is to be told.
+    /// The first neighbour is there, or streams or scopes have changed: every filter is to be told.
     pub(crate) fn tell_all_topics(&mut self) {
         let made = |store: &&Store| store.made_by == MadeBy::FirstUse && !store.in_memory;
         let channels = self.channels.values().filter_map(|key| self.store(*key)).filter(made);

@@ -126,7 +126,8 @@ impl Broker {
         let state = &mut self.storage.state;
         let reader = state.objects[&key].reader;
         let ids: Vec<EventId> = state.retained_for(state.subscription_of(reader).1).collect();
-        state.readers[reader].retained.extend(&ids);
+        // Those that it still waited for are among these, unless newer ones have replaced them.
+        state.readers[reader].retained = ids.iter().copied().collect();
         self.storage.work.schedule(Task::Feed(reader));
         ids.len()
     }

@@ -287,7 +287,9 @@ impl Follower<'_> {
             (state.now.mono, state.topics.log.and_then(|log| state.store(log)).map_or(0, Store::last_id));
         let join = state.join_names.get(&join_name(&way.1)).copied();
         let next = join.map_or(EventId::MAX, |join| state.join_position(join));
-        let queue = join.and_then(|join| state.store(state.queue_of(join)?));
+        // Behind a link that only receives they wait until it sends again, and no further ones are to join them.
+        let sending = join.filter(|_| state.links.send_to(&way.1));
+        let queue = sending.and_then(|join| state.store(state.queue_of(join)?));
         let oldest_queued = queue.and_then(|queue| queue.log.first()).map(|entry| entry.event.id);
         let last_queued = queue.map_or(0, Store::last_id);
         let is_fed = self.storage.state.is_fed_by_old_way(&way.0);

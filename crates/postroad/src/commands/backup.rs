@@ -224,7 +224,16 @@ fn free_name(folder: &FilePath, now: u64) -> String {
 /// Copies all files into a new folder. How many bytes were read, and how many the backup `before` had already.
 fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePath>) -> Outcome<(u64, u64)> {
     private_folder(folder)?;
-    let old = before.map(manifest).transpose()?.filter(|old| old.journal == begun.manifest.journal);
+    let old = before.and_then(|before| {
+        let warn = |_: &Failure| {
+            print::note(&format!(
+                "warning: the backup {} is damaged: everything is read anew",
+                before.display()
+            ))
+        };
+        manifest(before).inspect_err(warn).ok()
+    });
+    let old = old.filter(|old| old.journal == begun.manifest.journal);
     let path = Path::of("backups").name(&begun.id.to_string()).word("segments");
     let (mut read, mut shared) = (0, 0);
     for (place, segment) in begun.manifest.segments.iter_mut().enumerate() {
@@ -356,7 +365,10 @@ impl RestoreCommand {
             check_broker_name(name).map_err(|refusal| Failure::usage(refusal.message))?;
         }
         let data = &self.data_dir;
-        if fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some()) {
+        // A new file system has that folder.
+        let is_content =
+            |entry: io::Result<fs::DirEntry>| !entry.is_ok_and(|it| it.file_name() == "lost+found");
+        if fs::read_dir(data).is_ok_and(|mut entries| entries.any(is_content)) {
             return Err(Failure::failed(format!("{} is not empty", data.display()))
                 .with_advice("name a new folder; nothing is overwritten"));
         }

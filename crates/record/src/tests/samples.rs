@@ -98,6 +98,7 @@ names! {
     Level,
     Counted,
     Met,
+    LoggedIn,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -202,6 +203,7 @@ pub(super) fn samples() -> Vec<Record> {
     });
     let change = SessionChange::Since { filter: "cmd/#".into(), event: 5 };
     records.push(Record::Session { session: SessionKey(3), change });
+    records.push(Record::LoggedIn { link: "l".into(), user: Some("u".into()) });
     records
 }
 

@@ -251,7 +251,10 @@ impl Node<'_> {
         vote: Vote,
     ) -> Result<bool, ServeError> {
         let leader = (from, transport.certificates());
-        tracing::warn!(from, "this member is too far behind: it fetches the whole state");
+        tracing::warn!(
+            from,
+            "this member is too far behind: it fetches the whole state. If that comes again and again, pause the publishers, or raise [limits] memory"
+        );
         let fetching = async {
             if let join::Fetched::Later(why) =
                 join::fetch(&self.config, leader, (identity.me, transport.common().secrets.shown()), vote)
