@@ -10,7 +10,7 @@ use crate::join::Join;
 use crate::link::call::Link;
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::definition::{Right, UserSettings};
+use postroad_model::definition::Right;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
@@ -69,7 +69,7 @@ impl State {
     /// Whether a join of publications must wait: nobody knows its neighbour's user, who may be denied some topics.
     pub(crate) fn awaits_login(&self, join: &Join) -> bool {
         let has_come =
-            |link: &Link| link.knows_login() && link.neighbour_name() == join.interested.as_deref();
+            |link: &Link| self.knows_login(link) && link.neighbour_name() == join.interested.as_deref();
         self.topics.log == Some(join.source) && self.knows_users() && !self.links.table.values().any(has_come)
     }
 
@@ -135,8 +135,9 @@ impl State {
             return true;
         }
         let links = self.links.table.values();
-        let links = links.filter(|link| link.knows_login() && link.neighbour_name() == Some(neighbour));
-        let rank = |link: &Link| (link.conn.is_some(), link.user().is_none_or(|user| self.is_user(user)));
+        let links = links.filter(|link| self.knows_login(link) && link.neighbour_name() == Some(neighbour));
+        let rank =
+            |link: &Link| (link.conn.is_some(), link.user().is_none_or(|user| !self.was_deleted(user)));
         let best = links.clone().map(rank).max();
         let mut limited =
             links.filter(|link| Some(rank(link)) == best && self.user_of(link).is_some()).peekable();
@@ -146,9 +147,11 @@ impl State {
         }
     }
 
-    fn is_user(&self, user: &str) -> bool {
-        let in_file = self.access.people.as_ref().is_some_and(|people| people.contains_key(user));
-        in_file || self.plain::<UserSettings>(user).is_some()
+    /// Whether it is known as whom the neighbour of a link comes. Not if the user from before the start is gone: it will come as
+    /// another one.
+    fn knows_login(&self, link: &Link) -> bool {
+        let is_remembered = link.login.is_some() && link.user().is_none_or(|user| !self.was_deleted(user));
+        link.neighbour.is_some() || is_remembered
     }
 }
 

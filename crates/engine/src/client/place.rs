@@ -144,9 +144,7 @@ impl Storage {
                 ..self.state.settings.defaults.channel.clone()
             }),
         };
-        if kind == Kind::Queue {
-            self.watch_unused();
-        }
+        self.watch_unused();
         Ok(self.create_store(name, definition, MadeBy::FirstUse, true))
     }
 

@@ -239,11 +239,6 @@ impl Link {
         connected.or(Some(self.settings.to.as_str()).filter(|to| !to.is_empty())).or(met)
     }
 
-    /// Whether it is known how its neighbour has come.
-    pub(crate) const fn knows_login(&self) -> bool {
-        self.neighbour.is_some() || self.login.is_some()
-    }
-
     /// The user as whom its neighbour has logged in last, if that has called.
     pub(crate) fn user(&self) -> Option<&str> {
         match &self.neighbour {

@@ -346,7 +346,7 @@ impl State {
     /// Refuses messages of ever new stores: a store remembers from which it took which messages.
     fn check_room_for_origin(&self, store: StoreKey, origin: StoreUid) -> Result<(), Refusal> {
         let target = self.store(store).filter(|store| !store.forgets_origins());
-        if target.is_none_or(|store| store.origins.has_room_for(origin)) {
+        if target.is_none_or(|store| store.origins.has_room_for(origin, self.now.wall, &store.dedupe())) {
             return Ok(());
         }
         let name = self.address_of(store);

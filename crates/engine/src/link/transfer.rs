@@ -10,7 +10,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::work::Task;
-use postroad_model::address::Address;
+use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Code;
@@ -226,15 +226,17 @@ impl<'a> Giver<'a> {
         if State::came_from(extra).is_some() {
             return message;
         }
-        let address = message.reply_to().and_then(|written| self.reply_address(written));
+        let address = message.reply_to().and_then(|_| self.reply_address(&message));
         // One whose properties don't decode goes as it is.
         address.and_then(|address| message.with_reply_to(&address).ok()).unwrap_or(message)
     }
 
     /// The address of answers for other brokers; `None` if it holds everywhere as it is written.
-    fn reply_address(&self, written: &str) -> Option<String> {
-        let address = Address::parse(written, None).ok()?;
-        if address.broker.is_some() {
+    fn reply_address(&self, message: &Message) -> Option<String> {
+        let address = Address::parse(message.reply_to()?, None).ok()?;
+        // A topic has its name at all brokers, and `@` would be a part of it.
+        let is_topic = crate::report::reply_address(message).is_ok_and(|to| to.kind == Some(Kind::Topic));
+        if address.broker.is_some() || is_topic {
             return None;
         }
         let (name, broker) = match resolve(self.state, &Ask::new(&address, Intent::Reply), &mut ()) {

@@ -32,7 +32,7 @@ impl Engine {
         let was_topic = self.state().is_network_topic(&name);
         let mut response = self.put_store(key, &name, StoreDefinition::Channel(settings), made_by)?;
         if was_topic && let Response::Store(view) = &mut response {
-            view.warnings.extend(self.state().closed_warning(&name));
+            view.warnings.push(State::closed_warning(&name));
         }
         Ok(response)
     }

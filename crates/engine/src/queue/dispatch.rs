@@ -217,7 +217,7 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let queue = store.expect_queue();
         let Some(first) = queue.ready.first() else { return Found::Nothing };
-        if queue.routes.compete && !only_here {
+        if queue.routes.compete && !only_here && !queue.settings.exclusive {
             return self.choose_among_all(key, tries);
         }
         let (bodies, now) = (&self.storage.state.bodies, self.storage.state.now.mono);

@@ -72,8 +72,8 @@ pub(crate) struct Routes {
 
 impl Routes {
     /// Whether no other broker has to do with the queue.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.demand.is_empty() && !self.compete
+    pub(crate) fn is_empty(&self) -> bool {
+        self.are_closed() && self.demand.is_empty() && !self.compete
     }
 
     /// The routes whose neighbours take messages.
@@ -250,6 +250,14 @@ impl Broker {
         })
     }
 
+    /// Whether a consumer here has the group of a message, and wants it.
+    fn waits_for_its_group(&self, key: StoreKey, id: EventId) -> bool {
+        let (state, store) = (&self.storage.state, &self.storage.state.stores[key]);
+        let groups = Some(&store.expect_queue().groups).filter(|groups| !groups.is_empty());
+        let owner = groups.and_then(|groups| groups.owner(state.bodies.get(store.log.get(id)?.event.body)?));
+        owner.is_some_and(|owner| self.consumer_wants(owner, key, id))
+    }
+
     /// The first message that a route admits, with its priority; `Err` with one that must be read before it can be told.
     fn route_offer(
         &mut self,
@@ -270,10 +278,10 @@ impl Broker {
             let state = &mut self.storage.state;
             let way = state.priority_of(key, consumer.conn, id);
             match way.and_then(|priority| state.check_one_way(key, consumer.conn, id).map(|()| priority)) {
-                Ok(priority) => return Ok(Some((level, id, priority))),
+                Ok(priority) if !self.waits_for_its_group(key, id) => return Ok(Some((level, id, priority))),
                 Err(No::Unread) => return Err(id),
-                Err(No::Never) if state.bodies.have_looked_enough() => *tries = 0,
-                Err(No::Never) => {}
+                _ if self.storage.state.bodies.have_looked_enough() => *tries = 0,
+                _ => {}
             }
             if let Some(consumer) = self.clients.consumers.get_mut(route) {
                 consumer.scanned[usize::from(level)] = id;
@@ -347,10 +355,6 @@ impl State {
             return Err(No::Unread);
         }
         let message = self.bodies.get(event.body);
-        if groups.zip(message).is_some_and(|(groups, message)| groups.owner(message).is_some()) {
-            // A consumer here has its group.
-            return Err(No::Never);
-        }
         let matches = |demand: &&RemoteConsumers| {
             let view = || message.map(|message| View { message, event });
             demand.selectors.is_empty()

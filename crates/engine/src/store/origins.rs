@@ -51,12 +51,19 @@ impl Origins {
 
     /// Whether there is room to remember messages of an origin store.
     #[must_use]
-    pub(crate) fn has_room_for(&self, store: StoreUid) -> bool {
-        self.by_store.len() < MAX_STORES || self.by_store.contains_key(&store)
+    pub(crate) fn has_room_for(&self, store: StoreUid, now: WallMs, window: &DedupeSettings) -> bool {
+        !self.is_full_for(store) || self.by_store.values().any(|taken| taken.is_silent(now, window))
+    }
+
+    fn is_full_for(&self, store: StoreUid) -> bool {
+        self.by_store.len() >= MAX_STORES && !self.by_store.contains_key(&store)
     }
 
     /// Remembers that `origin` was taken at `at`, and forgets what the window no longer covers (DUP-6).
     pub(crate) fn take(&mut self, origin: Origin, at: WallMs, window: &DedupeSettings) {
+        if self.is_full_for(origin.store) {
+            self.by_store.retain(|_, taken| !taken.is_silent(at, window));
+        }
         let taken = self.by_store.entry(origin.store).or_default();
         taken.insert(origin.event, at);
         taken.forget(at, window);
@@ -149,6 +156,12 @@ impl Taken {
                 self.blocks.insert(number, Block { ids: Ids::Run(at_offset, at_offset), touched: at });
             }
         }
+    }
+
+    /// Whether nothing has come for longer than ids must be remembered. Most likely its store is gone.
+    fn is_silent(&self, now: WallMs, window: &DedupeSettings) -> bool {
+        let last = self.blocks.values().map(|block| block.touched).max();
+        last.is_some_and(|last| now.saturating_sub(last) > window.min_age)
     }
 
     fn forget(&mut self, now: WallMs, window: &DedupeSettings) {
@@ -266,6 +279,22 @@ mod tests {
 
     fn at(event: EventId) -> Origin {
         Origin { store: UID, event }
+    }
+
+    #[test]
+    fn stores_that_have_long_been_silent_make_room_for_new_ones() {
+        let (mut origins, window) = (Origins::default(), DedupeSettings::default());
+        let of = |number: usize| Origin { store: StoreUid((number as u128).to_be_bytes()), event: 1 };
+        (0..MAX_STORES).for_each(|number| origins.take(of(number), 1 + u64::from(number == 0), &window));
+        let (new, later) = (of(MAX_STORES), window.min_age + 2);
+        assert!(
+            !origins.has_room_for(new.store, 2, &window) && origins.has_room_for(new.store, later, &window)
+        );
+        origins.take(new, later, &window);
+        assert_eq!(
+            [of(0), of(1), new].map(|it| origins.judge(it)),
+            [Verdict::Duplicate, Verdict::New, Verdict::Duplicate]
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! Queues that clients made by using them go when nobody has used them for long (STOMP-12). Spring makes one for each browser session.
+//! Queues and channels that clients made by using them go when nobody has used them for long (STOMP-12). Spring makes a queue for each
+//! browser session, and some programs a topic for each order.
 //!
-//! Rounds look at all queues. A queue goes when it was quiet in all rounds for the whole time, so use costs nothing.
+//! Rounds look at all queues, then at all channels. One goes when it was quiet in all rounds for the whole time, so use costs nothing.
 
 use crate::broker::Broker;
 use crate::state::State;
@@ -15,15 +16,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Rounds in the time after which a queue goes.
+/// Rounds in the time after which a store goes.
 const ROUNDS: u64 = 4;
-/// Queues that one task looks at.
+/// Stores that one task looks at.
 const AT_ONCE: usize = 256;
 
 /// The findings of the rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Unused {
-    /// Queues that were quiet at each look since this monotonic time, with the id of their next message.
+    /// Stores that were quiet at each look since this monotonic time, with the id of their next message.
     quiet: BTreeMap<StoreKey, (u64, EventId)>,
     /// A round is under way, or has its timer.
     is_watching: bool,
@@ -33,11 +34,13 @@ pub(crate) struct Unused {
 /// The round under way.
 #[derive(Debug, Default)]
 struct Round {
-    /// The last queue that it looked at.
+    /// It has looked at all queues.
+    at_channels: bool,
+    /// The last store that it looked at.
     after: Option<Arc<str>>,
-    /// Some queue that first use made stays.
+    /// Some store that first use made stays.
     has_more: bool,
-    /// The queues that definitions send messages to, once a queue is due.
+    /// The stores that definitions send messages to, once one is due.
     named: Option<BTreeSet<String>>,
 }
 
@@ -49,7 +52,7 @@ impl Unused {
 }
 
 impl Storage {
-    /// Sees to it that a round comes: there may be a queue that first use made.
+    /// Sees to it that a round comes: there may be a store that first use made.
     pub(crate) fn watch_unused(&mut self) {
         let time = self.state.settings.delete_unused_after;
         // A round under way may have passed its name.
@@ -65,21 +68,27 @@ pub(crate) fn delete_some(broker: &mut Broker) -> bool {
     let state = &mut broker.storage.state;
     let mut round = std::mem::take(&mut state.unused.round);
     let from = round.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-    let queues = state.queues.range::<str, _>((from, Bound::Unbounded)).take(AT_ONCE);
-    let queues: Vec<(Arc<str>, StoreKey)> = queues.map(|(name, key)| (Arc::clone(name), *key)).collect();
-    for (name, key) in &queues {
+    let (names, kind) =
+        if round.at_channels { (&state.channels, "channel") } else { (&state.queues, "queue") };
+    let stores = names.range::<str, _>((from, Bound::Unbounded)).take(AT_ONCE);
+    let stores: Vec<(Arc<str>, StoreKey)> = stores.map(|(name, key)| (Arc::clone(name), *key)).collect();
+    for (name, key) in &stores {
         let state = &mut broker.storage.state;
         let Some(is_due) = look_at(state, *key) else { continue };
-        if is_due && !round.named.get_or_insert_with(|| named_queues(state)).contains(&**name) {
-            tracing::info!(queue = %name, "a queue that first use made is deleted: it had no messages and no clients for long");
+        if is_due && !round.named.get_or_insert_with(|| named_stores(state)).contains(&**name) {
+            tracing::info!(%name, "a {kind} that first use made is deleted: it had no messages and no clients for long");
             broker.delete_store_now(*key);
         } else {
             round.has_more = true;
         }
     }
     let unused = &mut broker.storage.state.unused;
-    if let Some((last, _)) = queues.get(AT_ONCE - 1) {
+    if let Some((last, _)) = stores.get(AT_ONCE - 1) {
         unused.round = Round { after: Some(Arc::clone(last)), ..round };
+        return true;
+    }
+    if !round.at_channels {
+        unused.round = Round { at_channels: true, after: None, ..round };
         return true;
     }
     unused.is_watching = false;
@@ -89,12 +98,13 @@ pub(crate) fn delete_some(broker: &mut Broker) -> bool {
     false
 }
 
-/// Whether a queue has been quiet for long enough; `None` if it is none that ever goes by itself.
+/// Whether a store has been quiet for long enough; `None` if it is none that ever goes by itself.
 fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     let (now, time) = (state.now, state.settings.delete_unused_after);
     let store = state.stores.peek(key)?;
     // The broker's own queues for commands, and temporary ones, have their own rules.
-    if store.made_by != MadeBy::FirstUse || store.owner.is_some() || store.expect_queue().settings.stream {
+    let is_own = store.is_hidden || store.queue().is_some_and(|queue| queue.settings.stream);
+    if store.made_by != MadeBy::FirstUse || store.owner.is_some() || is_own {
         return None;
     }
     if time == 0 || !is_quiet(&store, now.wall) {
@@ -108,19 +118,21 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     Some(now.mono - seen.0 >= time)
 }
 
-/// Whether a queue has no message and no client, and remembers nothing. Messages of other brokers would not make it again.
+/// Whether a store has no message and no client, and remembers nothing. Messages of other brokers would not make it again.
 fn is_quiet(store: &Store, now: u64) -> bool {
     store.taken() == 0
         && store.consumers.is_empty()
         && store.producers.is_empty()
         && !store.is_transmission()
-        && store.expect_queue().routes.is_empty()
+        && store.queue().is_none_or(|queue| queue.routes.is_empty())
+        && store.channel().is_none_or(|channel| channel.readers.all.is_empty())
+        && store.archives_out.is_empty()
         && store.origins.is_empty()
         && store.message_ids.durable(now, store.publisher_dedupe_window()).next().is_none()
 }
 
-/// The names of the queues that joins, subscriptions, aliases and other stores put messages into.
-fn named_queues(state: &State) -> BTreeSet<String> {
+/// The names of the stores that joins, subscriptions, aliases and other stores put messages into.
+fn named_stores(state: &State) -> BTreeSet<String> {
     let joins = state.joins.values().filter_map(|join| state.store(state.find_destination(&join.settings)?));
     let subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
     let subscriptions = subscriptions.filter(|topics| !topics.to.is_empty());

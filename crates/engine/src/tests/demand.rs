@@ -333,3 +333,14 @@ fn messages_that_nobody_wants_any_more_do_not_close_the_link_for_others() {
     }
     continue_with(&mut net.brokers[1], "got Y = 10");
 }
+
+#[test]
+fn what_the_owner_of_a_group_does_not_want_goes_to_another_broker() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    continue_with(&mut net.brokers[1], "queue jobs\nconsume B jobs selector=\"k = 2\"");
+    continue_with(&mut net.brokers[0], "queue jobs\nconsume A jobs selector=\"k = 1\"");
+    net.settle();
+    continue_with(&mut net.brokers[0], "publish jobs 1{k=1,group=g} 2{k=2,group=g}\ngot A = 1");
+    net.settle();
+    continue_with(&mut net.brokers[1], "got B = 2");
+}

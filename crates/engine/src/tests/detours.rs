@@ -188,13 +188,13 @@ fn a_join_takes_another_way_when_its_dead_link_is_deleted() {
 #[test]
 fn of_two_links_to_a_neighbour_each_carries_the_queues_that_it_includes() {
     let mut net = Network::new(&["a", "b"]);
+    continue_with(&mut net.brokers[0], "queue one\nqueue two\npublish one 1\npublish two 2");
+    continue_with(&mut net.brokers[1], "queue one\nqueue two\nconsume A one\nconsume B two");
     for name in ["one", "two"] {
         let include = vec![DestinationPattern { kind: DestinationKind::Queue, pattern: name.into() }];
         net.link(0, name, 1, LinkSettings { to: "b".into(), include, ..LinkSettings::default() });
+        net.settle();
     }
-    net.settle();
-    continue_with(&mut net.brokers[0], "queue one\nqueue two\npublish one 1\npublish two 2");
-    continue_with(&mut net.brokers[1], "queue one\nqueue two\nconsume A one\nconsume B two");
     pass(&mut net, 2);
     continue_with(&mut net.brokers[1], "got A = 1\ngot B = 2");
     // The other link asks for what was in doubt, and hands the queue back.
@@ -207,4 +207,11 @@ fn of_two_links_to_a_neighbour_each_carries_the_queues_that_it_includes() {
     enable(&mut net.brokers[0], "two", true);
     pass(&mut net, 2);
     continue_with(&mut net.brokers[1], "got B = 3");
+    // Both come up at once, and the first one finds both flows free.
+    net.crash(0);
+    net.cut();
+    pass(&mut net, 5);
+    continue_with(&mut net.brokers[0], "publish one 4\npublish two 5");
+    net.settle();
+    continue_with(&mut net.brokers[1], "got A = 4\ngot B = 5");
 }

@@ -232,6 +232,9 @@ fn an_event_that_a_join_has_renamed_reaches_filters_once_at_every_broker() {
     at(&mut net, 1, "channel t/y can_receive=true\nconsume Y t/y\nconsume S topic://+/y credit=9");
     at(&mut net, 0, "publish t/x 1");
     at(&mut net, 1, "got Y = 1\ngot S = 1");
+    super::links::sent(&mut net.brokers[2], "t/y@a", &["addressed"]);
+    net.settle();
+    at(&mut net, 1, "got Y = addressed\ngot S = addressed");
     at(&mut net, 1, "channel r\njoin r->t/x@a\nconsume R topic://+/x credit=9");
     at(&mut net, 1, "publish r 2");
     at(&mut net, 1, "got R = 2");

@@ -333,6 +333,23 @@ fn answers_find_the_way_back() {
 }
 
 #[test]
+fn a_topic_for_answers_keeps_its_name() {
+    let mut net = Network::new(&["a", "b"]);
+    continue_with(&mut net.brokers[1], "queue PAY");
+    net.link(0, "b", 1, LinkSettings::default());
+    net.settle();
+    let annotations = vec![("x-opt-jms-reply-to", postroad_amqp_codec::Value::Byte(1))];
+    let question = Draft { reply_to: Some("answers/42".into()), annotations, ..Draft::new("question") };
+    let target = ProducerTarget::Address(Address::parse("PAY@b", None).unwrap());
+    let producer = net.brokers[0].producer("client", target).unwrap();
+    net.brokers[0].publish(&producer, question.incoming());
+    net.settle();
+    let state = net.brokers[1].engine.state();
+    let event = &state.stores[state.queues["PAY"]].log.first().unwrap().event;
+    assert_eq!(state.bodies.get(event.body).unwrap().reply_to(), Some("answers/42"));
+}
+
+#[test]
 fn dead_letters_go_to_where_they_belong() {
     let mut net = Network::new(&["a", "b"]);
     net.link(0, "b", 1, LinkSettings::default());

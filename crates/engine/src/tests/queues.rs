@@ -530,6 +530,19 @@ fn consumers_that_passed_over_messages_are_told_once_of_all_that_come_back() {
 }
 
 #[test]
+fn a_channel_that_first_use_made_goes_when_nobody_reads_it() {
+    let mut broker =
+        Broker::with(BrokerSettings { auto_create_channels: vec!["#".into()], ..Broker::settings() });
+    continue_with(
+        &mut broker,
+        "consume A topic://left\nclose A\nconsume B topic://read\nconsume C topic://kept durable=S\ndetach C",
+    );
+    broker.wait(80 * 60_000);
+    let channels: Vec<&str> = broker.engine.state().channels.keys().map(|name| &**name).collect();
+    assert_eq!(channels, ["kept", "read"]);
+}
+
+#[test]
 fn a_queue_that_first_use_made_goes_after_an_hour_without_messages_and_clients() {
     const MINUTE: u64 = 60_000;
     let mut broker =

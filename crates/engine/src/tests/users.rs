@@ -294,10 +294,25 @@ fn a_neighbour_that_is_away_after_a_restart_holds_no_publications_in_the_log() {
     net.apart = true;
     net.crash(0);
     net.cut();
-    net.brokers[0].ask(Request::SetUsers(Some(BTreeMap::new()))).unwrap();
+    net.brokers[0].ask(Request::SetUsers(Some([("link".into(), Vec::new())].into()))).unwrap();
     continue_with(&mut net.brokers[0], "publish topic://t/x 1");
     let state = net.brokers[0].engine.state();
     assert_eq!(state.stores[state.topics.log.unwrap()].log.len(), 0);
+    net.apart = false;
+    super::detours::pass(&mut net, 40);
+    continue_with(&mut net.brokers[1], "got S = 1");
+}
+
+#[test]
+fn publications_wait_for_a_neighbour_whose_user_is_gone_after_a_restart() {
+    let mut net = hub();
+    net.apart = true;
+    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Authority, name: "L".into() }).unwrap();
+    net.crash(0);
+    net.cut();
+    net.brokers[0].ask(Request::SetUsers(Some(BTreeMap::new()))).unwrap();
+    continue_with(&mut net.brokers[0], "publish topic://t/x 1");
+    net.brokers[0].ask(Request::SetUsers(None)).unwrap();
     net.apart = false;
     super::detours::pass(&mut net, 40);
     continue_with(&mut net.brokers[1], "got S = 1");

@@ -219,13 +219,11 @@ impl State {
     }
 
     /// The warning for an operator who has defined a channel for such a topic.
-    pub(crate) fn closed_warning(&self, name: &str) -> Option<String> {
-        (!self.is_switched_on(&self.stores[self.channels[name]])).then(|| {
-            format!(
-                "'{name}' is a topic of linked brokers, and their publications don't reach a defined channel: join it, or set can_send \
+    pub(crate) fn closed_warning(name: &str) -> String {
+        format!(
+            "'{name}' is a topic of linked brokers, and their publications don't reach a defined channel: join it, or set can_send \
                  there and can_receive here"
-            )
-        })
+        )
     }
 
     /// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.

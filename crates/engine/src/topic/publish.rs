@@ -88,18 +88,22 @@ impl Broker {
         let (event, topic, origin) = (entry.event.clone(), store.name.clone(), store.origin_of(&entry.event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let is_renamed = before.origin_store.as_deref().is_some_and(|first| first != &*topic);
-        if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
+        if is_renamed
+            && before.interest_hops > 0
+            && before.topic.is_none()
+            && self.storage.state.goes_abroad(&topic)
+        {
             // The broker where it got this name has published it under it, also for filters here.
             return;
         }
         // Under another name it is another publication.
-        let is_same = before.origin.is_none()
-            || before.interest_hops > 0
-            || before.origin_store.as_deref() == Some(&topic);
+        let is_same = before.origin.is_none() || before.interest_hops > 0 || !is_renamed;
+        // It begins here, unless it has been published under this name at the brokers that it has passed.
+        let transit = before.transit.clone().filter(|_| is_same && before.origin_store.is_some());
         let origin_store =
             before.origin_store.clone().filter(|_| is_same).or_else(|| Some(topic.to_string()));
-        let (origin_kept, transit) = (is_same.then_some(origin), before.transit.clone().filter(|_| is_same));
-        let extra = Extra { origin: origin_kept, origin_store, transit, topic: Some(topic), ..before };
+        let extra =
+            Extra { origin: is_same.then_some(origin), origin_store, transit, topic: Some(topic), ..before };
         let log = self.storage.topic_log();
         if is_same && extra.transit.is_some() {
             // It may have come for the filters before a join brought it to its channel.
