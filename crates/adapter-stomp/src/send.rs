@@ -5,6 +5,7 @@ use crate::fault::{Fault, required};
 use crate::message::draft;
 use crate::receipts::Answer;
 use postroad_engine::{Command, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
+use postroad_model::refusal::Code;
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -77,7 +78,12 @@ impl Adapter {
     ) {
         for answer in tags.map(|tag| Answer::Delivery(link, tag)) {
             if let Publication::Refused(refusal) = outcome {
-                return self.refuse(refusal, Some(answer), commands);
+                // A worker must not lose its connection because somebody did not wait for his answer.
+                let is_late = refusal.code == Code::TempGone && link == Sending::LINK;
+                if !is_late || self.receipts.id_of(answer).is_some() {
+                    return self.refuse(refusal, Some(answer), commands);
+                }
+                tracing::info!(client = %self.client, error = %refusal, "an answer to somebody who has left is dropped");
             }
             self.answered(answer);
         }

@@ -140,6 +140,18 @@ fn only_a_commit_lets_the_messages_of_a_transaction_in() {
 }
 
 #[test]
+fn a_late_answer_ends_no_connection_unless_it_wants_a_receipt() {
+    let mut world = World::new();
+    let said = world.say(&[
+        "SEND destination:/queue/$tmp.gone",
+        "SEND destination:q n:1",
+        "SUBSCRIBE id:1 destination:q",
+    ]);
+    assert_eq!(said, ["MESSAGE 1"]);
+    assert!(world.say(&["SEND destination:/queue/$tmp.gone receipt:r"])[0].starts_with("ERROR"));
+}
+
+#[test]
 fn an_orderly_end_makes_no_dead_letter() {
     let mut world = World::new();
     world.say(&["SEND destination:q n:1"]);

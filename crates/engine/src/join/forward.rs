@@ -428,6 +428,7 @@ impl State {
     fn joined_extra(&self, source: StoreKey, event: &StoredEvent, origin: Origin, hops: Hops) -> Extra {
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let mut path = before.path;
+        let is_addressed = path.is_empty();
         let mut origin_store = before.origin_store;
         let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
         let topic = before.topic.filter(|_| is_hidden).map(|topic| {
@@ -454,7 +455,7 @@ impl State {
             interest_hops: hops.by_interest,
             publisher: before.publisher,
             // The message has reached the place that it was sent to. What a join adds is no part of that.
-            transit: before.transit.map(without_destination),
+            transit: before.transit.map(|transit| without_destination(transit, is_addressed)),
             report: before.report,
             topic,
             ..Extra::default()
@@ -468,9 +469,13 @@ impl State {
     }
 }
 
-fn without_destination(transit: Arc<Transit>) -> Arc<Transit> {
+fn without_destination(transit: Arc<Transit>, is_addressed: bool) -> Arc<Transit> {
     match transit.destination {
         None => transit,
+        // The brokers that a client's message has passed on its way here have not stored it.
+        Some(_) if is_addressed => {
+            Arc::new(Transit { destination: None, path: Vec::new(), ..Transit::clone(&transit) })
+        }
         Some(_) => Arc::new(Transit { destination: None, ..Transit::clone(&transit) }),
     }
 }

@@ -114,6 +114,13 @@ impl State {
         queue.is_some_and(|queue| queue.log.len() > 0 && queue.consumers.is_empty())
     }
 
+    /// Why a neighbour that is connected takes no events of a join.
+    pub(crate) fn refusal_of(&self, join: JoinKey) -> Option<&str> {
+        let mut flows = self.links.outflows.of_queue(self.queue_of(join)?);
+        let flow = flows.find(|flow| flow.refused.is_some() && self.links.is_connected(&flow.to))?;
+        Some(&flow.refused.as_ref()?.reason)
+    }
+
     /// The join whose transmission queue this is.
     pub(crate) fn join_of(&self, queue: StoreKey) -> Option<JoinKey> {
         let name = self.store(queue)?.name.strip_prefix(JOIN_QUEUE)?;

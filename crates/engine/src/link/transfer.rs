@@ -235,13 +235,18 @@ impl<'a> Giver<'a> {
     fn reply_address(&self, message: &Message) -> Option<String> {
         let address = Address::parse(message.reply_to()?, None).ok()?;
         // A topic has its name at all brokers, and `@` would be a part of it.
-        let is_topic = crate::report::reply_address(message).is_ok_and(|to| to.kind == Some(Kind::Topic));
-        if address.broker.is_some() || is_topic {
+        let kind = crate::report::reply_address(message).ok().and_then(|to| to.kind);
+        if address.broker.is_some() || kind.is_some_and(|kind| kind != Kind::Queue) {
             return None;
         }
-        let (name, broker) = match resolve(self.state, &Ask::new(&address, Intent::Reply), &mut ()) {
+        let place = |intent| resolve(self.state, &Ask::new(&address, intent), &mut ());
+        let (name, broker) = match place(Intent::Reply) {
             Ok(Place::Away { queue, broker, .. }) => (queue, broker),
-            _ => (address.name.clone(), self.state.settings.name.clone()),
+            // What arrives over a link gets no second name, so an alias is followed now.
+            _ => match place(Intent::Put) {
+                Ok(Place::Queue(queue)) => (queue, self.state.settings.name.clone()),
+                _ => (address.name.clone(), self.state.settings.name.clone()),
+            },
         };
         Some(Address { name, broker: Some(broker), ..address }.to_string())
     }

@@ -439,7 +439,10 @@ impl State {
             false => store.last_id().saturating_sub(cursor),
         } + self.waits_for_link(join.key);
         let (state, reason) = match join.stop {
-            None if self.lacks_link(join.key) => (JoinState::Waiting, "the link to its destination is down"),
+            None if self.lacks_link(join.key) => (
+                JoinState::Waiting,
+                self.refusal_of(join.key).unwrap_or("the link to its destination is down"),
+            ),
             stop => stop.map_or((JoinState::Running, ""), crate::join::Stop::texts),
         };
         Some(JoinView {

@@ -289,8 +289,7 @@ fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
 
 /// Refuses to delete joins whose events wait for a link: their channel may not have them any more.
 fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
-    let defined = joins.iter().filter(|key| state.joins[*key].interested.is_none());
-    let waiting: u64 = defined.map(|&join| state.waits_for_link(join)).sum();
+    let waiting: u64 = joins.iter().map(|&join| state.waits_for_link(join)).sum();
     if waiting == 0 {
         return Ok(());
     }

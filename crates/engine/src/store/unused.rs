@@ -20,6 +20,8 @@ use std::sync::Arc;
 const ROUNDS: u64 = 4;
 /// Stores that one task looks at.
 const AT_ONCE: usize = 256;
+/// So many channels all stay: without its channel, an address that names no kind would mean a queue (ADR-6).
+const FEW_CHANNELS: usize = 4_096;
 
 /// The findings of the rounds.
 #[derive(Debug, Default)]
@@ -107,7 +109,8 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     if store.made_by != MadeBy::FirstUse || store.owner.is_some() || is_own {
         return None;
     }
-    if time == 0 || !is_quiet(&store, now.wall) {
+    let is_one_of_few = !store.is_queue() && state.channels.len() <= FEW_CHANNELS;
+    if time == 0 || is_one_of_few || !is_quiet(&store, now.wall) {
         state.unused.quiet.remove(&key);
         return Some(false);
     }

@@ -312,8 +312,10 @@ fn answers_find_the_way_back() {
     continue_with(&mut net.brokers[0], "queue REPLY");
     net.link(0, "b", 1, LinkSettings::default());
     net.settle();
+    let alias = postroad_model::definition::AliasSettings { target: "REPLY".into(), ..Default::default() };
+    define(&mut net.brokers[0], "ANSWERS", Definition::Alias(alias));
     let mut question = Draft::new("question").incoming();
-    question.message = question.message.with_reply_to("REPLY").unwrap();
+    question.message = question.message.with_reply_to("ANSWERS").unwrap();
     let target = ProducerTarget::Address(Address::parse("PAY@b", None).unwrap());
     let producer = net.brokers[0].producer("client", target).unwrap();
     net.brokers[0].publish(&producer, question);

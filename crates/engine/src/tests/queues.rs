@@ -530,16 +530,23 @@ fn consumers_that_passed_over_messages_are_told_once_of_all_that_come_back() {
 }
 
 #[test]
-fn a_channel_that_first_use_made_goes_when_nobody_reads_it() {
+fn a_channel_that_first_use_made_goes_when_nobody_reads_it_and_there_are_many() {
     let mut broker =
         Broker::with(BrokerSettings { auto_create_channels: vec!["#".into()], ..Broker::settings() });
     continue_with(
         &mut broker,
         "consume A topic://left\nclose A\nconsume B topic://read\nconsume C topic://kept durable=S\ndetach C",
     );
+    let has = |broker: &Broker| {
+        ["kept", "read", "left"].map(|name| broker.engine.state().channels.contains_key(name))
+    };
     broker.wait(80 * 60_000);
-    let channels: Vec<&str> = broker.engine.state().channels.keys().map(|name| &**name).collect();
-    assert_eq!(channels, ["kept", "read"]);
+    assert_eq!(has(&broker), [true; 3], "there are few");
+    (0..4_096)
+        .for_each(|number| continue_with(&mut broker, &format!("consume V topic://order/{number}\nclose V")));
+    broker.wait(80 * 60_000);
+    assert_eq!(has(&broker), [true, true, false]);
+    assert_eq!(broker.engine.state().channels.len(), 4_096);
 }
 
 #[test]

@@ -88,11 +88,7 @@ impl Broker {
         let (event, topic, origin) = (entry.event.clone(), store.name.clone(), store.origin_of(&entry.event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let is_renamed = before.origin_store.as_deref().is_some_and(|first| first != &*topic);
-        if is_renamed
-            && before.interest_hops > 0
-            && before.topic.is_none()
-            && self.storage.state.goes_abroad(&topic)
-        {
+        if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
             // The broker where it got this name has published it under it, also for filters here.
             return;
         }

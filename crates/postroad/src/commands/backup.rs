@@ -229,7 +229,7 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
             print::note(&format!(
                 "warning: the backup {} is damaged: everything is read anew",
                 before.display()
-            ))
+            ));
         };
         manifest(before).inspect_err(warn).ok()
     });
