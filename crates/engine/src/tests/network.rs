@@ -170,7 +170,7 @@ impl Network {
             }
             Effect::Transfer(_) if self.stalled == Some(broker) => self.held.push((broker, effect)),
             Effect::Tell { .. } if self.stalled == Some(broker) && self.is_mute => {
-                self.held.push((broker, effect))
+                self.held.push((broker, effect));
             }
             Effect::Transfer(transfer) => self.send(broker, transfer.conn, Frame::Transfers(vec![*transfer])),
             Effect::Tell { conn, words } => self.send(broker, conn, Frame::Said(words)),
