@@ -47,6 +47,7 @@ def test_two_links_deliver_each_event_once_also_when_one_is_gone_for_good(pair):
     sender.send_all(range(1500, 2000), durable=True)
     eventually(lambda: b.depth("orders"), 2000)
     assert sorted(bodies(b, "orders")) == list(range(2000))
+    assert b.contents("orders")[0].annotations["x-opt-postroad-origin-place"] == "A"
     proves("joins:P2")
     a.link(b, "tcp", address=[a.line.url])
 

@@ -52,6 +52,16 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// The origin of the publication that the event becomes under another name. It is the same at every broker, and in every
+    /// version: FNV-1a of the name, begun with the store's identity.
+    #[must_use]
+    pub fn under_name(self, name: &str) -> Self {
+        const PRIME: u128 = (1 << 88) + 0x13b;
+        let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+        let store = name.bytes().fold(u128::from_be_bytes(self.store.0), step);
+        Self { store: StoreUid(store.to_be_bytes()), ..self }
+    }
+
     /// The 24 bytes of the wire form: store id, then event id big-endian.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 24] {

@@ -12,6 +12,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
+use crate::link::call::Link;
 use crate::link::identity::check_login;
 use crate::state::State;
 use crate::topic::settings::before_wildcards;
@@ -391,7 +392,7 @@ impl State {
             (None, _) => "no entry says anything".to_owned(),
         };
         let is_free = right == Right::Connect && self.check_connect(user).is_ok();
-        let (allowed, reason) = match (&entry, right) {
+        let (allowed, mut reason) = match (&entry, right) {
             (None, Right::Connect) if is_free && !allowed => {
                 (true, "every user may connect until an entry allows it to somebody".to_owned())
             }
@@ -400,6 +401,10 @@ impl State {
             }
             _ => (allowed, reason),
         };
+        let calls = |link: &Link| link.neighbour_name() == Some(user) && link.user().is_none();
+        if !allowed && self.links.table.values().any(calls) {
+            reason.push_str(". That holds for logins: a neighbour that this broker calls may do everything");
+        }
         let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {
             user: user.to_owned(),

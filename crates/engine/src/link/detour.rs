@@ -224,19 +224,4 @@ impl State {
         });
         ways.min().map(|(_, neighbour)| Arc::from(neighbour))
     }
-
-    /// The transmission queue for a message that has passed these brokers, if the one chosen for it leads back to one of them
-    /// and another way does not.
-    pub(crate) fn way_onward(
-        &mut self,
-        chosen: StoreKey,
-        broker: &str,
-        passed: &[BrokerId],
-    ) -> Option<StoreKey> {
-        let name = &self.store(chosen).filter(|store| store.is_transmission())?.name;
-        self.links.served_by(name).filter(|next| passed.contains(next))?;
-        let broker = *self.links.named_brokers.get(broker)?;
-        let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
-        self.queues.get(self.links.sending_link(next)?.transmission_queue()?).copied()
-    }
 }

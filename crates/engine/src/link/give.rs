@@ -382,7 +382,7 @@ impl Storage {
             "the neighbour lacks messages that it had confirmed: was it restored from a copy?"
         );
         let text = format!(
-            "broker '{}' was restored from an old copy, and lacks messages {first} to {last} of {of}: {result}",
+            "broker '{}' was restored from an old copy or set up anew, and lacks messages {first} to {last} of {of}: {result}",
             flow.to
         );
         self.state.links.warn(conn, Concern::Lacks(queue), text);

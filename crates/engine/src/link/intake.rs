@@ -304,8 +304,9 @@ impl Storage {
             None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),
         };
         let placed = placed.and_then(allowed)?;
-        let store = self.state.way_onward(placed.store, &to.broker, &transit.path).unwrap_or(placed.store);
-        let transit = match placed.envelope.and_then(|envelope| envelope.destination.clone()) {
+        let next = placed.envelope.and_then(|envelope| envelope.destination.clone());
+        let store = self.way_onward(placed.store, &next.as_ref().unwrap_or(to).broker, &transit.path);
+        let transit = match next {
             Some(next) if next != *to => {
                 Arc::new(Transit { destination: Some(next), ..Transit::clone(transit) })
             }

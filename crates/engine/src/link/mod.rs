@@ -12,11 +12,12 @@
 //! - `talk`: what brokers tell each other about the network; `demand`: queues that are forwarded to where consumers are;
 //!   `plan`: which routes a queue has; `interest`: channels that go to neighbours with subscribers, if
 //!   `switches` are on.
-//! - `resting`: messages whose consumers have left; `detour`: messages whose link is down.
+//! - `resting`: messages whose consumers have left; `detour`: messages whose link is down; `dead_end`: messages whose way leads back.
 
 pub(crate) mod apply;
 pub(crate) mod ask;
 pub(crate) mod call;
+pub(crate) mod dead_end;
 pub(crate) mod demand;
 pub(crate) mod detour;
 pub(crate) mod flow;
@@ -85,6 +86,8 @@ pub(crate) struct Links {
     pub(crate) joins_move: bool,
     /// The transmission queue that leads to each broker further on.
     pub(crate) ways: BTreeMap<Arc<str>, Arc<str>>,
+    /// The last turn has not sent on all that waited for a way.
+    pub(crate) leaves_dead_ends: bool,
     /// Which broker of the network has each name: of two, the one that was there first.
     pub(crate) named_brokers: BTreeMap<Arc<str>, BrokerId>,
     /// Brokers whose names others had before, as operators were told.

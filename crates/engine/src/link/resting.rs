@@ -105,8 +105,11 @@ impl Engine {
             let (event, is_ready) = (entry.event.clone(), matches!(entry.hold, Hold::Ready));
             at = event.id + 1;
             let Some(path) = passed(&event).filter(|_| is_ready) else { continue };
-            let is_selective =
-                consuming(self.state().stores[key].expect_queue()).any(|demand| !demand.selectors.is_empty());
+            let is_selective = self.state().stores[key]
+                .expect_queue()
+                .routes
+                .consuming()
+                .any(|demand| !demand.selectors.is_empty());
             if is_selective && !self.broker.load_or_wait(key, event.id, Task::Talk) {
                 self.broker.storage.state.links.demand.reads_resting = true;
                 return (again, Some(event.id));
@@ -152,13 +155,13 @@ impl State {
 
 impl State {
     /// The other brokers with consumers whose selectors let a message of a queue pass.
-    fn brokers_that_want(&self, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
+    pub(crate) fn brokers_that_want(&self, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
         let view = self.bodies.get(event.body).map(|message| View { message, event });
         let passes =
             |selector: &Selector| view.as_ref().is_some_and(|view| self.bodies.passes(selector, view));
         let wants =
             |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
-        consuming(self.stores[key].expect_queue()).filter(wants).map(|demand| demand.broker).collect()
+        self.stores[key].expect_queue().routes.consuming().filter(wants).map(|demand| demand.broker).collect()
     }
 
     /// Whether a message that has passed some brokers can reach one of those that want it.
@@ -180,12 +183,7 @@ fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
 /// Whether a queue may have messages at rest: some came from elsewhere, and somebody elsewhere consumes.
 fn may_rest(store: &Store) -> bool {
     let may_return = |queue: &Queue| {
-        queue.settings.forwarding.reroute == Reroute::Auto && consuming(queue).next().is_some()
+        queue.settings.forwarding.reroute == Reroute::Auto && queue.routes.consuming().next().is_some()
     };
     !store.came_from.is_empty() && store.queue().is_some_and(may_return)
-}
-
-/// Other brokers with consumers. Those that get everything without any are none.
-fn consuming(queue: &Queue) -> impl Iterator<Item = &RemoteConsumers> {
-    queue.routes.demand.iter().filter(|demand| demand.always_over.is_none())
 }

@@ -4,6 +4,7 @@ use crate::command::ConnId;
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::call::{Concern, Link};
+use crate::link::dead_end::DeadEnds;
 use crate::link::detour::Detours;
 use crate::state::State;
 use crate::storage::Storage;
@@ -73,6 +74,9 @@ impl Engine {
         if std::mem::take(&mut self.broker.storage.state.links.demand.reads_resting) || is_tick {
             self.wake_resting();
         }
+        let more_ways =
+            (is_tick || self.state().links.leaves_dead_ends) && DeadEnds::new(&mut self.broker).send_on();
+        self.broker.storage.state.links.leaves_dead_ends = more_ways;
         self.storage().give_up_questions();
         self.tell_demand();
         self.tell_topics();
@@ -91,7 +95,7 @@ impl Engine {
                 said.push((*peer, Bytes::from(words)));
             }
         }
-        let more = said.len() == SAID_PER_TURN || more_channels || more_topics || unplanned;
+        let more = said.len() == SAID_PER_TURN || more_channels || more_topics || more_ways || unplanned;
         for (peer, words) in said {
             if let Some(conn) = self.state().links.conn_to(peer) {
                 self.storage().work.emit(Step(0), Effect::Tell { conn, words });

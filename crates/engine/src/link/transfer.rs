@@ -244,7 +244,8 @@ impl<'a> Giver<'a> {
             Ok(Place::Away { queue, broker, .. }) => (queue, broker),
             // What arrives over a link gets no second name, so an alias is followed now.
             _ => match place(Intent::Put) {
-                Ok(Place::Queue(queue)) => (queue, self.state.settings.name.clone()),
+                Ok(Place::Queue(name) | Place::Channel(name)) => (name, self.state.settings.name.clone()),
+                Ok(Place::Away { queue, broker, .. }) => (queue, broker),
                 _ => (address.name.clone(), self.state.settings.name.clone()),
             },
         };

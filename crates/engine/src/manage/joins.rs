@@ -439,10 +439,9 @@ impl State {
             false => store.last_id().saturating_sub(cursor),
         } + self.waits_for_link(join.key);
         let (state, reason) = match join.stop {
-            None if self.lacks_link(join.key) => (
-                JoinState::Waiting,
-                self.refusal_of(join.key).unwrap_or("the link to its destination is down"),
-            ),
+            None if self.lacks_link(join.key) => {
+                (JoinState::Waiting, self.refusal_of(join.key).unwrap_or("no link to its destination runs"))
+            }
             stop => stop.map_or((JoinState::Running, ""), crate::join::Stop::texts),
         };
         Some(JoinView {

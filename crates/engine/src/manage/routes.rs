@@ -4,6 +4,7 @@ use crate::access::Subject;
 use crate::admin::{NetworkRequest, Response, RestingView, RouteView};
 use crate::engine::Engine;
 use crate::link::call::Link;
+use crate::link::dead_end::WAY_QUEUE;
 use crate::link::flow::Outflow;
 use crate::queue::Queue;
 use crate::state::State;
@@ -176,6 +177,10 @@ impl State {
     /// Messages for a neighbour that no link takes now.
     fn waiting_view(&self, key: StoreKey) -> Option<RestingView> {
         let store = self.store(key).filter(|store| store.is_transmission() && store.log.len() > 0)?;
+        if let Some(to) = store.name.strip_prefix(WAY_QUEUE) {
+            let reason = format!("no way to broker '{to}' leads on from here");
+            return Some(RestingView { queue: store.name.to_string(), messages: store.log.len(), reason });
+        }
         if store.name.starts_with('$') && self.join_of(key).is_none() {
             // Reports wait there for the broker itself.
             return None;

@@ -10,7 +10,7 @@ use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey};
-use postroad_record::StoredEvent;
+use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
 
 /// Messages that one task looks at for a browser at most.
@@ -124,7 +124,7 @@ impl State {
             let origin = store.origin_of(event);
             let name =
                 extra.and_then(|e| e.origin_store.as_deref()).map_or_else(|| store.name.clone(), Arc::from);
-            (self.broker_name.clone(), name, origin.event)
+            (self.origin_place(extra), name, origin.event)
         });
         let skipped = match from {
             DeliveredFrom::Object { object, .. } => self.objects.get(&object).map_or(0, |o| o.skipped_untold),
@@ -142,12 +142,19 @@ impl State {
         }
     }
 
+    /// The broker whose store an event's origin names.
+    fn origin_place(&self, extra: Option<&Extra>) -> Arc<str> {
+        let from = extra.and_then(|extra| extra.transit.as_ref()?.from.as_ref());
+        from.map_or_else(|| self.broker_name.clone(), |from| Arc::from(from.broker.as_str()))
+    }
+
     /// The same for a publication that a filter matched: the channel is the one from which it came, if it is from one.
     fn topic_annotations(&self, event: &StoredEvent) -> Annotations {
         let Some(extra) = event.extra.as_deref() else { return Annotations::default() };
         let from = extra.origin_store.as_deref().zip(extra.origin);
         Annotations {
-            origin: from.map(|(store, origin)| (self.broker_name.clone(), Arc::from(store), origin.event)),
+            origin: from
+                .map(|(store, origin)| (self.origin_place(Some(extra)), Arc::from(store), origin.event)),
             topic: extra.topic.clone(),
             ..Annotations::default()
         }

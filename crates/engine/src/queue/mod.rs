@@ -228,12 +228,13 @@ impl Broker {
         }
     }
 
-    /// How many ready messages match no attached consumer (QU-12), looking at no more than `limit` of them.
+    /// How many ready messages match no consumer, here or at another broker (QU-12), looking at no more than `limit` of them.
     pub(crate) fn stranded(&self, key: StoreKey, limit: usize) -> u64 {
         let Some(store) = self.storage.state.store(key) else { return 0 };
         let Some(queue) = store.queue() else { return 0 };
         let consumers: Vec<ConsumerKey> = queue.rings.all().collect();
-        if consumers.is_empty()
+        let has_remote = queue.routes.consuming().next().is_some();
+        if (consumers.is_empty() && !has_remote)
             || consumers.iter().any(|t| self.clients.consumers.get(*t).is_some_and(|t| !t.is_selective()))
         {
             return 0;
@@ -249,7 +250,11 @@ impl Broker {
                 let is_unseen = is_away && id > self.clients.consumers[consumer].scanned[usize::from(level)];
                 is_unseen || bodies.have_looked_enough() || self.consumer_wants(consumer, key, id)
             };
-            if !consumers.iter().any(may_be_wanted) {
+            let may_go = || {
+                let wanted = || self.storage.state.brokers_that_want(key, &store.log[id].event);
+                has_remote && (is_away || !wanted().is_empty() || bodies.have_looked_enough())
+            };
+            if !consumers.iter().any(may_be_wanted) && !may_go() {
                 stranded += 1;
             }
             if bodies.have_looked_enough() {

@@ -76,6 +76,11 @@ impl Routes {
         self.are_closed() && self.demand.is_empty() && !self.compete
     }
 
+    /// Other brokers with consumers. Those that get everything without any are none.
+    pub(crate) fn consuming(&self) -> impl Iterator<Item = &RemoteConsumers> {
+        self.demand.iter().filter(|demand| demand.always_over.is_none())
+    }
+
     /// The routes whose neighbours take messages.
     pub(crate) fn open(&self) -> impl Iterator<Item = ConsumerKey> + '_ {
         self.all.iter().filter_map(|route| route.consumer)

@@ -161,7 +161,8 @@ impl State {
     /// Whether a store has taken an origin (LOOP-2, DUP-4). Events that the store created itself count as taken.
     fn judge(&self, target: StoreKey, origin: Origin) -> Verdict {
         let store = &self.stores[target];
-        if store.was_identity(origin.store) {
+        // A message that has turned back may pass the transmission queue where it began.
+        if store.was_identity(origin.store) && !store.is_transmission() {
             return Verdict::Duplicate;
         }
         store.origins.judge(origin)

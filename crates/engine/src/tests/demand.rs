@@ -344,3 +344,13 @@ fn what_the_owner_of_a_group_does_not_want_goes_to_another_broker() {
     net.settle();
     continue_with(&mut net.brokers[1], "got B = 2");
 }
+
+#[test]
+fn messages_that_no_selector_at_another_broker_wants_are_stranded() {
+    let mut net = network(&["a", "b"], &[(0, 1, 1)]);
+    continue_with(&mut net.brokers[0], "queue jobs\npublish jobs 1{k=1} 2{k=2} 3{k=1}\nview jobs stranded=0");
+    continue_with(&mut net.brokers[1], "queue jobs\nconsume B jobs selector=\"k = 2\"");
+    net.settle();
+    continue_with(&mut net.brokers[1], "got B = 2");
+    continue_with(&mut net.brokers[0], "view jobs stranded=2");
+}

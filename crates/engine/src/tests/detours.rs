@@ -215,3 +215,50 @@ fn of_two_links_to_a_neighbour_each_carries_the_queues_that_it_includes() {
     net.settle();
     continue_with(&mut net.brokers[1], "got A = 4\ngot B = 5");
 }
+
+/// A ring of five. The way from e to b leads over d and c, and d has just learned that its own leads over e.
+fn ring_with_a_dead_end() -> Network {
+    let names = ["a", "b", "c", "d", "e"];
+    let mut net = Network::new(&names);
+    continue_with(&mut net.brokers[1], "queue PAY");
+    for from in 0..5 {
+        let to = (from + 1) % 5;
+        net.link(from, names[to], to, LinkSettings::default());
+    }
+    net.settle();
+    enable(&mut net.brokers[0], "b", false);
+    pass(&mut net, 2);
+    // The message is on its way to d while the ways change.
+    net.stalled = Some(4);
+    sent(&mut net.brokers[4], "PAY@b", &["1"]);
+    net.settle();
+    enable(&mut net.brokers[0], "b", true);
+    enable(&mut net.brokers[1], "c", false);
+    pass(&mut net, 2);
+    net.stalled = None;
+    pass(&mut net, 1);
+    net
+}
+
+#[test]
+fn a_message_whose_way_leads_back_waits_and_then_turns_back() {
+    let mut net = ring_with_a_dead_end();
+    let waiting = net.brokers[3].ask(Request::Network(NetworkRequest::Resting)).unwrap();
+    let Response::Resting { items } = waiting else { panic!("{waiting:?}") };
+    assert_eq!(items[0].reason, "no way to broker 'b' leads on from here");
+    net.crash(3);
+    pass(&mut net, 10);
+    continue_with(&mut net.brokers[1], "stored PAY = 1");
+    assert!(!net.brokers[3].engine.state().queues.contains_key("$way/b"));
+}
+
+#[test]
+fn a_message_at_a_dead_end_waits_while_its_broker_is_away() {
+    let mut net = ring_with_a_dead_end();
+    enable(&mut net.brokers[0], "b", false);
+    pass(&mut net, 90);
+    continue_with(&mut net.brokers[3], "view $way/b depth=1");
+    enable(&mut net.brokers[1], "c", true);
+    pass(&mut net, 10);
+    continue_with(&mut net.brokers[1], "stored PAY = 1");
+}

@@ -239,3 +239,14 @@ fn an_event_that_a_join_has_renamed_reaches_filters_once_at_every_broker() {
     at(&mut net, 1, "publish r 2");
     at(&mut net, 1, "got R = 2");
 }
+
+#[test]
+fn a_renamed_event_that_a_join_brings_to_the_same_name_elsewhere_reaches_filters_once() {
+    let mut net = row();
+    at(&mut net, 1, "channel t/x");
+    at(&mut net, 0, "channel in\nchannel t/x\njoin in->t/x\njoin t/x->t/x@b");
+    (0..3).for_each(|broker| at(&mut net, broker, SUBSCRIBE));
+    at(&mut net, 0, "publish in 1 2");
+    pass(&mut net, 2);
+    (0..3).for_each(|broker| at(&mut net, broker, "got S = 1 2"));
+}

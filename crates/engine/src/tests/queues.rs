@@ -542,9 +542,9 @@ fn a_channel_that_first_use_made_goes_when_nobody_reads_it_and_there_are_many() 
     };
     broker.wait(80 * 60_000);
     assert_eq!(has(&broker), [true; 3], "there are few");
-    for number in 0..4_096 {
-        continue_with(&mut broker, &format!("consume V topic://order/{number}\nclose V"));
-    }
+    let visits: Vec<_> =
+        (0..4_096).map(|number| format!("consume V topic://order/{number}\nclose V")).collect();
+    continue_with(&mut broker, &visits.join("\n"));
     broker.wait(80 * 60_000);
     assert_eq!(has(&broker), [true, true, false]);
     assert_eq!(broker.engine.state().channels.len(), 4_096);

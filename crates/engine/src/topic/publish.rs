@@ -94,14 +94,20 @@ impl Broker {
         }
         // Under another name it is another publication.
         let is_same = before.origin.is_none() || before.interest_hops > 0 || !is_renamed;
-        // It begins here, unless it has been published under this name at the brokers that it has passed.
-        let transit = before.transit.clone().filter(|_| is_same && before.origin_store.is_some());
+        let (origin, transit) = if is_same {
+            // It begins here, unless it has been published under this name at the brokers that it has passed.
+            (Some(origin), before.transit.clone().filter(|_| before.origin_store.is_some()))
+        } else if before.archived || self.storage.state.links.table.is_empty() {
+            (None, None)
+        } else {
+            // Joins may bring it under this name to other brokers, too. Each of them publishes it, so all must know it again.
+            (Some(origin.under_name(&topic)), Some(Arc::default()))
+        };
         let origin_store =
             before.origin_store.clone().filter(|_| is_same).or_else(|| Some(topic.to_string()));
-        let extra =
-            Extra { origin: is_same.then_some(origin), origin_store, transit, topic: Some(topic), ..before };
+        let extra = Extra { origin, origin_store, transit, topic: Some(topic), ..before };
         let log = self.storage.topic_log();
-        if is_same && extra.transit.is_some() {
+        if let Some(origin) = origin.filter(|_| extra.transit.is_some()) {
             // It may have come for the filters before a join brought it to its channel.
             if self.storage.state.has_publication(origin) {
                 return;

@@ -217,7 +217,7 @@ fn warned(link: &LinkLine) -> Option<Alarm> {
         object: link.name.clone(),
         since: link.since,
         what: format!("Link to {} has a warning", link.to()),
-        why: format!("{}. It is gone when the link is started again.", capital(warning)),
+        why: format!("{}. `link start` clears this warning.", capital(warning)),
         ..Alarm::default()
     })
 }
