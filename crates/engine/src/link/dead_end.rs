@@ -60,8 +60,8 @@ impl<'a> DeadEnds<'a> {
         let entry = state.store(queue)?.log.from(0).find(|entry| matches!(entry.hold, Hold::Ready))?;
         let event = entry.event.clone();
         let (next, extra) = state.way_out(&event, to)?;
-        let durable = state.store(next)?.keeps_on_disk(event.durable);
-        self.broker.make_room(next, durable, &[]).ok()?;
+        // A full disk does not hold it: its bytes are there already, and only its leaving makes room.
+        self.broker.make_room(next, false, &[]).ok()?;
         self.broker.store_event(next, event.body, &Facts::of(&event), Some(extra));
         self.broker.take_out(queue, &[event.id], Removal::Forwarded);
         Some(())

@@ -11,7 +11,7 @@ use crate::store::origins::Verdict;
 use postroad_model::id::{EventId, Origin, StoreKey};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::LateCopies;
-use postroad_record::{Record, StoredEvent};
+use postroad_record::{MadeBy, Record, StoredEvent};
 
 /// Result of a parcel's arrival.
 #[derive(Debug)]
@@ -40,8 +40,31 @@ impl Broker {
         match self.storage.state.judge(target, origin) {
             Verdict::Duplicate => self.storage.arrive_again(target, parcel, origin),
             Verdict::Undecidable if self.storage.state.refuses_late(target) => Arrival::Undecidable,
-            Verdict::New | Verdict::Undecidable => self.store_parcel(target, parcel, Some(origin)),
+            Verdict::New | Verdict::Undecidable => match self.storage.state.published_as(target, parcel) {
+                Some(published) => self.arrive_renamed(target, parcel, origin, published),
+                None => self.store_parcel(target, parcel, Some(origin)),
+            },
         }
+    }
+
+    /// Stores a parcel that may also come as a publication of another broker, with another origin: whichever is first.
+    fn arrive_renamed(
+        &mut self,
+        target: StoreKey,
+        parcel: &mut StoredEvent,
+        origin: Origin,
+        published: Origin,
+    ) -> Arrival {
+        if self.storage.state.judge(target, published) == Verdict::Duplicate {
+            return self.storage.arrive_again(target, parcel, published);
+        }
+        let on_disk = self.storage.state.stores[target].remembers_on_disk();
+        let arrival = self.store_parcel(target, parcel, Some(origin));
+        if matches!(arrival, Arrival::Stored(_)) {
+            let at = self.storage.state.now.wall;
+            self.storage.record(Record::OriginTaken { store: target, origin: published, at }, on_disk);
+        }
+        arrival
     }
 
     /// Stores a parcel that an archive join recorded: also what the archive has already (ARC-4).
@@ -166,6 +189,15 @@ impl State {
             return Verdict::Duplicate;
         }
         store.origins.judge(origin)
+    }
+
+    /// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.
+    fn published_as(&self, target: StoreKey, parcel: &StoredEvent) -> Option<Origin> {
+        let (store, extra) = (&self.stores[target], parcel.extra.as_ref()?);
+        let takes_them =
+            store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
+        let is_renamed = || extra.origin_store.as_deref().is_some_and(|first| first != &*store.name);
+        extra.origin.filter(|_| takes_them && is_renamed()).map(|origin| origin.under_name(&store.name))
     }
 
     fn refuses_late(&self, target: StoreKey) -> bool {

@@ -257,7 +257,7 @@ fn a_message_at_a_dead_end_waits_while_its_broker_is_away() {
     let mut net = ring_with_a_dead_end();
     enable(&mut net.brokers[0], "b", false);
     pass(&mut net, 90);
-    continue_with(&mut net.brokers[3], "view $way/b depth=1");
+    continue_with(&mut net.brokers[3], "view $way/b depth=1\ndisk full");
     enable(&mut net.brokers[1], "c", true);
     pass(&mut net, 10);
     continue_with(&mut net.brokers[1], "stored PAY = 1");

@@ -2,6 +2,7 @@
 
 use super::Draft;
 use super::ahead::publish_without_turn;
+use super::broker::Broker;
 use super::detours::{enable, pass};
 use super::links::define;
 use super::network::Network;
@@ -10,6 +11,7 @@ use crate::admin::Request;
 use crate::{Command, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{Definition, Direction, LinkSettings, Noun};
+use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
 
 const SUBSCRIBE: &str = "consume S topic://t/# durable=S credit=99";
@@ -249,4 +251,21 @@ fn a_renamed_event_that_a_join_brings_to_the_same_name_elsewhere_reaches_filters
     at(&mut net, 0, "publish in 1 2");
     pass(&mut net, 2);
     (0..3).for_each(|broker| at(&mut net, broker, "got S = 1 2"));
+}
+
+#[test]
+fn a_channel_of_first_use_takes_a_renamed_event_once_from_a_join_and_as_a_publication() {
+    let mut net = Network::new(&["a", "b"]);
+    let settings = BrokerSettings {
+        name: "b".into(),
+        auto_create_channels: vec!["#".into()],
+        ..BrokerSettings::default()
+    };
+    net.brokers[1] = Broker::salted(settings, 2);
+    net.link(0, "b", 1, LinkSettings::default());
+    at(&mut net, 1, "consume S topic://t/x credit=9");
+    at(&mut net, 0, "channel in\nchannel t/x\njoin in->t/x\njoin t/x->t/x@b");
+    at(&mut net, 0, "publish in 1 2");
+    pass(&mut net, 2);
+    at(&mut net, 1, "got S = 1 2");
 }

@@ -97,7 +97,7 @@ impl Broker {
         let (origin, transit) = if is_same {
             // It begins here, unless it has been published under this name at the brokers that it has passed.
             (Some(origin), before.transit.clone().filter(|_| before.origin_store.is_some()))
-        } else if before.archived || self.storage.state.links.table.is_empty() {
+        } else if before.archived || before.dead.is_some() || self.storage.state.links.table.is_empty() {
             (None, None)
         } else {
             // Joins may bring it under this name to other brokers, too. Each of them publishes it, so all must know it again.
