@@ -70,6 +70,7 @@ impl<'a> DeadEnds<'a> {
 
 impl Storage {
     /// The queue for a message to a broker that has passed these others: the chosen one, unless that leads back to one of them.
+    /// Then it is that of another way, or one that is made now for waiting.
     pub(super) fn way_onward(&mut self, chosen: StoreKey, to: &str, passed: &[BrokerId]) -> StoreKey {
         let state = &mut self.state;
         let store = state.store(chosen).filter(|store| store.is_transmission());
@@ -77,8 +78,11 @@ impl Storage {
         let is_learned = state.settings.routing == Routing::Learned
             && *store.name != *to
             && state.links.ways.get(to) == Some(&store.name);
-        let other = state.way_without(to, passed);
-        other.or_else(|| is_learned.then(|| self.queue_for_way(to))?).unwrap_or(chosen)
+        match state.way_without(to, passed) {
+            Some(other) => other,
+            None if is_learned => self.queue_for_way(to).unwrap_or(chosen),
+            None => chosen,
+        }
     }
 
     fn queue_for_way(&mut self, to: &str) -> Option<StoreKey> {
@@ -108,7 +112,8 @@ impl State {
     fn way_without(&mut self, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
         let broker = *self.links.named_brokers.get(to)?;
         let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
-        self.queues.get(self.links.sending_link(next)?.transmission_queue()?).copied()
+        let queue = *self.queues.get(self.links.sending_link(next)?.transmission_queue()?)?;
+        self.store(queue)?.is_transmission().then_some(queue)
     }
 
     /// Where a message that waits for a way can go now, and its facts there.

@@ -87,7 +87,7 @@ pub(crate) struct Links {
     /// The transmission queue that leads to each broker further on.
     pub(crate) ways: BTreeMap<Arc<str>, Arc<str>>,
     /// The last turn has not sent on all that waited for a way.
-    pub(crate) leaves_dead_ends: bool,
+    pub(crate) more_at_dead_ends: bool,
     /// Which broker of the network has each name: of two, the one that was there first.
     pub(crate) named_brokers: BTreeMap<Arc<str>, BrokerId>,
     /// Brokers whose names others had before, as operators were told.

@@ -75,8 +75,8 @@ impl Engine {
             self.wake_resting();
         }
         let more_ways =
-            (is_tick || self.state().links.leaves_dead_ends) && DeadEnds::new(&mut self.broker).send_on();
-        self.broker.storage.state.links.leaves_dead_ends = more_ways;
+            (is_tick || self.state().links.more_at_dead_ends) && DeadEnds::new(&mut self.broker).send_on();
+        self.broker.storage.state.links.more_at_dead_ends = more_ways;
         self.storage().give_up_questions();
         self.tell_demand();
         self.tell_topics();

@@ -251,8 +251,12 @@ impl Broker {
                 is_unseen || bodies.have_looked_enough() || self.consumer_wants(consumer, key, id)
             };
             let may_go = || {
-                let wanted = || self.storage.state.brokers_that_want(key, &store.log[id].event);
-                has_remote && (is_away || !wanted().is_empty() || bodies.have_looked_enough())
+                let event = &store.log[id].event;
+                let wanted = || self.storage.state.brokers_that_want(key, event);
+                // A message that was addressed to this broker stays here.
+                has_remote
+                    && event.destination().is_none()
+                    && (is_away || !wanted().is_empty() || bodies.have_looked_enough())
             };
             if !consumers.iter().any(may_be_wanted) && !may_go() {
                 stranded += 1;

@@ -196,8 +196,10 @@ impl State {
         let (store, extra) = (&self.stores[target], parcel.extra.as_ref()?);
         let takes_them =
             store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
-        let is_renamed = || extra.origin_store.as_deref().is_some_and(|first| first != &*store.name);
-        extra.origin.filter(|_| takes_them && is_renamed()).map(|origin| origin.under_name(&store.name))
+        extra
+            .origin
+            .filter(|_| takes_them && store.is_other_name_for(extra))
+            .map(|origin| origin.under_name(&store.name))
     }
 
     fn refuses_late(&self, target: StoreKey) -> bool {

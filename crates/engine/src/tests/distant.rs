@@ -11,7 +11,7 @@ use crate::admin::Request;
 use crate::{Command, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{Definition, Direction, LinkSettings, Noun};
-use postroad_model::settings::BrokerSettings;
+use postroad_model::settings::{BrokerSettings, InterestRule};
 use postroad_testkit::proves;
 
 const SUBSCRIBE: &str = "consume S topic://t/# durable=S credit=99";
@@ -253,19 +253,43 @@ fn a_renamed_event_that_a_join_brings_to_the_same_name_elsewhere_reaches_filters
     (0..3).for_each(|broker| at(&mut net, broker, "got S = 1 2"));
 }
 
-#[test]
-fn a_channel_of_first_use_takes_a_renamed_event_once_from_a_join_and_as_a_publication() {
+/// Brokers a and b. First use makes channels at b, and they may receive.
+fn pair_with_first_use() -> Network {
     let mut net = Network::new(&["a", "b"]);
     let settings = BrokerSettings {
         name: "b".into(),
         auto_create_channels: vec!["#".into()],
+        interest_rules: vec![InterestRule { channels: "#".into(), can_send: false, can_receive: true }],
         ..BrokerSettings::default()
     };
     net.brokers[1] = Broker::salted(settings, 2);
     net.link(0, "b", 1, LinkSettings::default());
+    net
+}
+
+#[test]
+fn a_channel_of_first_use_takes_a_renamed_event_once_from_a_join_and_as_a_publication() {
+    let mut net = pair_with_first_use();
     at(&mut net, 1, "consume S topic://t/x credit=9");
     at(&mut net, 0, "channel in\nchannel t/x\njoin in->t/x\njoin t/x->t/x@b");
     at(&mut net, 0, "publish in 1 2");
     pass(&mut net, 2);
     at(&mut net, 1, "got S = 1 2");
+}
+
+#[test]
+fn filters_get_a_renamed_event_that_interest_has_brought_to_a_channel_of_first_use() {
+    let mut net = pair_with_first_use();
+    at(&mut net, 0, "channel in\nchannel t/x can_send=true\njoin in->t/x");
+    at(&mut net, 1, "consume Y topic://t/x credit=9\nconsume S topic://t/# credit=9");
+    pass(&mut net, 2);
+    at(&mut net, 0, "publish in 1");
+    // The two copies come in the other order.
+    net.stalled = Some(0);
+    at(&mut net, 0, "publish in 2");
+    assert_eq!(net.held.len(), 2);
+    net.held.reverse();
+    net.stalled = None;
+    pass(&mut net, 2);
+    at(&mut net, 1, "got Y = 1 2\ngot S = 1 2");
 }

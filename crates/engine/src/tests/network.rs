@@ -62,7 +62,7 @@ pub(super) struct Network {
     pub(super) stalled: Option<usize>,
     /// So do its words about the network.
     pub(super) is_mute: bool,
-    held: Vec<(usize, Effect)>,
+    pub(super) held: Vec<(usize, Effect)>,
     /// Messages about the network that were sent so far, and all other frames.
     pub(super) said: usize,
     pub(super) sent: usize,

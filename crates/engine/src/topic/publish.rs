@@ -87,7 +87,7 @@ impl Broker {
         let Some(entry) = store.log.get(id) else { return };
         let (event, topic, origin) = (entry.event.clone(), store.name.clone(), store.origin_of(&entry.event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
-        let is_renamed = before.origin_store.as_deref().is_some_and(|first| first != &*topic);
+        let is_renamed = store.is_other_name_for(&before);
         if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
             // The broker where it got this name has published it under it, also for filters here.
             return;
@@ -100,7 +100,8 @@ impl Broker {
         } else if before.archived || before.dead.is_some() || self.storage.state.links.table.is_empty() {
             (None, None)
         } else {
-            // Joins may bring it under this name to other brokers, too. Each of them publishes it, so all must know it again.
+            // Joins may bring it under this name to other brokers, too. Each of them publishes it, so all must know it again: `$topics`
+            // remembers the origins of what has a transit.
             (Some(origin.under_name(&topic)), Some(Arc::default()))
         };
         let origin_store =
@@ -185,7 +186,10 @@ impl State {
     pub(crate) fn place_by_topic(&self, store: StoreKey, event: StoredEvent) -> (StoreKey, StoredEvent) {
         let channel = event.extra.as_ref().filter(|_| self.topics.log == Some(store)).and_then(|extra| {
             let channel = self.store(*self.channels.get(extra.topic.as_ref()?)?)?;
-            let is_new = extra.origin.is_none_or(|origin| !self.has_publication(origin));
+            // What a join has brought to the channel may still be new to the filters.
+            let is_known =
+                |origin| self.has_publication(origin) || channel.origins.judge(origin) == Verdict::Duplicate;
+            let is_new = !extra.origin.is_some_and(is_known);
             (channel.made_by == MadeBy::FirstUse && is_new).then_some(channel.key)
         });
         (channel.unwrap_or(store), event)
