@@ -155,7 +155,7 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.hop_stopped_total += 1);
             return Forwarded::Settled;
         };
-        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_of(event)) else {
+        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_for_joins(event)) else {
             return Forwarded::Settled;
         };
         if self.storage.state.is_behind_horizon(key, target, event, origin) {
@@ -315,7 +315,7 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.hop_stopped_total += 1);
             return Forwarded::Settled;
         };
-        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_of(event)) else {
+        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_for_joins(event)) else {
             return Forwarded::Settled;
         };
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);

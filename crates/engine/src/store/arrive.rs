@@ -11,7 +11,7 @@ use crate::store::origins::Verdict;
 use postroad_model::id::{EventId, Origin, StoreKey};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::LateCopies;
-use postroad_record::{MadeBy, Record, StoredEvent};
+use postroad_record::{Record, StoredEvent};
 
 /// Result of a parcel's arrival.
 #[derive(Debug)]
@@ -31,12 +31,20 @@ pub(crate) enum Arrival {
     NoRoom(Refusal),
 }
 
+/// Whether an event has come over a link. What neighbours say of origins must not stop one that has never left this broker.
+pub(crate) fn has_travelled(event: &StoredEvent) -> bool {
+    event.extra.as_ref().is_some_and(|extra| extra.transit.is_some())
+}
+
 impl Broker {
     /// Stores a parcel, unless the store has taken its origin before. Its message must be among the bodies.
     pub(crate) fn arrive(&mut self, target: StoreKey, parcel: &mut StoredEvent) -> Arrival {
         let Some(origin) = parcel.extra.as_ref().and_then(|extra| extra.origin) else {
             return self.store_parcel(target, parcel, None);
         };
+        if self.storage.state.has_come_home(target, parcel) {
+            return Arrival::Known { hops_missed: false };
+        }
         match self.storage.state.judge(target, origin) {
             Verdict::Duplicate => self.storage.arrive_again(target, parcel, origin),
             Verdict::Undecidable if self.storage.state.refuses_late(target) => Arrival::Undecidable,
@@ -55,7 +63,7 @@ impl Broker {
         origin: Origin,
         published: Origin,
     ) -> Arrival {
-        if self.storage.state.judge(target, published) == Verdict::Duplicate {
+        if has_travelled(parcel) && self.storage.state.judge(target, published) == Verdict::Duplicate {
             return self.storage.arrive_again(target, parcel, published);
         }
         let on_disk = self.storage.state.stores[target].remembers_on_disk();
@@ -189,17 +197,6 @@ impl State {
             return Verdict::Duplicate;
         }
         store.origins.judge(origin)
-    }
-
-    /// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.
-    fn published_as(&self, target: StoreKey, parcel: &StoredEvent) -> Option<Origin> {
-        let (store, extra) = (&self.stores[target], parcel.extra.as_ref()?);
-        let takes_them =
-            store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
-        extra
-            .origin
-            .filter(|_| takes_them && store.is_other_name_for(extra))
-            .map(|origin| origin.under_name(&store.name))
     }
 
     fn refuses_late(&self, target: StoreKey) -> bool {

@@ -370,11 +370,6 @@ impl Store {
         event.extra.as_ref().and_then(|extra| extra.origin).unwrap_or_else(|| self.own_origin(event))
     }
 
-    /// Whether joins have renamed an event: it began in a store of another name.
-    pub(crate) fn is_other_name_for(&self, extra: &Extra) -> bool {
-        extra.origin_store.as_deref().is_some_and(|first| first != &*self.name)
-    }
-
     /// The origin that an event would have if it had been published here.
     pub(crate) fn own_origin(&self, event: &StoredEvent) -> Origin {
         let at = self.identities.partition_point(|&(first, _)| first <= event.id);

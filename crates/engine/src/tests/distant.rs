@@ -4,7 +4,7 @@ use super::Draft;
 use super::ahead::publish_without_turn;
 use super::broker::Broker;
 use super::detours::{enable, pass};
-use super::links::define;
+use super::links::{define, sent};
 use super::network::Network;
 use super::script::continue_with;
 use crate::admin::Request;
@@ -292,4 +292,33 @@ fn filters_get_a_renamed_event_that_interest_has_brought_to_a_channel_of_first_u
     net.stalled = None;
     pass(&mut net, 2);
     at(&mut net, 1, "got Y = 1 2\ngot S = 1 2");
+}
+
+#[test]
+fn a_publication_does_not_come_home_behind_joins_that_pass_other_brokers() {
+    let names = ["a", "b", "c", "d"];
+    let mut net = Network::new(&names);
+    for from in 0..4 {
+        net.link(from, names[(from + 1) % 4], (from + 1) % 4, LinkSettings::default());
+    }
+    pass(&mut net, 2);
+    at(&mut net, 3, "channel t/x");
+    at(&mut net, 1, "channel t/x\njoin t/x->t/x@d");
+    at(&mut net, 2, &format!("channel t/x\njoin t/x->t/x@b\n{SUBSCRIBE}"));
+    at(&mut net, 2, "publish t/x 1");
+    sent(&mut net.brokers[0], "t/x@c", &["2"]);
+    pass(&mut net, 2);
+    at(&mut net, 2, "got S = 1 2");
+}
+
+#[test]
+fn joins_from_a_channel_of_first_use_know_a_renamed_event_again() {
+    let mut net = pair_with_first_use();
+    at(&mut net, 1, "consume Y topic://y credit=9\nchannel z\njoin y->z");
+    at(&mut net, 0, "channel x\nchannel y\njoin x->y\njoin x->z@b");
+    at(&mut net, 1, "join y->x@a");
+    at(&mut net, 0, "publish x 1");
+    pass(&mut net, 2);
+    at(&mut net, 1, "got Y = 1\nstored z = 1");
+    at(&mut net, 0, "stored x = 1");
 }

@@ -7,6 +7,7 @@ use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::arrive::has_travelled;
 use crate::store::origins::Verdict;
 use crate::topic::settings::TopicPlace;
 use postroad_model::definition::Noun;
@@ -85,32 +86,12 @@ impl Broker {
             return;
         }
         let Some(entry) = store.log.get(id) else { return };
-        let (event, topic, origin) = (entry.event.clone(), store.name.clone(), store.origin_of(&entry.event));
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
-        let is_renamed = store.is_other_name_for(&before);
-        if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
-            // The broker where it got this name has published it under it, also for filters here.
-            return;
-        }
-        // Under another name it is another publication.
-        let is_same = before.origin.is_none() || before.interest_hops > 0 || !is_renamed;
-        let (origin, transit) = if is_same {
-            // It begins here, unless it has been published under this name at the brokers that it has passed.
-            (Some(origin), before.transit.clone().filter(|_| before.origin_store.is_some()))
-        } else if before.archived || before.dead.is_some() || self.storage.state.links.table.is_empty() {
-            (None, None)
-        } else {
-            // Joins may bring it under this name to other brokers, too. Each of them publishes it, so all must know it again: `$topics`
-            // remembers the origins of what has a transit.
-            (Some(origin.under_name(&topic)), Some(Arc::default()))
-        };
-        let origin_store =
-            before.origin_store.clone().filter(|_| is_same).or_else(|| Some(topic.to_string()));
-        let extra = Extra { origin, origin_store, transit, topic: Some(topic), ..before };
+        let event = entry.event.clone();
+        let Some(extra) = self.storage.state.publication_of(store, &event) else { return };
         let log = self.storage.topic_log();
-        if let Some(origin) = origin.filter(|_| extra.transit.is_some()) {
+        if let Some(origin) = extra.origin.filter(|_| extra.transit.is_some()) {
             // It may have come for the filters before a join brought it to its channel.
-            if self.storage.state.has_publication(origin) {
+            if has_travelled(&event) && self.storage.state.has_publication(origin) {
                 return;
             }
             if !event.durable {
