@@ -155,7 +155,9 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.hop_stopped_total += 1);
             return Forwarded::Settled;
         };
-        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_for_joins(event)) else {
+        let Some(origin) =
+            self.storage.state.store(source).map(|s| self.storage.state.origin_for_joins(s, event))
+        else {
             return Forwarded::Settled;
         };
         if self.storage.state.is_behind_horizon(key, target, event, origin) {
@@ -315,7 +317,9 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.hop_stopped_total += 1);
             return Forwarded::Settled;
         };
-        let Some(origin) = self.storage.state.store(source).map(|s| s.origin_for_joins(event)) else {
+        let Some(origin) =
+            self.storage.state.store(source).map(|s| self.storage.state.origin_for_joins(s, event))
+        else {
             return Forwarded::Settled;
         };
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
@@ -427,19 +431,11 @@ impl State {
     /// The facts that a joined event carries besides those of its message.
     fn joined_extra(&self, source: StoreKey, event: &StoredEvent, origin: Origin, hops: Hops) -> Extra {
         let before = event.extra.as_deref().cloned().unwrap_or_default();
+        let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
+        let topic = before.topic.as_ref().filter(|_| is_hidden).map(|topic| self.name_abroad(topic, &before));
+        let mut origin_store = topic.as_deref().map(str::to_owned).or(before.origin_store);
         let mut path = before.path;
         let is_addressed = path.is_empty();
-        let mut origin_store = before.origin_store;
-        let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
-        let topic = before.topic.filter(|_| is_hidden).map(|topic| {
-            // Neighbours know topics of streams by other names.
-            let name = self
-                .topics
-                .abroad
-                .onward(&topic, origin_store.as_deref().filter(|_| before.interest_hops > 0));
-            origin_store = Some(name.to_string());
-            name
-        });
         if let Some(store) = self.store(source) {
             path.push(store.uid);
             origin_store = origin_store.or_else(|| Some(store.name.to_string()));

@@ -384,7 +384,9 @@ impl State {
             return None;
         }
         let origin = self.store(target)?.origin_of(copy);
-        let id = match source.copies.find(origin, &source.log) {
+        let find = |origin| source.copies.find(origin, &source.log);
+        // A renamed event may have come to the source as a publication.
+        let id = match find(origin).or_else(|| find(origin.under_name(&source.name))) {
             Some(id) => id,
             None if source.was_identity(origin.store) => origin.event,
             None => return None,

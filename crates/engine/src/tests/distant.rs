@@ -322,3 +322,28 @@ fn joins_from_a_channel_of_first_use_know_a_renamed_event_again() {
     at(&mut net, 1, "got Y = 1\nstored z = 1");
     at(&mut net, 0, "stored x = 1");
 }
+
+#[test]
+fn a_renamed_event_keeps_its_topic_through_a_broker_that_has_a_stream_there() {
+    let mut net = row();
+    at(&mut net, 1, "queue S\nstream S topic_string=t");
+    at(&mut net, 2, SUBSCRIBE);
+    at(&mut net, 0, "channel in\nchannel t/x\njoin in->t/x\npublish in 1");
+    at(&mut net, 0, "publish t/x 2");
+    at(&mut net, 2, "got S = 1 2");
+}
+
+#[test]
+fn channels_of_one_name_that_streams_make_two_topics_both_publish_an_event() {
+    let mut net = row();
+    at(
+        &mut net,
+        1,
+        "queue Sport\nstream Sport topic_string=t\nchannel xyz/x\nconsume X topic://xyz/# credit=9",
+    );
+    at(&mut net, 0, "queue Sport\nstream Sport topic_string=xyz\nchannel in\nchannel xyz/x");
+    at(&mut net, 1, SUBSCRIBE);
+    at(&mut net, 0, "join in->xyz/x\njoin in->xyz/x@b");
+    at(&mut net, 0, "publish in 1");
+    at(&mut net, 1, "got S = 1\ngot X = 1");
+}

@@ -3,12 +3,12 @@
 //! Every broker that stores an event in a channel publishes it under the channel's name. Joins bring one event to many brokers, so
 //! all of them must give that publication the same origin:
 //! - under the name of the channel where it began, the event's own;
-//! - under any other name, [`Origin::under_name`]. Its path then has the store of the event's own origin, so that a channel which
+//! - under any other name, [`Origin::under_name`] with the topic's name in the network. Its path then has the store of the event's own origin, so that a channel which
 //!   takes the publication can give that origin to its joins again.
 
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::id::{Origin, StoreKey};
+use postroad_model::id::{Origin, StoreKey, StoreUid};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, StoredEvent};
 use std::sync::Arc;
@@ -41,14 +41,18 @@ impl State {
             if !path.contains(&origin.store) {
                 path.insert(0, origin.store);
             }
-            Extra { origin: Some(origin.under_name(name)), transit: Some(Arc::new(transit)), path, ..own }
+            Extra {
+                origin: Some(self.renamed_origin(origin, name)),
+                transit: Some(Arc::new(transit)),
+                path,
+                ..own
+            }
         })
     }
 
     /// Where a renamed event began, for channels that take its publication. The topic of a stream must tell its stream there instead.
     fn first_store(&self, topic: &Arc<str>, extra: &Extra) -> Option<Destination> {
-        let store =
-            extra.origin_store.clone().filter(|_| self.topics.abroad.onward(topic, None) == *topic)?;
+        let store = extra.origin_store.clone().filter(|_| self.topics.abroad.outward(topic) == *topic)?;
         let known = extra.transit.as_ref().and_then(|transit| transit.from.as_ref());
         let broker = known.map_or(&self.settings.name, |from| &from.broker).clone();
         Some(Destination { store, broker })
@@ -70,7 +74,32 @@ impl State {
         let takes_them =
             store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
         let is_renamed = || extra.topic.is_none() && store.is_other_name_for(extra);
-        extra.origin.filter(|_| takes_them && is_renamed()).map(|origin| origin.under_name(&store.name))
+        extra
+            .origin
+            .filter(|_| takes_them && is_renamed())
+            .map(|origin| self.renamed_origin(origin, &store.name))
+    }
+
+    /// The origin that joins give an event: also of one that came as a publication under another name, it is the event's own.
+    pub(crate) fn origin_for_joins(&self, store: &Store, event: &StoredEvent) -> Origin {
+        let origin = store.origin_of(event);
+        let came = event.extra.as_ref().filter(|extra| !store.is_hidden && extra.topic.is_some());
+        came.and_then(|extra| behind(origin, &extra.path, &store.name)).unwrap_or(origin)
+    }
+
+    /// The name under which a publication goes to neighbours. They know topics of streams by other names.
+    pub(crate) fn name_abroad(&self, topic: &str, extra: &Extra) -> Arc<str> {
+        let first = extra.origin_store.as_deref().filter(|_| extra.interest_hops > 0);
+        // That of a renamed event tells where the event began instead of its first name.
+        let is_renamed = |first: &str| {
+            first != topic && extra.origin.is_some_and(|origin| behind(origin, &extra.path, topic).is_some())
+        };
+        self.topics.abroad.onward(topic, first.map(|first| if is_renamed(first) { topic } else { first }))
+    }
+
+    /// The origin of the publication that a renamed event becomes in a channel here.
+    fn renamed_origin(&self, origin: Origin, channel: &str) -> Origin {
+        origin.under_name(&self.topics.abroad.outward(channel))
     }
 }
 
@@ -79,13 +108,9 @@ impl Store {
     fn is_other_name_for(&self, extra: &Extra) -> bool {
         extra.origin_store.as_deref().is_some_and(|first| first != &*self.name)
     }
+}
 
-    /// The origin that joins give an event: also of one that came as a publication under another name, it is the event's own.
-    pub(crate) fn origin_for_joins(&self, event: &StoredEvent) -> Origin {
-        let origin = self.origin_of(event);
-        let came = event.extra.as_ref().filter(|extra| !self.is_hidden && extra.topic.is_some());
-        let mut earlier =
-            came.into_iter().flat_map(|extra| &extra.path).map(|&store| Origin { store, ..origin });
-        earlier.find(|first| first.under_name(&self.name) == origin).unwrap_or(origin)
-    }
+/// The event's own origin, if the publication's is that of a renamed event with this name in the network.
+fn behind(origin: Origin, path: &[StoreUid], name: &str) -> Option<Origin> {
+    path.iter().map(|&store| Origin { store, ..origin }).find(|own| own.under_name(name) == origin)
 }
