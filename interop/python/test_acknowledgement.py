@@ -159,7 +159,7 @@ def test_a_consumer_that_returns_a_message_for_ever_is_slowed_down(q):
     for _ in range(11):
         receiver.receive().release()
     assert 1.0 <= time.monotonic() - start < 3.0
-    assert q.show("queues", "q")["returned_total"] == 11
+    eventually(lambda: q.show("queues", "q")["returned_total"], 11)
     assert q.connect().receiver("q").receive(timeout=0.5).body == "once more"
     proves("AK-2")
 

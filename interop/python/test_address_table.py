@@ -219,5 +219,5 @@ def test_a_way_that_neighbours_told_goes_before_the_default(make_broker):
     eventually(lambda: Table(a).explain("PAY@E"), "PAY@E over B")
     a.connect().sender("PAY@E").send("far", durable=True)
     assert e.connect().receiver("PAY").accept(1) == ["far"]
-    assert a.depth("FAST", "queues") == 0
+    eventually(lambda: a.depth("FAST", "queues"), 0)
     proves("addressing:34", "RES-X7")

@@ -66,7 +66,7 @@ def test_dead_letters_go_on_once_their_broker_is_known_again(line):
     message = c.connect().receiver("LATE").receive()
     assert message.body == "x" and not any("-dl-" in key for key in message.annotations)
     message.accept()
-    assert (b.depth("DLQ", "queues"), c.depth("LATE", "queues")) == (0, 0)
+    eventually(lambda: (b.depth("DLQ", "queues"), c.depth("LATE", "queues")), (0, 0))
     proves("addressing:47")
 
 
