@@ -3,8 +3,8 @@
 //! Every broker that stores an event in a channel publishes it under the channel's name. Joins bring one event to many brokers, so
 //! all of them must give that publication the same origin:
 //! - under the name of the channel where it began, the event's own;
-//! - under any other name, [`Origin::under_name`] with the topic's name in the network. Its path then has the store of the event's own origin, so that a channel which
-//!   takes the publication can give that origin to its joins again.
+//! - under any other name, [`Origin::under_name`] with the topic's name in the network. Its path then has the store of the
+//!   event's own origin, so that a channel which takes the publication can give that origin to its joins again.
 
 use crate::state::State;
 use crate::store::Store;
