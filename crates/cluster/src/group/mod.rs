@@ -111,7 +111,7 @@ pub struct Group {
     packets: Vec<Packet>,
     /// Entries are kept for a member that fetches the state.
     serving: Option<Serving>,
-    /// What was safe at the last two looks, and when the last one was.
+    /// The highest safe entry at each of the last two looks, and the time of the last look.
     safe_lately: ([u64; 2], u64),
     /// The copies that this leader made voters last, and the entry that tells their disks so.
     promoted: (Vec<MemberId>, Option<u64>),

@@ -242,7 +242,7 @@ impl<'a> Giver<'a> {
         let place = |intent| resolve(self.state, &Ask::new(&address, intent), &mut ());
         let (name, broker) = match place(Intent::Reply) {
             Ok(Place::Away { queue, broker, .. }) => (queue, broker),
-            // What arrives over a link gets no second name, so an alias is followed now.
+            // A message that arrives over a link gets no second name, so an alias is followed now.
             _ => match place(Intent::Put) {
                 Ok(Place::Queue(name) | Place::Channel(name)) => (name, self.state.settings.name.clone()),
                 Ok(Place::Away { queue, broker, .. }) => (queue, broker),

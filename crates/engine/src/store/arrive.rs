@@ -31,7 +31,7 @@ pub(crate) enum Arrival {
     NoRoom(Refusal),
 }
 
-/// Whether an event has come over a link. What neighbours say of origins must not stop one that has never left this broker.
+/// Whether an event has come over a link. The claims of neighbours about origins must not stop one that has never left this broker.
 pub(crate) fn has_travelled(event: &StoredEvent) -> bool {
     event.extra.as_ref().is_some_and(|extra| extra.transit.is_some())
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 const ROUNDS: u64 = 4;
 /// Stores that one task looks at.
 const AT_ONCE: usize = 256;
-/// So many channels all stay: without its channel, an address that names no kind would mean a queue (ADR-6).
+/// The number of channels up to which all stay: without its channel, an address that names no kind would mean a queue (ADR-6).
 const FEW_CHANNELS: usize = 4_096;
 
 /// The findings of the rounds.

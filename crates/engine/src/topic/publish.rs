@@ -167,7 +167,7 @@ impl State {
     pub(crate) fn place_by_topic(&self, store: StoreKey, event: StoredEvent) -> (StoreKey, StoredEvent) {
         let channel = event.extra.as_ref().filter(|_| self.topics.log == Some(store)).and_then(|extra| {
             let channel = self.store(*self.channels.get(extra.topic.as_ref()?)?)?;
-            // What a join has brought to the channel may still be new to the filters.
+            // An event that a join has brought to the channel may still be new to the filters.
             let is_known =
                 |origin| self.has_publication(origin) || channel.origins.judge(origin) == Verdict::Duplicate;
             let is_new = !extra.origin.is_some_and(is_known);
