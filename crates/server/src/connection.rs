@@ -85,8 +85,10 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// Waits for a turn, which lasts until the result is dropped.
-    async fn take(&self) -> Option<OwnedSemaphorePermit> {
+    /// Waits for a turn, which lasts until the result is dropped. It comes behind the bulk writing that waits now: a publisher that
+    /// was read between the slices of that would run ever further ahead of its subscribers.
+    async fn take(&self, pace: &Pace) -> Option<OwnedSemaphorePermit> {
+        pace.admit().await;
         Arc::clone(&self.0).acquire_owned().await.ok()
     }
 }
@@ -286,7 +288,7 @@ impl<S: Stream> Connection<S> {
                         continue;
                     }
                     if is_busy {
-                        turn = Box::pin(self.shared.turns.take()).await;
+                        turn = Box::pin(self.shared.turns.take(&self.shared.pace)).await;
                     }
                     match self.read()? {
                         Read::End => return Ok(()),
