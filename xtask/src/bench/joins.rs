@@ -1,22 +1,19 @@
 //! Publishing into a channel with three joins, until all copies are stored, and into one without. Postroad alone: no
 //! peer has joins.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
 use super::load::{self, Load};
+use super::rest;
 use super::servers::Running;
 use super::table::{Row, count};
 use super::{Bench, Role};
-use crate::run;
 
 /// How long the copies may take after the last confirm.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// Where copies arrive, and by which noun of the command line they are asked for.
-const COPIES: [(&str, &str); 2] = [("channel", "joined.true"), ("queue", "joined.archive")];
+const COPIES: [&str; 2] = ["channels/joined.true", "queues/joined.archive"];
 
 /// Measures it.
 pub(crate) fn measure(bench: &Bench) -> Result<Row, String> {
@@ -28,7 +25,7 @@ pub(crate) fn measure(bench: &Bench) -> Result<Row, String> {
     let joined = bench.with(server, |running| {
         let load = fill(bench, running, "joined", messages)?;
         let done = Instant::now();
-        wait_for_copies(bench, running, messages)?;
+        wait_for_copies(running, messages)?;
         Ok((load, done.elapsed().as_secs_f64()))
     })?;
     let mut row = Row::new(what);
@@ -65,23 +62,15 @@ fn fill(bench: &Bench, running: &Running, channel: &str, messages: u64) -> Resul
 }
 
 /// Waits until every destination has all of it.
-fn wait_for_copies(bench: &Bench, running: &Running, messages: u64) -> Result<(), String> {
-    let http = running.http.ok_or("the broker has no address for operators")?;
+fn wait_for_copies(running: &Running, messages: u64) -> Result<(), String> {
     let deadline = Instant::now() + PATIENCE;
-    for (noun, name) in COPIES {
-        while depth(bench, http, noun, name)? < messages {
+    for store in COPIES {
+        while rest::number(running, store, "depth")? < messages {
             if Instant::now() > deadline {
-                return Err(format!("{name} does not get its copies"));
+                return Err(format!("{store} does not get its copies"));
             }
             std::thread::sleep(Duration::from_millis(5));
         }
     }
     Ok(())
-}
-
-fn depth(bench: &Bench, http: u16, noun: &str, name: &str) -> Result<u64, String> {
-    let mut show = Command::new(&bench.programs.postroad);
-    show.args([noun, "show", name, "--json", "--url", &format!("http://127.0.0.1:{http}")]);
-    let shown: Value = serde_json::from_str(&run::output(&mut show)?).map_err(|e| format!("{name}: {e}"))?;
-    shown["depth"].as_u64().ok_or_else(|| format!("{name} does not say how much it holds"))
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::load;
 use super::process::{Process, cpu};
+use super::rest;
 use super::servers::{Postroad, Running, Server};
 use super::table::{Row, count};
 use super::{Bench, Role};
@@ -15,6 +16,8 @@ use crate::run;
 
 /// How long a program may take to do what it was asked.
 const PATIENCE: Duration = Duration::from_secs(600);
+/// Time between two looks at a broker.
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// Milliseconds that a byte takes on the long line, in each direction.
 const DELAY_MS: u64 = 50;
 /// Megabits a second of the long lines: as many as the machine can, and a line between data centres.
@@ -25,6 +28,8 @@ const UNDER_WAY: &str = "16384";
 const AMPLE_CREDIT: &str = "262144";
 /// Turns of one broker alone and of two. The turn with the median ratio counts: single ones differ by a quarter.
 const ROUNDS: usize = 21;
+/// Turns over each long line, of which the median counts.
+const LONG_ROUNDS: usize = 3;
 /// The most CPU time of both brokers, as a multiple of that of one broker alone.
 const MOST_CPU: f64 = 2.3;
 /// The most CPU time of both brokers, as a part of what two Artemis brokers spend on a bridge.
@@ -182,7 +187,12 @@ fn measure_in(bench: &Bench, near: &Path, far: &Path) -> Result<(Way, Way, Vec<W
         let (line, port) = long_line(bench, far, b.port, megabits)?;
         link(bench, &a, port, "far")?;
         warm_up(&a, "bench@b", &b)?;
-        long.push(in_full_swing(bench, &a, &b, if megabits.is_some() { messages } else { 4 * messages })?);
+        let messages = if megabits.is_some() { messages } else { 4 * messages };
+        let turns = (0..LONG_ROUNDS).map(|_| in_full_swing(bench, &a, &b, messages));
+        let mut turns = turns.collect::<Result<Vec<_>, _>>()?;
+        turns.iter().for_each(|&turn| println!("  long turn  {}", shown(turn)));
+        turns.sort_by(|one, other| one.per_second.total_cmp(&other.per_second));
+        long.push(turns[LONG_ROUNDS / 2]);
         unlink(bench, &a, "far")?;
         drop(line);
     }
@@ -203,23 +213,15 @@ fn in_full_swing(bench: &Bench, a: &Running, b: &Running, messages: u64) -> Resu
 /// Deletes a link, when the last confirmations have come back over it.
 fn unlink(bench: &Bench, at: &Running, name: &str) -> Result<(), String> {
     let began = Instant::now();
-    loop {
-        let shown = operate(bench, at, &["link", "show", name, "--json"])?;
-        let shown: Value = serde_json::from_str(&shown).map_err(|e| format!("the link: {e}"))?;
-        if shown["given"] == 0 || began.elapsed() > PATIENCE {
-            return operate(bench, at, &["link", "delete", name]).map(drop);
-        }
-        std::thread::sleep(Duration::from_millis(25));
+    while rest::number(at, &format!("links/{name}"), "given")? > 0 && began.elapsed() < PATIENCE {
+        std::thread::sleep(LOOK_EVERY);
     }
+    operate(bench, at, &["link", "delete", name]).map(drop)
 }
 
 /// Sends messages to an address of one broker, and waits until consumers have taken them from the queue at the other.
 fn cross(bench: &Bench, from: &Running, address: &str, to: &Running, messages: u64) -> Result<Way, String> {
-    let taken = || -> Result<u64, String> {
-        let shown = operate(bench, to, &["queue", "show", "bench", "--json"])?;
-        let shown: Value = serde_json::from_str(&shown).map_err(|e| format!("the queue: {e}"))?;
-        shown["acked_total"].as_u64().ok_or_else(|| "the queue does not say what was taken".to_owned())
-    };
+    let taken = || rest::number(to, "queues/bench", "acked_total");
     let all_cpu =
         || cpu(from.pid).unwrap_or(0.0) + if from.pid == to.pid { 0.0 } else { cpu(to.pid).unwrap_or(0.0) };
     let before = taken()?;
@@ -236,8 +238,7 @@ fn cross(bench: &Bench, from: &Running, address: &str, to: &Running, messages: u
         if began.elapsed() > PATIENCE {
             return Err(format!("messages for {address} do not arrive"));
         }
-        // Each look starts a program, which takes processor time from the brokers.
-        std::thread::sleep(Duration::from_millis(25));
+        std::thread::sleep(LOOK_EVERY);
     }
     let (seconds, used) = (began.elapsed().as_secs_f64(), all_cpu() - cpu_before);
     drop(consumer);

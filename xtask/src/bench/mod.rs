@@ -18,6 +18,7 @@ mod pairs;
 mod peers;
 mod process;
 mod rabbitmq;
+mod rest;
 mod servers;
 mod stores;
 mod table;
