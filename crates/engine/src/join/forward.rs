@@ -8,6 +8,7 @@ use crate::store::Store;
 use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::store::job::Match;
+use crate::topic::copy::first_name;
 use crate::view::View;
 use crate::work::Task;
 use postroad_model::id::{EventId, JoinKey, Origin, StoreKey};
@@ -433,12 +434,12 @@ impl State {
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
         let topic = before.topic.as_ref().filter(|_| is_hidden).map(|topic| self.name_abroad(topic, &before));
-        let mut origin_store = topic.as_deref().map(str::to_owned).or(before.origin_store);
+        let mut origin_store = topic.as_deref().or_else(|| first_name(&before)).map(str::to_owned);
         let mut path = before.path;
         let is_addressed = path.is_empty();
         if let Some(store) = self.store(source) {
             path.push(store.uid);
-            origin_store = origin_store.or_else(|| Some(store.name.to_string()));
+            origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward(&store.name).to_string()));
         }
         if path.len() > PATH_LENGTH {
             path.drain(..path.len() - PATH_LENGTH);

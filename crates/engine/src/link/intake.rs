@@ -98,7 +98,10 @@ impl Intake<'_> {
         self.check_claims(number, &carried)?;
         carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
         let taken = match self.way(&carried) {
-            Ok(way) if self.state().is_sent_again(way.store, &message, &carried) => Ok(()),
+            Ok(way) if self.state().is_sent_again(way.store, &message, &carried) => {
+                self.broker.storage.state.count(way.store, |c| c.deduplicated_total += 1);
+                Ok(())
+            }
             Ok(way) => self.take_into(way, message, carried),
             Err(refusal) => self.take_dead(message, carried, &refusal),
         };
@@ -377,9 +380,10 @@ impl State {
         self.bodies.insert(body, message.message);
         self.bodies.hold(body, false);
         let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
+        let published_as = carried.topic.as_ref().filter(|_| self.topics.log == Some(store));
         let extra = Extra {
             origin: carried.origin,
-            origin_store: from.map(|from| from.store.clone()),
+            origin_store: published_as.or(from.map(|from| &from.store)).cloned(),
             hops_left: carried.hops_left,
             path: carried.path,
             archived: carried.archived.is_some(),

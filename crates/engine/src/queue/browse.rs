@@ -8,6 +8,7 @@ use crate::effect::{Annotations, Delivery, Effect};
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Entry;
+use crate::topic::copy::first_name;
 use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Extra, StoredEvent};
@@ -122,8 +123,7 @@ impl State {
         let channel = (!store.is_queue()).then(|| (store.name.clone(), event.id));
         let origin = store.expose_origin().then(|| {
             let origin = store.origin_of(event);
-            let name =
-                extra.and_then(|e| e.origin_store.as_deref()).map_or_else(|| store.name.clone(), Arc::from);
+            let name = extra.and_then(|e| self.origin_name(e)).unwrap_or_else(|| store.name.clone());
             (self.origin_place(extra), name, origin.event)
         });
         let skipped = match from {
@@ -142,6 +142,11 @@ impl State {
         }
     }
 
+    /// The store where an event began, as this broker would name it.
+    fn origin_name(&self, extra: &Extra) -> Option<Arc<str>> {
+        first_name(extra).map(|name| self.topics.abroad.inward(name))
+    }
+
     /// The broker whose store an event's origin names.
     fn origin_place(&self, extra: Option<&Extra>) -> Arc<str> {
         let from = extra.and_then(|extra| extra.transit.as_ref()?.from.as_ref());
@@ -151,10 +156,9 @@ impl State {
     /// The same for a publication that a filter matched: the channel is the one from which it came, if it is from one.
     fn topic_annotations(&self, event: &StoredEvent) -> Annotations {
         let Some(extra) = event.extra.as_deref() else { return Annotations::default() };
-        let from = extra.origin_store.as_deref().zip(extra.origin);
+        let from = self.origin_name(extra).zip(extra.origin);
         Annotations {
-            origin: from
-                .map(|(store, origin)| (self.origin_place(Some(extra)), Arc::from(store), origin.event)),
+            origin: from.map(|(store, origin)| (self.origin_place(Some(extra)), store, origin.event)),
             topic: extra.topic.clone(),
             ..Annotations::default()
         }

@@ -347,3 +347,63 @@ fn channels_of_one_name_that_streams_make_two_topics_both_publish_an_event() {
     at(&mut net, 0, "publish in 1");
     at(&mut net, 1, "got S = 1\ngot X = 1");
 }
+
+/// Defines the stream Sport at a broker.
+fn stream_at(net: &mut Network, broker: usize, topic_string: &str) {
+    at(net, broker, &format!("queue Sport\nstream Sport topic_string={topic_string}"));
+}
+
+#[test]
+fn a_join_between_two_topic_strings_of_a_stream_makes_one_publication() {
+    let mut net = row();
+    stream_at(&mut net, 0, "xyz");
+    stream_at(&mut net, 1, "t");
+    at(&mut net, 1, &format!("channel t/r\n{SUBSCRIBE}"));
+    at(&mut net, 0, "channel xyz/r\njoin xyz/r->t/r@b\nconsume X topic://xyz/# credit=9");
+    at(&mut net, 0, "publish xyz/r 1");
+    pass(&mut net, 2);
+    at(&mut net, 1, "got S = 1\nstored t/r = 1");
+    at(&mut net, 0, "got X = 1");
+}
+
+#[test]
+fn a_publication_of_a_stream_that_a_join_brings_back_goes_round_once() {
+    let mut net = pair_with_first_use();
+    (0..2).for_each(|broker| stream_at(&mut net, broker, "t"));
+    at(&mut net, 0, "channel t/r");
+    at(&mut net, 1, "consume Y topic://t/r credit=99\njoin t/r->t/r@a split_horizon=false");
+    at(&mut net, 0, "publish t/r 1");
+    pass(&mut net, 2);
+    at(&mut net, 1, "got Y = 1");
+    at(&mut net, 0, "stored t/r = 1");
+}
+
+#[test]
+fn joins_know_an_event_again_that_was_renamed_to_a_topic_of_a_stream() {
+    // Where the stream is not defined, its name is the topic string.
+    for topic in ["t/r", "Sport/r"] {
+        let mut net = pair_with_first_use();
+        stream_at(&mut net, 0, "xyz");
+        if topic == "t/r" {
+            stream_at(&mut net, 1, "t");
+        }
+        at(&mut net, 1, &format!("consume Y topic://{topic} credit=9\nchannel z\njoin {topic}->z"));
+        at(&mut net, 1, &format!("channel in\njoin {topic}->in\nconsume I topic://+ credit=9"));
+        at(&mut net, 0, "channel in\nchannel xyz/r\njoin in->xyz/r\njoin in->z@b");
+        at(&mut net, 0, "publish in 1");
+        pass(&mut net, 2);
+        // One publication under each of the names `in` and `z`.
+        at(&mut net, 1, "got Y = 1\nstored z = 1\ngot I = 1 1");
+    }
+}
+
+#[test]
+fn filters_get_what_interest_brings_from_a_channel_that_a_stream_covers_only_there() {
+    let mut net = row();
+    stream_at(&mut net, 0, "t");
+    at(&mut net, 0, "channel t/x can_send=true");
+    at(&mut net, 1, &format!("channel t/x can_receive=true\nconsume Y t/x credit=9\n{SUBSCRIBE}"));
+    pass(&mut net, 2);
+    at(&mut net, 0, "publish t/x 1");
+    at(&mut net, 1, "got Y = 1\ngot S = 1");
+}

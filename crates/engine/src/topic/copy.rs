@@ -5,23 +5,32 @@
 //! - under the name of the channel where it began, the event's own;
 //! - under any other name, [`Origin::under_name`] with the topic's name in the network. Its path then has the store of the
 //!   event's own origin, so that a channel which takes the publication can give that origin to its joins again.
+//!
+//! Names that cross links are those of the network, because a stream may have another topic string at each broker. `origin_store` is
+//! the name that belongs to the origin: of a joined event its first one, of a neighbour's publication the topic's. The first name
+//! of that is in its transit.
 
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::id::{Origin, StoreKey, StoreUid};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, StoredEvent};
+use postroad_topics::is_of_stream;
 use std::sync::Arc;
 
 impl State {
     /// The facts of an event as a publication; `None` if another broker publishes it for the filters here. `$topics` remembers the
     /// origins of those that have a transit.
     pub(super) fn publication_of(&self, channel: &Store, event: &StoredEvent) -> Option<Extra> {
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
+        let mut before = event.extra.as_deref().cloned().unwrap_or_default();
         let (origin, name) = (channel.origin_of(event), &channel.name);
-        let is_renamed = channel.is_other_name_for(&before);
+        let is_renamed = self.is_other_name(channel, &before);
         if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
-            return None;
+            // The neighbour's channel has this one's name. It is another topic only if a stream covers it there.
+            if !before.origin_store.as_deref().is_some_and(is_of_stream) {
+                return None;
+            }
+            before.interest_hops = 0;
         }
         let is_same = before.origin.is_none() || before.interest_hops > 0 || !is_renamed;
         let own =
@@ -36,7 +45,7 @@ impl State {
         } else if before.archived || before.dead.is_some() || self.links.table.is_empty() {
             Extra { origin: None, transit: None, ..own }
         } else {
-            let transit = Transit { from: self.first_store(name, &before), ..Transit::default() };
+            let transit = Transit { from: self.first_store(&before), ..Transit::default() };
             let mut path = before.path;
             if !path.contains(&origin.store) {
                 path.insert(0, origin.store);
@@ -50,12 +59,11 @@ impl State {
         })
     }
 
-    /// Where a renamed event began, for channels that take its publication. The topic of a stream must tell its stream there instead.
-    fn first_store(&self, topic: &Arc<str>, extra: &Extra) -> Option<Destination> {
-        let store = extra.origin_store.clone().filter(|_| self.topics.abroad.outward(topic) == *topic)?;
+    /// Where a renamed event began, for channels that take its publication.
+    fn first_store(&self, extra: &Extra) -> Option<Destination> {
         let known = extra.transit.as_ref().and_then(|transit| transit.from.as_ref());
         let broker = known.map_or(&self.settings.name, |from| &from.broker).clone();
-        Some(Destination { store, broker })
+        Some(Destination { store: first_name(extra)?.to_owned(), broker })
     }
 
     /// Whether a parcel for `$topics` is an event that began in the channel of its topic here, and so was published here.
@@ -73,7 +81,7 @@ impl State {
         let (store, extra) = (&self.stores[target], parcel.extra.as_ref()?);
         let takes_them =
             store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
-        let is_renamed = || extra.topic.is_none() && store.is_other_name_for(extra);
+        let is_renamed = || extra.topic.is_none() && self.is_other_name(store, extra);
         extra
             .origin
             .filter(|_| takes_them && is_renamed())
@@ -84,17 +92,21 @@ impl State {
     pub(crate) fn origin_for_joins(&self, store: &Store, event: &StoredEvent) -> Origin {
         let origin = store.origin_of(event);
         let came = event.extra.as_ref().filter(|extra| !store.is_hidden && extra.topic.is_some());
-        came.and_then(|extra| behind(origin, &extra.path, &store.name)).unwrap_or(origin)
+        let came = came.filter(|extra| !self.is_other_name(store, extra));
+        came.and_then(|extra| behind(origin, &extra.path, extra.origin_store.as_ref()?)).unwrap_or(origin)
     }
 
     /// The name under which a publication goes to neighbours. They know topics of streams by other names.
     pub(crate) fn name_abroad(&self, topic: &str, extra: &Extra) -> Arc<str> {
-        let first = extra.origin_store.as_deref().filter(|_| extra.interest_hops > 0);
-        // That of a renamed event tells where the event began instead of its first name.
-        let is_renamed = |first: &str| {
-            first != topic && extra.origin.is_some_and(|origin| behind(origin, &extra.path, topic).is_some())
-        };
-        self.topics.abroad.onward(topic, first.map(|first| if is_renamed(first) { topic } else { first }))
+        self.topics.abroad.onward(topic, extra.origin_store.as_deref().filter(|_| extra.interest_hops > 0))
+    }
+
+    /// Whether joins have renamed an event that is in this channel.
+    fn is_other_name(&self, channel: &Store, extra: &Extra) -> bool {
+        extra
+            .origin_store
+            .as_ref()
+            .is_some_and(|name| self.topics.abroad.streams.inward(name) != *channel.name)
     }
 
     /// The origin of the publication that a renamed event becomes in a channel here.
@@ -103,11 +115,11 @@ impl State {
     }
 }
 
-impl Store {
-    /// Whether joins have renamed an event: it began in a store of another name.
-    fn is_other_name_for(&self, extra: &Extra) -> bool {
-        extra.origin_store.as_deref().is_some_and(|first| first != &*self.name)
-    }
+/// The name in the network of the store where an event began.
+pub(crate) fn first_name(extra: &Extra) -> Option<&str> {
+    let from = extra.transit.as_ref().and_then(|transit| transit.from.as_ref());
+    let of_publication = from.filter(|_| extra.topic.is_some()).map(|from| from.store.as_str());
+    of_publication.or(extra.origin_store.as_deref())
 }
 
 /// The event's own origin, if the publication's is that of a renamed event with this name in the network.

@@ -9,7 +9,7 @@
 pub(crate) mod abroad;
 pub(crate) mod ahead;
 pub(crate) mod command;
-mod copy;
+pub(crate) mod copy;
 pub(crate) mod deliver;
 mod direct;
 mod distant;
