@@ -269,3 +269,33 @@ def test_rules_change_in_a_running_broker(broker):
     eventually(lambda: broker.depth("DLQ", "queues"), 1)
     red.nothing()
     proves("DLH-5")
+
+
+def send_largest(client, address, asked=None):
+    """Send the largest message that a broker with a limit of 10 KiB takes."""
+    for size in range(10_240, 10_000, -1):
+        try:
+            return send(client, address, "x" * size, asked)
+        except Refused as refused:
+            assert "larger than 10240 bytes" in str(refused)
+    pytest.fail("no message was taken")
+
+
+def test_a_report_above_the_size_limit_is_a_dead_letter_and_holds_up_no_other(make_broker):
+    broker = make_broker(broker='max_message_size = "10KiB"')
+    broker.queues("q", "R")
+    client = broker.connect()
+    send_largest(client, "q", "coa+full")
+    send(client, "q", "small", "coa+full")
+    assert [report.body for report in reports(client, "R", 1)] == ["small"]
+    assert client.receiver("DLQ").receive().annotations["x-opt-postroad-dl-reason"] == "MSG_TOO_BIG"
+
+
+def test_a_message_that_its_reply_to_makes_too_large_holds_up_no_link(make_broker):
+    a, b = (make_broker(name=name, broker='max_message_size = "10KiB"') for name in ("hamburg-production", "B"))
+    b.queues("PAY")
+    a.link(b)
+    send_largest(a.connect(), "PAY@B")
+    send(a.connect(), "PAY@B", "small")
+    assert b.connect().receiver("PAY").accept(1) == ["small"]
+    assert b.connect().receiver("DLQ").receive().annotations["x-opt-postroad-dl-reason"] == "MSG_TOO_BIG"

@@ -159,7 +159,6 @@ impl Broker {
         dest: &str,
         cause: &Cause,
     ) -> bool {
-        let size = self.storage.state.bodies.size(event.body);
         let origin = self.storage.state.store(source).filter(|_| event.id > 0);
         let origin = origin.map(|store| self.storage.state.source_of(store).origin_of(event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
@@ -173,8 +172,8 @@ impl Broker {
         let durable = target.keeps_on_disk(event.durable || stays_on_disk);
         let values =
             self.storage.state.values_for_room(target, self.storage.state.bodies.get(event.body), &copy);
+        // Its size is no reason to refuse it: it would never fit, and would hold up all behind it (DLQ-1).
         if self.storage.state.index_memory.is_full_of_dead()
-            || self.storage.state.check_size(target, size).is_err()
             || self.make_room(dead_store, durable, &values).is_err()
         {
             return false;
