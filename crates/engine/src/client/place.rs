@@ -213,7 +213,11 @@ impl Tables for State {
 
     fn nearest(&self, name: &str) -> Option<&str> {
         let found = [nearest_in(&self.queues, name), nearest_in(&self.channels, name)];
-        nearest(name, found.into_iter().flatten())
+        // Clients don't send to a transmission queue by its name.
+        let is_for_links = |name: &str| {
+            self.queues.get(name).and_then(|key| self.store(*key)).is_some_and(Store::is_transmission)
+        };
+        nearest(name, found.into_iter().flatten().filter(|name| !is_for_links(name)))
     }
 }
 

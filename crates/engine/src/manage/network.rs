@@ -3,6 +3,7 @@
 use crate::admin::{DemandView, NetworkBrokerView, NetworkLinkView, Response};
 use crate::command::ConnId;
 use crate::link::call::Link;
+use crate::link::dead_end::WAY_QUEUE;
 use crate::link::detour::Detour;
 use crate::state::State;
 use crate::store::Store;
@@ -130,9 +131,10 @@ impl State {
         self.links.table.values().filter(serves).map(state).collect()
     }
 
-    /// The transmission queues with messages that no link serves (RES-11).
+    /// The transmission queues with messages that no link serves (RES-11), and those in which messages wait for a way.
     pub(super) fn unserved_queues(&self) -> Vec<String> {
-        let queues = self.stores.awake().filter(|store| store.log.len() > 0 && self.is_unserved(store));
+        let has_no_way = |store: &Store| store.name.starts_with(WAY_QUEUE) || self.is_unserved(store);
+        let queues = self.stores.awake().filter(|store| store.log.len() > 0 && has_no_way(store));
         queues.map(|store| store.name.to_string()).collect()
     }
 

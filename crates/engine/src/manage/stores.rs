@@ -84,6 +84,7 @@ impl Engine {
             let text = format!("first_event_id of '{name}' can't change after its first event");
             return Err(Refusal::new(Code::BadValue, name, text));
         }
+        check_stays_transmission(store, &definition)?;
         check_begin(store, first_id(&held), first_id(&definition))?;
         // An operator who changes a setting does not take the thing away from the file.
         let stays = store.made_by == MadeBy::Configuration && made_by == MadeBy::Operator;
@@ -302,6 +303,19 @@ fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), R
 /// The kind of a store.
 pub(super) const fn noun_of(store: &Store) -> Noun {
     if store.is_queue() { Noun::Queue } else { Noun::Channel }
+}
+
+/// Refuses to make an ordinary queue of a transmission queue with messages: no link would take them.
+fn check_stays_transmission(store: &Store, definition: &StoreDefinition) -> Result<(), Refusal> {
+    let stays = matches!(definition, StoreDefinition::Queue(settings) if settings.transmission);
+    let (name, messages) = (&store.name, store.log.len());
+    if stays || !store.is_transmission() || messages == 0 {
+        return Ok(());
+    }
+    let text = format!(
+        "{messages} messages for other brokers wait in '{name}': it stays a transmission queue until it is empty"
+    );
+    Err(Refusal::new(Code::IllegalState, name.to_string(), text))
 }
 
 /// Refuses ids below those from which its readers were told to begin: they would not see the events of these ids.

@@ -257,6 +257,8 @@ fn a_message_at_a_dead_end_waits_while_its_broker_is_away() {
     let mut net = ring_with_a_dead_end();
     enable(&mut net.brokers[0], "b", false);
     pass(&mut net, 90);
+    let status = net.brokers[3].ask(Request::Status).unwrap();
+    assert!(matches!(&status, Response::Status(status) if status.unserved == ["$way/b"]), "{status:?}");
     continue_with(&mut net.brokers[3], "view $way/b depth=1\ndisk full");
     enable(&mut net.brokers[1], "c", true);
     pass(&mut net, 10);

@@ -518,3 +518,12 @@ fn what_waits_for_a_link_is_not_forwarded_and_a_deleted_link_catches_nothing() {
         matches!(send(a, "PAY@b", &Draft::new("x")), Fate::Refused(refusal) if refusal.code == Code::UnknownBroker)
     );
 }
+
+#[test]
+fn a_transmission_queue_stays_one_while_messages_wait() {
+    let mut net = Network::new(&["a"]);
+    continue_with(&mut net.brokers[0], "queue b transmission=true");
+    sent(&mut net.brokers[0], "PAY@b", &["1"]);
+    continue_with(&mut net.brokers[0], "queue b transmission=false => ILLEGAL_STATE");
+    continue_with(&mut net.brokers[0], "purge b\nqueue b transmission=false");
+}

@@ -37,6 +37,12 @@ fn refused_to_send(broker: &mut Broker, to: &str) -> Refusal {
 }
 
 #[test]
+fn a_transmission_queue_is_not_suggested() {
+    let mut broker = check("queue MUNICH-1 transmission=true");
+    assert!(!refused_to_send(&mut broker, "MUNICH.1").to_string().contains("did you mean"));
+}
+
+#[test]
 fn names_are_suggested_only_to_those_who_may_use_them() {
     let mut broker = check("queue ORDERS-1\nqueue ORDERS.22\nchannel prices-1");
     assert!(refused_to_send(&mut broker, "ORDERS.1").to_string().contains("did you mean 'ORDERS-1'"));

@@ -61,6 +61,7 @@ fn reasons(table: &Table) -> Reasons {
     for alarm in table.alarms() {
         let (place, why) = match &*alarm.code {
             "QUEUE_UNATTENDED" => (("queue", alarm.object.clone()), "nobody takes them".to_owned()),
+            "XMITQ_UNSERVED" => (("queue", alarm.object.clone()), "no link takes them".to_owned()),
             "DEAD_LETTERS" => (("queue", alarm.object.clone()), "dead letters".to_owned()),
             "MESSAGES_REFUSED" if alarm.noun == "queue" => {
                 (("queue", alarm.object.clone()), "refuses messages".to_owned())

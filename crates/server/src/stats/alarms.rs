@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 17] = [
+pub(crate) const CODES: [&str; 18] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -20,6 +20,7 @@ pub(crate) const CODES: [&str; 17] = [
     "BROKER_SILENT",
     "LINK_CUT",
     "LINK_WARNED",
+    "XMITQ_UNSERVED",
     "JOIN_WAITS",
     "CLIENT_STUCK",
     "MESSAGES_REFUSED",
@@ -56,6 +57,8 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.called_as_member.and_then(|call| expected(call, now)));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(warned));
+    let unserved = table.status().into_iter().flat_map(|status| &status.unserved);
+    alarms.extend(unserved.filter_map(|name| without_link(table.store(StoreKind::Queue, name)?, now)));
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
     alarms.extend(table.clients().filter_map(|client| stuck(client, now)));
     alarms.extend(table.stores().filter_map(|store| of_store(table, store, now)));
@@ -68,6 +71,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
     match &*alarm.code {
         "LINK_CUT" => alarm.what.replace("is cut", "runs again"),
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
+        "XMITQ_UNSERVED" => format!("{object} has a link again, or is empty"),
         "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
         "JOIN_WAITS" => format!("Join {object} goes on"),
         "CLIENT_STUCK" => alarm.what.replace("stands still", "goes on, or has left"),
@@ -218,6 +222,24 @@ fn warned(link: &LinkLine) -> Option<Alarm> {
         since: link.since,
         what: format!("Link to {} has a warning", link.to()),
         why: format!("{}. `link start` clears this warning.", capital(warning)),
+        ..Alarm::default()
+    })
+}
+
+fn without_link(queue: &StoreLine, now: WallMs) -> Option<Alarm> {
+    let count = &queue.count;
+    (count.depth > 0 && now.saturating_sub(count.oldest) >= PATIENCE).then(|| Alarm {
+        code: "XMITQ_UNSERVED".into(),
+        severity: Severity::Bad,
+        noun: "queue".into(),
+        object: count.name.to_string(),
+        since: count.oldest,
+        what: format!("No link takes from {}", count.name),
+        why: format!(
+            "{} wait there for another broker. 'postroad net stuck' says why.",
+            messages(count.depth)
+        ),
+        count: count.depth,
         ..Alarm::default()
     })
 }

@@ -27,6 +27,9 @@ const SENTENCES: &[(&str, Sentence)] = &[
         let way = if situation.other_way { "cut; queues take another way." } else { "cut." };
         counted(count, "link is", "links are", way)
     }),
+    ("XMITQ_UNSERVED", |(count, _), _| {
+        counted(count, "transmission queue has", "transmission queues have", "messages and no link.")
+    }),
     ("JOIN_WAITS", |(count, _), _| {
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),

@@ -122,6 +122,25 @@ fn the_console_asks_for_the_login_and_not_the_browser() {
 }
 
 #[test]
+fn messages_that_lose_their_link_raise_an_alarm() {
+    let info = ServerInfo::new("A".into());
+    let mut api = Api::with(|_| info.clone());
+    let unserved = |api: &mut Api, now| {
+        api.count(&info, now);
+        let overview = api.must("GET /overview", Value::Null);
+        let mut alarms = overview["alarms"].as_array().unwrap().iter();
+        alarms.find(|alarm| alarm["code"] == "XMITQ_UNSERVED").map(|alarm| alarm["what"].clone())
+    };
+    api.must("PUT /links/B", json!({ "to": "B", "address": "amqp://b" }));
+    api.backend.publish("PAY@B", &["a", "b"]);
+    assert_eq!(unserved(&mut api, 100_000), None);
+    api.must("DELETE /links/B", Value::Null);
+    assert_eq!(unserved(&mut api, 200_000), Some(json!("No link takes from B")));
+    api.must("PUT /links/B", json!({ "to": "B", "address": "amqp://b" }));
+    assert_eq!(unserved(&mut api, 300_000), None);
+}
+
+#[test]
 fn lists_and_alarms_come_from_the_table() {
     let info = ServerInfo::new("A".into());
     let mut api = Api::with(|_| info.clone());
