@@ -35,6 +35,7 @@ mod paging;
 mod paths;
 mod queues;
 mod remade;
+mod renaming;
 mod resting;
 mod retries;
 mod returns;
