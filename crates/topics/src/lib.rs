@@ -18,7 +18,7 @@ mod tests;
 pub use filters::Filters;
 pub use map::FilterMap;
 pub use shapes::effort;
-pub use streams::{STREAM, Streams, is_of_stream};
+pub use streams::{STREAM, Streams};
 
 /// One level, whatever it is.
 pub const ONE: &str = "+";

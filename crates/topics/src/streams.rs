@@ -70,12 +70,6 @@ impl Streams {
     }
 }
 
-/// Whether a name of the network is that of a stream's topic.
-#[must_use]
-pub fn is_of_stream(name: &str) -> bool {
-    stream_of(name).is_some()
-}
-
 /// The stream's level in a name of the network, and what follows it.
 fn stream_of(name: &str) -> Option<(&str, &str)> {
     let stream = name.strip_prefix(STREAM)?.strip_prefix('/')?;

@@ -7,35 +7,26 @@
 //!   event's own origin, so that a channel which takes the publication can give that origin to its joins again.
 //!
 //! Names that cross links are those of the network, because a stream may have another topic string at each broker. `origin_store` is
-//! the name that belongs to the origin: of a joined event its first one, of a neighbour's publication the topic's. The first name
-//! of that is in its transit.
+//! the name that belongs to the origin: of a joined event its first one, of a publication the topic's. The first name
+//! of a publication is in its transit.
 
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::id::{Origin, StoreKey, StoreUid};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, StoredEvent};
-use postroad_topics::is_of_stream;
 use std::sync::Arc;
 
 impl State {
-    /// The facts of an event as a publication; `None` if another broker publishes it for the filters here. `$topics` remembers the
-    /// origins of those that have a transit.
-    pub(super) fn publication_of(&self, channel: &Store, event: &StoredEvent) -> Option<Extra> {
-        let mut before = event.extra.as_deref().cloned().unwrap_or_default();
+    /// The facts of an event as a publication. `$topics` remembers the origins of those that have a transit.
+    pub(super) fn publication_of(&self, channel: &Store, event: &StoredEvent) -> Extra {
+        let before = event.extra.as_deref().cloned().unwrap_or_default();
         let (origin, name) = (channel.origin_of(event), &channel.name);
-        let is_renamed = self.is_other_name(channel, &before);
-        if is_renamed && before.interest_hops > 0 && before.topic.is_none() {
-            // The neighbour's channel has this one's name. It is another topic only if a stream covers it there.
-            if !before.origin_store.as_deref().is_some_and(is_of_stream) {
-                return None;
-            }
-            before.interest_hops = 0;
-        }
-        let is_same = before.origin.is_none() || before.interest_hops > 0 || !is_renamed;
-        let own =
-            Extra { origin_store: Some(name.to_string()), topic: Some(Arc::clone(name)), ..before.clone() };
-        Some(if is_same && before.origin_store.is_some() {
+        let came_as_publication = before.topic.is_some() && before.interest_hops > 0;
+        let is_same = before.origin.is_none() || came_as_publication || !self.is_other_name(channel, &before);
+        let origin_store = Some(self.topics.abroad.outward(name).to_string());
+        let own = Extra { origin_store, topic: Some(Arc::clone(name)), ..before.clone() };
+        if is_same && before.origin_store.is_some() {
             // It has been published under this name at the brokers that it has passed.
             Extra { origin: Some(origin), origin_store: before.origin_store, ..own }
         } else if is_same {
@@ -56,7 +47,7 @@ impl State {
                 path,
                 ..own
             }
-        })
+        }
     }
 
     /// Where a renamed event began, for channels that take its publication.
@@ -96,9 +87,9 @@ impl State {
         came.and_then(|extra| behind(origin, &extra.path, extra.origin_store.as_ref()?)).unwrap_or(origin)
     }
 
-    /// The name under which a publication goes to neighbours. They know topics of streams by other names.
+    /// The name under which a publication goes to neighbours: the one that belongs to its origin, whatever streams there are here.
     pub(crate) fn name_abroad(&self, topic: &str, extra: &Extra) -> Arc<str> {
-        self.topics.abroad.onward(topic, extra.origin_store.as_deref().filter(|_| extra.interest_hops > 0))
+        self.topics.abroad.onward(topic, extra.origin_store.as_deref())
     }
 
     /// Whether joins have renamed an event that is in this channel.

@@ -87,7 +87,7 @@ impl Broker {
         }
         let Some(entry) = store.log.get(id) else { return };
         let event = entry.event.clone();
-        let Some(extra) = self.storage.state.publication_of(store, &event) else { return };
+        let extra = self.storage.state.publication_of(store, &event);
         let log = self.storage.topic_log();
         if let Some(origin) = extra.origin.filter(|_| extra.transit.is_some()) {
             // It may have come for the filters before a join brought it to its channel.
