@@ -91,6 +91,7 @@ impl Engine {
         let line = self.state().links.outflows.get(&key).and_then(|flow| flow.line);
         let link = line.and_then(|line| self.state().links.of_conn(line.conn));
         let addressed = link.map_or(RETRY_MS.1, |link| link.settings.message_retry_interval.max(RETRY_MS.0));
+        let is_counted = self.state().are_tries_counted(key);
         let flow = &mut self.broker.storage.state.links.outflows[key];
         let before = flow.refused.take();
         let is_logged =
@@ -99,8 +100,7 @@ impl Engine {
             flow.logged = Some((reason.clone(), now));
             tracing::warn!(to = %flow.to, %reason, "a neighbour refuses the messages of a queue");
         }
-        // For messages with an address somebody counts the attempts.
-        let most = if flow.target.is_none() { addressed } else { RETRY_MS.1 };
+        let most = if is_counted { addressed } else { RETRY_MS.1 };
         let delay = before.map_or(RETRY_MS.0, |before| (before.delay * 2).min(most));
         flow.refused = Some(Refused { reason, until: now.saturating_add(delay), delay });
         let line = flow.line.take();
@@ -443,6 +443,13 @@ impl State {
             [] => *store.name == *flow.to || !self.is_own_flow(flow),
             names => names.iter().any(|name| **name == *store.name),
         }
+    }
+
+    /// Whether the neighbour gives up on a message after some tries: on one with an address, and on a publication (ARR-8).
+    fn are_tries_counted(&self, flow: FlowKey) -> bool {
+        let flow = &self.links.outflows[flow];
+        let join = self.join_of(flow.queue).and_then(|join| self.joins.get(&join));
+        flow.target.is_none() || join.is_some_and(|join| Some(join.source) == self.topics.log)
     }
 
     fn attach_of(&self, flow: FlowKey) -> FlowAttach {

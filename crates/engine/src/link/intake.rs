@@ -173,7 +173,8 @@ impl Intake<'_> {
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
-        let (store, mut event) = self.state().place_by_topic(store, event);
+        let named = store;
+        let (store, mut event) = self.state().place_by_topic(named, event);
         let arrival = if archived {
             self.broker.arrive_in_archive(store, &mut event)
         } else {
@@ -187,6 +188,12 @@ impl Intake<'_> {
                 }
                 Ok(())
             }
+            Arrival::NoRoom(refusal) if store != named && self.is_full_alone(store) => {
+                self.go_round(&mut event, (store, named), &refusal)
+            }
+            Arrival::Refused(refusal) if store != named => {
+                self.go_round(&mut event, (store, named), &refusal)
+            }
             Arrival::NoRoom(refusal) if !addressed || self.may_wait(store) => Err(refusal),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(&event, store, &refusal),
             Arrival::Undecidable => {
@@ -198,6 +205,27 @@ impl Intake<'_> {
         };
         self.broker.storage.state.bodies.release(event.body, false);
         taken
+    }
+
+    /// Whether a publication has waited long enough for the channel of its topic, while others could be taken.
+    fn is_full_alone(&mut self, channel: StoreKey) -> bool {
+        !self.state().disk_full && !self.state().index_memory.is_full() && !self.may_wait(channel)
+    }
+
+    /// All topics share one flow. So a publication that the channel of its topic does not take is a dead letter for that channel, and
+    /// goes on to filters and other brokers.
+    fn go_round(
+        &mut self,
+        event: &mut StoredEvent,
+        (channel, topics): (StoreKey, StoreKey),
+        refusal: &Refusal,
+    ) -> Result<(), Refusal> {
+        self.dead_letter(event, channel, refusal)?;
+        match self.broker.arrive(topics, event) {
+            Arrival::NoRoom(refusal) => Err(refusal),
+            // Only its size is refused there, and the dead letter says so.
+            Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Refused(_) | Arrival::Undecidable => Ok(()),
+        }
     }
 
     /// Whether an addressed message may wait for room once more: one full queue must not stop a link for long.

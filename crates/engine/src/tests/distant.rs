@@ -407,3 +407,40 @@ fn filters_get_what_interest_brings_from_a_channel_that_a_stream_covers_only_the
     at(&mut net, 0, "publish t/x 1");
     at(&mut net, 1, "got Y = 1\ngot S = 1");
 }
+
+#[test]
+fn a_joined_event_goes_on_under_its_first_name_whatever_streams_its_broker_has() {
+    // The stream is at both ends of the row, or only in its middle.
+    for (streams, first, joined) in
+        [(&[(0, "xyz"), (2, "t")][..], "xyz/r", "Sport/r"), (&[(1, "t")], "t/r", "t/r")]
+    {
+        let mut net = row();
+        streams.iter().for_each(|&(broker, string)| stream_at(&mut net, broker, string));
+        at(&mut net, 2, SUBSCRIBE);
+        at(&mut net, 1, &format!("channel {joined}"));
+        at(&mut net, 0, &format!("channel {first}\njoin {first}->{joined}@b"));
+        // Once the join's copy comes first, and once the publication.
+        for (text, is_reversed) in [("1", false), ("2", true)] {
+            net.stalled = Some(0);
+            at(&mut net, 0, &format!("publish {first} {text}"));
+            assert_eq!(net.held.len(), 2);
+            net.held.rotate_left(usize::from(is_reversed));
+            net.stalled = None;
+            pass(&mut net, 2);
+            at(&mut net, 2, &format!("got S = {text}"));
+        }
+    }
+}
+
+#[test]
+fn a_full_channel_of_first_use_holds_up_no_other_topic() {
+    let mut net = pair_with_first_use();
+    net.brokers[1].engine.broker.storage.state.settings.defaults.channel.capacity = 2;
+    at(&mut net, 1, &format!("consume Y topic://t/slow durable=Y credit=9\n{SUBSCRIBE}"));
+    at(&mut net, 0, "publish topic://t/slow 1 2 3\npublish topic://t/other 4");
+    pass(&mut net, 30);
+    at(&mut net, 1, "got S = 1 2 3 4\ngot Y = 1 2\nstored DLQ = 3");
+    at(&mut net, 1, "ack Y 1 2\nretry");
+    pass(&mut net, 2);
+    at(&mut net, 1, "got Y = 3\ngot S =");
+}

@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 18] = [
+pub(crate) const CODES: [&str; 19] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -19,6 +19,7 @@ pub(crate) const CODES: [&str; 18] = [
     "MEMBER_TWICE",
     "BROKER_SILENT",
     "LINK_CUT",
+    "LINK_REFUSED",
     "LINK_WARNED",
     "XMITQ_UNSERVED",
     "JOIN_WAITS",
@@ -56,6 +57,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.members.iter().flat_map(|member| of_member(member, now)));
     alarms.extend(table.called_as_member.and_then(|call| expected(call, now)));
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
+    alarms.extend(table.links().filter_map(|link| refused(link, now)));
     alarms.extend(table.links().filter_map(warned));
     let unserved = table.status().into_iter().flat_map(|status| &status.unserved);
     alarms.extend(unserved.filter_map(|name| without_link(table.store(StoreKind::Queue, name)?, now)));
@@ -70,6 +72,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
     let object = &alarm.object;
     match &*alarm.code {
         "LINK_CUT" => alarm.what.replace("is cut", "runs again"),
+        "LINK_REFUSED" => alarm.what.replace("refuses messages", "takes messages again"),
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
         "XMITQ_UNSERVED" => format!("{object} has a link again, or is empty"),
         "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
@@ -206,6 +209,24 @@ fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {
         since: link.since,
         what: format!("Link to {} is cut", link.to()),
         why,
+        count: waiting,
+        ..Alarm::default()
+    })
+}
+
+/// A link runs, and its neighbour has not taken a message for long.
+fn refused(link: &LinkLine, now: WallMs) -> Option<Alarm> {
+    let mut flows = link.view.flows.iter().filter(|flow| link.runs() && !flow.refused.is_empty());
+    let (flow, waited) = flows.find_map(|flow| Some((flow, flow.oldest_ms.filter(|ms| *ms >= STILL)?)))?;
+    let waiting = flow.waiting + flow.given;
+    Some(Alarm {
+        code: "LINK_REFUSED".into(),
+        severity: Severity::Bad,
+        noun: "link".into(),
+        object: link.name.clone(),
+        since: now.saturating_sub(waited),
+        what: format!("Broker {} refuses messages", link.to()),
+        why: format!("{}. {} wait for it.", capital(&flow.refused), messages(waiting)),
         count: waiting,
         ..Alarm::default()
     })
@@ -358,4 +379,37 @@ fn capital(text: &str) -> String {
     }
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use postroad_api::{FlowView, LinkView};
+    use postroad_model::definition::LinkSettings;
+
+    #[test]
+    fn a_refusal_is_an_alarm_when_messages_have_waited_long() {
+        let why = |oldest_ms, refusal: &str| {
+            let flow =
+                FlowView { queue: "B".into(), waiting: 2, given: 1, oldest_ms, refused: refusal.into() };
+            let view = LinkView {
+                state: LinkState::Running,
+                since: 0,
+                reason: String::new(),
+                warning: String::new(),
+                neighbour: None,
+                forwarded_total: 0,
+                duplicates_total: 0,
+                next_call_in_ms: None,
+                waiting: 2,
+                given: 1,
+                oldest_ms,
+                flows: vec![flow],
+            };
+            let link = LinkLine::next(None, "B", &LinkSettings::default(), view, 1.0);
+            refused(&link, 100_000).map(|alarm| alarm.why)
+        };
+        assert_eq!(why(Some(STILL), "no room").as_deref(), Some("No room. 3 messages wait for it."));
+        assert_eq!((why(Some(STILL - 1), "no room"), why(Some(STILL), "")), (None, None));
+    }
 }

@@ -27,6 +27,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
         let way = if situation.other_way { "cut; queues take another way." } else { "cut." };
         counted(count, "link is", "links are", way)
     }),
+    ("LINK_REFUSED", |(count, _), _| counted(count, "neighbour refuses", "neighbours refuse", "messages.")),
     ("XMITQ_UNSERVED", |(count, _), _| {
         counted(count, "transmission queue has", "transmission queues have", "messages and no link.")
     }),

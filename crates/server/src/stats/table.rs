@@ -80,7 +80,13 @@ impl LinkLine {
         self.view.state == LinkState::Running
     }
 
-    fn next(before: Option<Self>, name: &str, settings: &LinkSettings, view: LinkView, seconds: f32) -> Self {
+    pub(super) fn next(
+        before: Option<Self>,
+        name: &str,
+        settings: &LinkSettings,
+        view: LinkView,
+        seconds: f32,
+    ) -> Self {
         let ran = before.as_ref().map(Self::runs);
         let (since, reason, mut forwarded) =
             before.map_or_else(Default::default, |line| (line.since, line.reason, line.forwarded));
