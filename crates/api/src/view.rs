@@ -701,7 +701,7 @@ pub struct StatusView {
     pub links_down: Vec<String>,
     /// Those that have a warning, by name.
     pub links_warned: Vec<String>,
-    /// Transmission queues with messages that no link serves.
+    /// Transmission queues with messages that no link serves, also those in which they wait for a way.
     pub unserved: Vec<String>,
     /// Named objects.
     pub named_objects: usize,

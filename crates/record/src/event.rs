@@ -45,7 +45,7 @@ impl StoredEvent {
 pub struct Extra {
     /// The origin; `None` means this store, under its present identity (DUP-2).
     pub origin: Option<Origin>,
-    /// Name of the origin store in the network.
+    /// The network's name of the origin store; of a publication, that of its topic.
     pub origin_store: Option<String>,
     /// Further stores that it may cross; `None` means unlimited (HOP-2).
     pub hops_left: Option<u8>,

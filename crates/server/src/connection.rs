@@ -85,10 +85,10 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// Waits for a turn, which lasts until the result is dropped. It comes behind the bulk writing that waits now: a publisher that
-    /// was read between the slices of that would run ever further ahead of its subscribers.
+    /// Waits for a turn, which lasts until the result is dropped. Connections that have much to write go first: else a publisher
+    /// would run ever further ahead of its subscribers.
     async fn take(&self, pace: &Pace) -> Option<OwnedSemaphorePermit> {
-        pace.admit().await;
+        pace.let_writers_pass().await;
         Arc::clone(&self.0).acquire_owned().await.ok()
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The runtime runs its tasks in the order in which they were woken. If a thousand subscribers each have much to write, a client with one
 //! message would wait for all of them. So bulk work stands in a line of its own, and stops after a slice of time until all other tasks have run.
+//! A connection that sends much stands in the same line before it is read again.
 
 use postroad_engine::Effect;
 use std::sync::Arc;
@@ -11,6 +12,8 @@ use tokio::sync::Mutex;
 
 /// Time of bulk work between two rounds of the other tasks.
 pub(crate) const SLICE: Duration = Duration::from_millis(4);
+/// The longest time that a busy connection is not read because others write.
+const READERS_WAIT: Duration = Duration::from_millis(50);
 /// Effects that are no bulk work.
 const FEW: usize = 16;
 /// The same in bytes of messages.
@@ -65,6 +68,12 @@ impl Pace {
         }
     }
 
+    /// Waits for the bulk work that stands in the line now, but not for long.
+    pub(crate) async fn let_writers_pass(&self) {
+        // Behind a very long line the caller goes on without its turn.
+        let _ = tokio::time::timeout(READERS_WAIT, self.admit()).await;
+    }
+
     /// Notes bulk work that was done.
     pub(crate) fn spend(&self, time: Duration) {
         let nanos = u64::try_from(time.min(SLICE).as_nanos()).unwrap_or_default();
@@ -99,6 +108,27 @@ mod tests {
                 writer.await.unwrap();
             }
             assert!(done.borrow().iter().copied().eq(0..1_000));
+        });
+    }
+
+    #[test]
+    fn a_busy_reader_comes_behind_the_writers_that_wait() {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        LocalSet::new().block_on(&runtime, async {
+            let pace = Pace::default();
+            let write = |pace: Pace| async move {
+                pace.admit().await;
+                pace.spend(SLICE);
+            };
+            let writers: Vec<_> = (0..10).map(|_| spawn_local(write(pace.clone()))).collect();
+            tokio::task::yield_now().await;
+            pace.let_writers_pass().await;
+            assert!(writers.iter().all(tokio::task::JoinHandle::is_finished));
+
+            let (_line, began) = (pace.0.first.lock().await, tokio::time::Instant::now());
+            pace.let_writers_pass().await;
+            assert_eq!(began.elapsed(), READERS_WAIT);
         });
     }
 }

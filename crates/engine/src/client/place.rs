@@ -212,12 +212,12 @@ impl Tables for State {
     }
 
     fn nearest(&self, name: &str) -> Option<&str> {
-        let found = [nearest_in(&self.queues, name), nearest_in(&self.channels, name)];
         // Clients don't send to a transmission queue by its name.
         let is_for_links = |name: &str| {
             self.queues.get(name).and_then(|key| self.store(*key)).is_some_and(Store::is_transmission)
         };
-        nearest(name, found.into_iter().flatten().filter(|name| !is_for_links(name)))
+        let queue = nearest_in(&self.queues, name).filter(|name| !is_for_links(name));
+        nearest(name, queue.into_iter().chain(nearest_in(&self.channels, name)))
     }
 }
 

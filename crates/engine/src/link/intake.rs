@@ -173,8 +173,9 @@ impl Intake<'_> {
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
-        let named = store;
-        let (store, mut event) = self.state().place_by_topic(named, event);
+        let (store, mut event) = self.state().place_by_topic(store, event);
+        // A publication for the channel that first use made of its topic.
+        let is_for_channel = self.target.is_some_and(|target| target != store);
         let arrival = if archived {
             self.broker.arrive_in_archive(store, &mut event)
         } else {
@@ -188,11 +189,9 @@ impl Intake<'_> {
                 }
                 Ok(())
             }
-            Arrival::NoRoom(refusal) if store != named && self.is_full_alone(store) => {
-                self.go_round(&mut event, (store, named), &refusal)
-            }
-            Arrival::Refused(refusal) if store != named => {
-                self.go_round(&mut event, (store, named), &refusal)
+            Arrival::NoRoom(refusal) if is_for_channel && self.may_wait(store) => Err(refusal),
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) if is_for_channel => {
+                self.dead_letter_and_publish(&mut event, store, refusal)
             }
             Arrival::NoRoom(refusal) if !addressed || self.may_wait(store) => Err(refusal),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(&event, store, &refusal),
@@ -207,28 +206,28 @@ impl Intake<'_> {
         taken
     }
 
-    /// Whether a publication has waited long enough for the channel of its topic, while others could be taken.
-    fn is_full_alone(&mut self, channel: StoreKey) -> bool {
-        !self.state().disk_full && !self.state().index_memory.is_full() && !self.may_wait(channel)
-    }
-
-    /// All topics share one flow. So a publication that the channel of its topic does not take is a dead letter for that channel, and
-    /// goes on to filters and other brokers.
-    fn go_round(
+    /// A publication that the channel of its topic does not take is a dead letter for that channel, and still goes to filters and other
+    /// brokers. All topics share one flow, so it must not wait for ever.
+    fn dead_letter_and_publish(
         &mut self,
         event: &mut StoredEvent,
-        (channel, topics): (StoreKey, StoreKey),
-        refusal: &Refusal,
+        channel: StoreKey,
+        refusal: Refusal,
     ) -> Result<(), Refusal> {
-        self.dead_letter(event, channel, refusal)?;
+        let Some(topics) = self.target.filter(|_| !self.state().index_memory.is_full()) else {
+            return Err(refusal);
+        };
+        // Room comes first: a publication that is sent again would be a dead letter again.
+        self.broker.make_room(topics, true, &[])?;
+        self.dead_letter(event, channel, &refusal)?;
         match self.broker.arrive(topics, event) {
             Arrival::NoRoom(refusal) => Err(refusal),
-            // Only its size is refused there, and the dead letter says so.
+            // If it is too large or too old for the filters as well, it is a dead letter already.
             Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Refused(_) | Arrival::Undecidable => Ok(()),
         }
     }
 
-    /// Whether an addressed message may wait for room once more: one full queue must not stop a link for long.
+    /// Counts a try, and says whether the message may wait for room once more: one full store must not stop a link for long.
     fn may_wait(&mut self, store: StoreKey) -> bool {
         let next_id = self.state().store(store).map_or(0, |store| store.next_id);
         let most = self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count);

@@ -6,9 +6,8 @@
 //! - under any other name, [`Origin::under_name`] with the topic's name in the network. Its path then has the store of the
 //!   event's own origin, so that a channel which takes the publication can give that origin to its joins again.
 //!
-//! Names that cross links are those of the network, because a stream may have another topic string at each broker. `origin_store` is
-//! the name that belongs to the origin: of a joined event its first one, of a publication the topic's. The first name
-//! of a publication is in its transit.
+//! Names that cross links are those of the network, because a stream may have another topic string at each broker. `origin_store` has the
+//! first name of a joined event, and the topic of a publication. [`first_name`] finds the first name of both.
 
 use crate::state::State;
 use crate::store::Store;
@@ -87,7 +86,7 @@ impl State {
         came.and_then(|extra| behind(origin, &extra.path, extra.origin_store.as_ref()?)).unwrap_or(origin)
     }
 
-    /// The name under which a publication goes to neighbours: the one that belongs to its origin, whatever streams there are here.
+    /// The name under which a publication goes to neighbours. All copies with one origin have one name, whatever streams there are here.
     pub(crate) fn name_abroad(&self, topic: &str, extra: &Extra) -> Arc<str> {
         self.topics.abroad.onward(topic, extra.origin_store.as_deref())
     }

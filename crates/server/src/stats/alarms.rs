@@ -214,10 +214,10 @@ fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {
     })
 }
 
-/// A link runs, and its neighbour has not taken a message for long.
+/// A link runs, and its neighbour has been refusing messages for long.
 fn refused(link: &LinkLine, now: WallMs) -> Option<Alarm> {
-    let mut flows = link.view.flows.iter().filter(|flow| link.runs() && !flow.refused.is_empty());
-    let (flow, waited) = flows.find_map(|flow| Some((flow, flow.oldest_ms.filter(|ms| *ms >= STILL)?)))?;
+    let waited = u64::try_from(link.refused_for.as_millis()).ok().filter(|ms| *ms >= STILL)?;
+    let flow = link.view.flows.iter().find(|flow| !flow.refused.is_empty())?;
     let waiting = flow.waiting + flow.given;
     Some(Alarm {
         code: "LINK_REFUSED".into(),
@@ -388,8 +388,10 @@ mod tests {
     use postroad_model::definition::LinkSettings;
 
     #[test]
-    fn a_refusal_is_an_alarm_when_messages_have_waited_long() {
-        let why = |oldest_ms, refusal: &str| {
+    fn a_refusal_is_an_alarm_when_it_has_lasted() {
+        let mut link = None;
+        let mut after = |seconds, refusal: &str| {
+            let oldest_ms = Some(10 * STILL);
             let flow =
                 FlowView { queue: "B".into(), waiting: 2, given: 1, oldest_ms, refused: refusal.into() };
             let view = LinkView {
@@ -406,10 +408,11 @@ mod tests {
                 oldest_ms,
                 flows: vec![flow],
             };
-            let link = LinkLine::next(None, "B", &LinkSettings::default(), view, 1.0);
-            refused(&link, 100_000).map(|alarm| alarm.why)
+            let next = LinkLine::next(link.take(), "B", &LinkSettings::default(), view, seconds);
+            refused(link.insert(next), 1_000_000).map(|alarm| alarm.why)
         };
-        assert_eq!(why(Some(STILL), "no room").as_deref(), Some("No room. 3 messages wait for it."));
-        assert_eq!((why(Some(STILL - 1), "no room"), why(Some(STILL), "")), (None, None));
+        assert_eq!([after(1.0, "no room"), after(59.0, "no room")], [None, None]);
+        assert_eq!(after(1.0, "no room").as_deref(), Some("No room. 3 messages wait for it."));
+        assert_eq!([after(1.0, ""), after(1.0, "no room")], [None, None]);
     }
 }

@@ -12,6 +12,7 @@ use postroad_model::id::WallMs;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Notices that are kept.
 const NOTICES: usize = 1_000;
@@ -72,6 +73,8 @@ pub(crate) struct LinkLine {
     pub(crate) since: WallMs,
     /// The last reason why it did not run.
     pub(crate) reason: String,
+    /// For how long the neighbour has refused messages in every round.
+    pub(crate) refused_for: Duration,
 }
 
 impl LinkLine {
@@ -88,6 +91,11 @@ impl LinkLine {
         seconds: f32,
     ) -> Self {
         let ran = before.as_ref().map(Self::runs);
+        let is_refused =
+            view.state == LinkState::Running && view.flows.iter().any(|flow| !flow.refused.is_empty());
+        let round = Duration::try_from_secs_f32(seconds).unwrap_or_default();
+        let refused_for =
+            before.as_ref().filter(|_| is_refused).map_or(Duration::ZERO, |line| line.refused_for + round);
         let (since, reason, mut forwarded) =
             before.map_or_else(Default::default, |line| (line.since, line.reason, line.forwarded));
         forwarded.count(view.forwarded_total, seconds);
@@ -99,7 +107,7 @@ impl LinkLine {
             view.reason.clone()
         };
         let (enabled, cost, to) = (settings.enabled, settings.cost, settings.to.clone());
-        Self { name: name.to_owned(), enabled, cost, to, view, forwarded, since, reason }
+        Self { name: name.to_owned(), enabled, cost, to, view, forwarded, since, reason, refused_for }
     }
 
     /// The neighbour: as it calls itself, as it is to be called, or as the link is called.
