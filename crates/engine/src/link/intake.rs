@@ -26,6 +26,8 @@ use std::sync::Arc;
 
 /// Full queues that a flow remembers.
 const FULL_QUEUES: usize = 1_000;
+/// Milliseconds after which the publications of a flow may wait for full channels again.
+const TRIES_RENEWED_MS: u64 = 60_000;
 
 /// The store for an arriving message.
 #[derive(Clone)]
@@ -189,7 +191,7 @@ impl Intake<'_> {
                 }
                 Ok(())
             }
-            Arrival::NoRoom(refusal) if is_for_channel && self.may_wait(store) => Err(refusal),
+            Arrival::NoRoom(refusal) if is_for_channel && self.may_wait_for_channel() => Err(refusal),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) if is_for_channel => {
                 self.dead_letter_and_publish(&mut event, store, refusal)
             }
@@ -227,10 +229,29 @@ impl Intake<'_> {
         }
     }
 
-    /// Counts a try, and says whether the message may wait for room once more: one full store must not stop a link for long.
+    /// Counts a try, and says whether a publication may wait once more. All channels share the tries, and taking a message does not
+    /// renew them: else one slow subscriber would set the pace of all topics.
+    fn may_wait_for_channel(&mut self) -> bool {
+        let (most, now) = (self.most_tries(), self.state().now.mono);
+        let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
+            return false;
+        };
+        let (since, tries) = &mut inflow.channel_tries;
+        if *tries == 0 || now.saturating_sub(*since) >= TRIES_RENEWED_MS {
+            (*since, *tries) = (now, 0);
+        }
+        *tries = tries.saturating_add(1);
+        *tries <= most
+    }
+
+    fn most_tries(&self) -> u32 {
+        self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count)
+    }
+
+    /// Counts a try, and says whether an addressed message may wait once more: one full queue must not stop a link for long.
     fn may_wait(&mut self, store: StoreKey) -> bool {
         let next_id = self.state().store(store).map_or(0, |store| store.next_id);
-        let most = self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count);
+        let most = self.most_tries();
         let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
             return false;
         };

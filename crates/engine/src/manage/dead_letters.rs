@@ -103,6 +103,7 @@ impl Engine {
             self.broker.take_out(key, &[event.id], Removal::Forwarded);
             return Ok(());
         }
+        let joined = joined_from_link(event).filter(|_| matches!(to, Resend::Retry));
         let (sent, address, facts, extra) = match to {
             Resend::Return => {
                 let (report, address) = self.returned(event)?;
@@ -114,7 +115,8 @@ impl Engine {
                     Resend::Retry | Resend::Return => self.state().place_of_dead(event)?,
                 };
                 let transit = event.extra.as_ref().and_then(|extra| extra.transit.clone());
-                let extra = Extra { transit, report: event.report_options(), ..Extra::default() };
+                let joined = joined.map(way_so_far).unwrap_or_default();
+                let extra = Extra { transit, report: event.report_options(), ..joined };
                 let facts = Facts { expires: self.state().life_left(event), ..Facts::of(event) };
                 (Sent::Held(event.body), address, facts, extra)
             }
@@ -138,7 +140,9 @@ impl Engine {
             let text = format!("nobody subscribes to '{address}', so the message would be gone");
             return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
         }
-        if matches!(to, Resend::Retry) && topic_from_link(event).is_some() {
+        let ends_here =
+            joined.is_some() && placed.envelope.is_none() && !self.state().takes_commands(placed.store);
+        if ends_here || (matches!(to, Resend::Retry) && topic_from_link(event).is_some()) {
             self.broker
                 .arrive_after_all(placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
         } else {
@@ -179,8 +183,24 @@ fn topic_from_link(event: &StoredEvent) -> Option<&str> {
         .filter(|_| extra.dead.as_ref().is_some_and(|dead| dead.component.starts_with("link:")))
 }
 
+/// The facts of a dead letter that a join had on its way over links. It may reach its destination by another way, too, so it stays the
+/// same event; unless its origin was the reason.
+fn joined_from_link(event: &StoredEvent) -> Option<&Extra> {
+    let extra = event.extra.as_deref().filter(|extra| !extra.path.is_empty() && !extra.archived)?;
+    let dead = extra.dead.as_ref().filter(|dead| dead.component.starts_with("link:"))?;
+    let is_of_origin =
+        [Code::ForgedOrigin, Code::DuplicateUndecidable].iter().any(|code| dead.reason == code.as_str());
+    (event.destination().is_some() && !is_of_origin).then_some(extra)
+}
+
+/// The facts by which stores and joins know such an event.
+fn way_so_far(extra: &Extra) -> Extra {
+    let Extra { origin, origin_store, hops_left, path, .. } = extra.clone();
+    Extra { origin, origin_store, hops_left, path, ..Extra::default() }
+}
+
 impl Broker {
-    /// Lets such a publication arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
+    /// Lets such a publication or event arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
     fn arrive_after_all(&mut self, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
         let mut extra = letter.extra.as_deref().cloned().unwrap_or_default();
         if extra.dead.take().is_some_and(|dead| dead.reason == Code::ForgedOrigin.as_str()) {
@@ -190,7 +210,8 @@ impl Broker {
             Arrival::Stored(_) | Arrival::Known { .. } => Ok(()),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
             Arrival::Undecidable => {
-                let text = "its channel has forgotten whether it took this message: check, then forward it";
+                let text =
+                    "its destination has forgotten whether it took this message: check, then forward it";
                 Err(Refusal::new(Code::DuplicateUndecidable, "", text))
             }
         }

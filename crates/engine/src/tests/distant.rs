@@ -444,3 +444,28 @@ fn a_full_channel_of_first_use_holds_up_no_other_topic() {
     pass(&mut net, 2);
     at(&mut net, 1, "got Y = 3\ngot S =");
 }
+
+#[test]
+fn a_slow_subscriber_does_not_set_the_pace_of_other_topics() {
+    let mut net = pair_with_first_use();
+    net.brokers[1].engine.broker.storage.state.settings.defaults.channel.capacity = 1;
+    at(&mut net, 1, "consume Y topic://t/slow durable=Y credit=99\nconsume U topic://u/# credit=9");
+    at(&mut net, 0, "publish topic://t/slow 1..20\npublish topic://u/x other");
+    for taken in 1..=3 {
+        at(&mut net, 1, &format!("got Y = {taken}\nack Y {taken}"));
+        pass(&mut net, 3);
+    }
+    pass(&mut net, 3);
+    at(&mut net, 1, "got U = other");
+}
+
+#[test]
+fn a_joined_event_that_died_on_its_way_stays_the_same_event_when_it_is_retried() {
+    let mut net = row();
+    pass(&mut net, 2);
+    at(&mut net, 2, "queue q capacity=1");
+    at(&mut net, 0, "channel x\nchannel y\njoin x->y\njoin x->q@c\njoin y->q@c");
+    at(&mut net, 0, "publish x 1 2");
+    pass(&mut net, 30);
+    at(&mut net, 2, "stored DLQ = 2 2\nqueue q capacity=9\nretry\nstored q = 1 2\nview DLQ depth=0");
+}
