@@ -247,8 +247,8 @@ pub(crate) struct Inflow {
     pub(crate) producer: Option<ProducerKey>,
     /// The number of the message that can't be taken at present, and how often it came.
     pub(crate) tries: (u64, u32),
-    /// Tries of publications for full channels: when the first one came, in monotonic milliseconds, and how many came since.
-    pub(crate) channel_tries: (u64, u32),
+    /// When publications began to wait for full channels, in monotonic milliseconds, and the last number taken before the latest try.
+    pub(crate) channel_wait: Option<(u64, u64)>,
     /// Queues for whose room a message has waited in vain, and the id that the next one there would have got.
     pub(crate) full: BTreeMap<StoreKey, EventId>,
     /// Messages that were here already, by another way or from before a copy was restored: they were not stored again.
@@ -269,7 +269,7 @@ impl Inflow {
             attach: (0, 0),
             producer: None,
             tries: (0, 0),
-            channel_tries: (0, 0),
+            channel_wait: None,
             full: BTreeMap::new(),
             known: 0,
             was_full: false,

@@ -26,8 +26,8 @@ use std::sync::Arc;
 
 /// Full queues that a flow remembers.
 const FULL_QUEUES: usize = 1_000;
-/// Milliseconds after which the publications of a flow may wait for full channels again.
-const TRIES_RENEWED_MS: u64 = 60_000;
+/// Milliseconds in which the publications of a flow wait for no full channel, when they have waited long.
+const REST_MS: u64 = 60_000;
 
 /// The store for an arriving message.
 #[derive(Clone)]
@@ -229,29 +229,28 @@ impl Intake<'_> {
         }
     }
 
-    /// Counts a try, and says whether a publication may wait once more. All channels share the tries, and taking a message does not
-    /// renew them: else one slow subscriber would set the pace of all topics.
+    /// Notes a try, and says whether a publication may wait once more. All channels share the time that one addressed message has,
+    /// and a rest follows it: else one slow subscriber would set the pace of all topics.
     fn may_wait_for_channel(&mut self) -> bool {
-        let (most, now) = (self.most_tries(), self.state().now.mono);
-        let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
-            return false;
+        let State { links, now, .. } = &mut self.broker.storage.state;
+        let patience = links.of_conn(self.conn).map_or(0, |link| {
+            link.settings.message_retry_interval.saturating_mul(link.settings.message_retry_count.into())
+        });
+        let Some(inflow) = links.inflows.get_mut(&self.inflow) else { return false };
+        let waited = |since: u64| now.mono.saturating_sub(since);
+        // One publication does not begin to wait twice, however late it comes again.
+        let goes_on = |&(since, seen): &(u64, u64)| {
+            seen == inflow.seen || waited(since) < patience.saturating_add(REST_MS)
         };
-        let (since, tries) = &mut inflow.channel_tries;
-        if *tries == 0 || now.saturating_sub(*since) >= TRIES_RENEWED_MS {
-            (*since, *tries) = (now, 0);
-        }
-        *tries = tries.saturating_add(1);
-        *tries <= most
-    }
-
-    fn most_tries(&self) -> u32 {
-        self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count)
+        let since = inflow.channel_wait.filter(goes_on).map_or(now.mono, |(since, _)| since);
+        inflow.channel_wait = Some((since, inflow.seen));
+        waited(since) < patience
     }
 
     /// Counts a try, and says whether an addressed message may wait once more: one full queue must not stop a link for long.
     fn may_wait(&mut self, store: StoreKey) -> bool {
         let next_id = self.state().store(store).map_or(0, |store| store.next_id);
-        let most = self.most_tries();
+        let most = self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count);
         let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
             return false;
         };

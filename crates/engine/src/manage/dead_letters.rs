@@ -9,6 +9,7 @@ use crate::client::admit::Sent;
 use crate::client::consume::parse_selector;
 use crate::client::publish::Facts;
 use crate::engine::Engine;
+use crate::link::JOIN_QUEUE;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;
@@ -190,7 +191,7 @@ fn joined_from_link(event: &StoredEvent) -> Option<&Extra> {
     let dead = extra.dead.as_ref().filter(|dead| dead.component.starts_with("link:"))?;
     let is_of_origin =
         [Code::ForgedOrigin, Code::DuplicateUndecidable].iter().any(|code| dead.reason == code.as_str());
-    (event.destination().is_some() && !is_of_origin).then_some(extra)
+    (!is_of_origin).then_some(extra)
 }
 
 /// The facts by which stores and joins know such an event.
@@ -234,6 +235,10 @@ impl State {
         if let Some(destination) = event.destination() {
             let (name, broker) = (destination.store.clone(), Some(destination.broker.clone()));
             return Ok(Address { name, broker, ..Address::default() });
+        }
+        if let Some(join) = dead.dest.strip_prefix(JOIN_QUEUE) {
+            let text = format!("join '{join}' does not take it again: forward it");
+            return Err(Refusal::new(Code::IllegalState, join, text));
         }
         Address::parse(dead.address.as_deref().unwrap_or(&dead.dest), None)
     }

@@ -469,3 +469,24 @@ fn a_joined_event_that_died_on_its_way_stays_the_same_event_when_it_is_retried()
     pass(&mut net, 30);
     at(&mut net, 2, "stored DLQ = 2 2\nqueue q capacity=9\nretry\nstored q = 1 2\nview DLQ depth=0");
 }
+
+#[test]
+fn a_publication_stops_waiting_for_its_channel_however_late_it_comes_again() {
+    let mut net = pair_with_first_use();
+    net.link(0, "b", 1, LinkSettings { message_retry_interval: 100_000, ..LinkSettings::default() });
+    net.brokers[1].engine.broker.storage.state.settings.defaults.channel.capacity = 1;
+    at(&mut net, 1, "consume Y topic://t/slow durable=Y credit=9\nconsume U topic://u/# credit=9");
+    at(&mut net, 0, "publish topic://t/slow 1 2\npublish topic://u/x other");
+    net.wait(100_000);
+    pass(&mut net, 1);
+    at(&mut net, 1, "got U = other\nstored DLQ = 2");
+}
+
+#[test]
+fn an_event_that_a_neighbours_channel_refused_stays_the_same_event_when_it_is_retried() {
+    let mut net = row();
+    at(&mut net, 1, "channel d max_message_size=1\nqueue q\njoin d->q");
+    at(&mut net, 0, "channel s\njoin s->d@b\njoin s->q@b");
+    at(&mut net, 0, "publish s 1");
+    at(&mut net, 1, "stored DLQ = 1\nchannel d max_message_size=0\nretry\nstored d = 1\nstored q = 1");
+}
