@@ -6,6 +6,7 @@
 
 use crate::command::{ConnId, ConsumerKey, FlowAttach, ProducerKey};
 use crate::link::LinkKey;
+use crate::link::channel_wait::ChannelWait;
 use crate::link::detour::Detour;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
@@ -247,8 +248,8 @@ pub(crate) struct Inflow {
     pub(crate) producer: Option<ProducerKey>,
     /// The number of the message that can't be taken at present, and how often it came.
     pub(crate) tries: (u64, u32),
-    /// When publications began to wait for full channels, in monotonic milliseconds, and the last number taken before the latest try.
-    pub(crate) channel_wait: Option<(u64, u64)>,
+    /// The latest tries of publications whose channels were full.
+    pub(crate) channel_wait: Option<ChannelWait>,
     /// Queues for whose room a message has waited in vain, and the id that the next one there would have got.
     pub(crate) full: BTreeMap<StoreKey, EventId>,
     /// Messages that were here already, by another way or from before a copy was restored: they were not stored again.

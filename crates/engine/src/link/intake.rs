@@ -7,6 +7,7 @@ use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
 use crate::effect::Step;
 use crate::engine::Engine;
 use crate::link::call::Concern;
+use crate::link::channel_wait::ChannelWait;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::storage::Storage;
@@ -26,8 +27,6 @@ use std::sync::Arc;
 
 /// Full queues that a flow remembers.
 const FULL_QUEUES: usize = 1_000;
-/// Milliseconds in which the publications of a flow wait for no full channel, when they have waited long.
-const REST_MS: u64 = 60_000;
 
 /// The store for an arriving message.
 #[derive(Clone)]
@@ -229,22 +228,13 @@ impl Intake<'_> {
         }
     }
 
-    /// Notes a try, and says whether a publication may wait once more. All channels share the time that one addressed message has,
-    /// and a rest follows it: else one slow subscriber would set the pace of all topics.
+    /// Notes a try, and says whether a publication may wait once more.
     fn may_wait_for_channel(&mut self) -> bool {
         let State { links, now, .. } = &mut self.broker.storage.state;
-        let patience = links.of_conn(self.conn).map_or(0, |link| {
-            link.settings.message_retry_interval.saturating_mul(link.settings.message_retry_count.into())
-        });
-        let Some(inflow) = links.inflows.get_mut(&self.inflow) else { return false };
-        let waited = |since: u64| now.mono.saturating_sub(since);
-        // One publication does not begin to wait twice, however late it comes again.
-        let goes_on = |&(since, seen): &(u64, u64)| {
-            seen == inflow.seen || waited(since) < patience.saturating_add(REST_MS)
-        };
-        let since = inflow.channel_wait.filter(goes_on).map_or(now.mono, |(since, _)| since);
-        inflow.channel_wait = Some((since, inflow.seen));
-        waited(since) < patience
+        let Some(link) = links.of_conn(self.conn).map(|link| Arc::clone(&link.settings)) else { return true };
+        let Some(inflow) = links.inflows.get_mut(&self.inflow) else { return true };
+        let wait = ChannelWait::with_try(inflow.channel_wait, &link, now.mono, inflow.seen);
+        !inflow.channel_wait.insert(wait).is_over(&link)
     }
 
     /// Counts a try, and says whether an addressed message may wait once more: one full queue must not stop a link for long.

@@ -17,6 +17,7 @@
 pub(crate) mod apply;
 pub(crate) mod ask;
 pub(crate) mod call;
+mod channel_wait;
 pub(crate) mod dead_end;
 pub(crate) mod demand;
 pub(crate) mod detour;
