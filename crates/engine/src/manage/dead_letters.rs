@@ -141,8 +141,9 @@ impl Engine {
             let text = format!("nobody subscribes to '{address}', so the message would be gone");
             return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
         }
-        let ends_here =
-            joined.is_some() && placed.envelope.is_none() && !self.state().takes_commands(placed.store);
+        // A topic without a channel needs its name, and a command its user: both are posted.
+        let is_plain = |target: &Store| !target.is_hidden && !self.state().takes_commands(target.key);
+        let ends_here = joined.is_some() && placed.envelope.is_none() && target.is_some_and(is_plain);
         if ends_here || (matches!(to, Resend::Retry) && topic_from_link(event).is_some()) {
             self.broker
                 .arrive_after_all(placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
