@@ -8,6 +8,7 @@
 //! - `call`: who calls whom, when again, and which connection counts; `identity`: who is at the other end;
 //! - `flow`: the two ends of a flow and what they remember; `apply`: how records change them;
 //! - `give`: the sending end, and `transfer`: its messages; `take`: the receiving end, and `intake`: its messages;
+//!   `channel_wait`: how long publications wait for full channels;
 //! - `ask`: questions to neighbours about addresses; `remote`: operators' requests to other brokers;
 //! - `talk`: what brokers tell each other about the network; `demand`: queues that are forwarded to where consumers are;
 //!   `plan`: which routes a queue has; `interest`: channels that go to neighbours with subscribers, if
