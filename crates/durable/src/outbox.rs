@@ -157,6 +157,7 @@ impl<R> Outbox<R> {
         if after <= self.durable && conn.held.is_empty() {
             if conn.ready.is_empty() {
                 self.to_send.push(place);
+                conn.ready.reserve(conn.usual);
             }
             conn.ready.push(effect);
             return;

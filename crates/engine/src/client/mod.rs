@@ -88,6 +88,8 @@ pub(crate) struct Conn {
     pub(crate) on_the_way: i64,
     /// Its consumers are sent nothing until more is written.
     pub(crate) held: bool,
+    /// How much it takes, if it is a neighbour's.
+    pub(crate) line: Option<Box<outgoing::LineSpeed>>,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
     /// Its recent searches among retained publications: what they cost, and when the first one was.
@@ -107,6 +109,11 @@ impl Conn {
         self.ended.insert(0, producer);
     }
 
+    /// The connection of a neighbour broker, without flows.
+    pub(crate) fn of_neighbour(client: Client) -> Self {
+        Self { line: Some(Box::default()), ..Self::new(client) }
+    }
+
     /// A connection without links.
     pub(crate) fn new(client: Client) -> Self {
         Self {
@@ -118,6 +125,7 @@ impl Conn {
             selectors: Tally::default(),
             on_the_way: 0,
             held: false,
+            line: None,
             session: None,
             searched: (0, 0),
             ended: Vec::new(),

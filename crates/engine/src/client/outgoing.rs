@@ -2,8 +2,8 @@
 //! credit it gave.
 
 use crate::broker::Broker;
-use crate::client::Clients;
 use crate::client::consumer::{Consumer, Source};
+use crate::client::{Clients, Conn};
 use crate::command::{ConnId, ConsumerKey};
 use crate::work::Task;
 
@@ -18,9 +18,44 @@ const CROWD: i64 = 64 * 1024 * 1024;
 /// at the connection each.
 const COUNTED_FROM: u64 = 16 * 1024;
 
-/// Bytes on the way to a connection from which on its consumers are held.
-const fn held_from(to_all: i64) -> i64 {
-    if to_all >= CROWD { HELD_IN_CROWD } else { HELD_FROM }
+/// Milliseconds for which a neighbour's connection is given messages ahead.
+const AHEAD_MS: u64 = 64;
+/// The most bytes that this comes to.
+const MOST_AHEAD: u64 = 8 * 1024 * 1024;
+
+/// The bytes that a neighbour's connection has taken lately. Every transfer waits for a sync, so a fixed bound would either let
+/// a fast line stand idle, or put minutes of messages before an urgent one on a slow line.
+#[derive(Debug, Default)]
+pub(crate) struct LineSpeed {
+    /// When the period began, in monotonic milliseconds.
+    since: u64,
+    /// Bytes in this period, and in the one before.
+    bytes: [u64; 2],
+}
+
+impl LineSpeed {
+    fn note_written(&mut self, bytes: u64, now: u64) {
+        match now.saturating_sub(self.since) / AHEAD_MS {
+            0 => self.bytes[0] = self.bytes[0].saturating_add(bytes),
+            1 => (self.since, self.bytes) = (now, [bytes, self.bytes[0]]),
+            _ => (self.since, self.bytes) = (now, [bytes, 0]),
+        }
+    }
+
+    /// Bytes that the line takes in [`AHEAD_MS`], as far as that is known.
+    fn ahead(&self) -> i64 {
+        self.bytes[0].max(self.bytes[1]).min(MOST_AHEAD).cast_signed()
+    }
+}
+
+impl Conn {
+    /// Bytes on the way to it from which on its consumers are held, while so many are on the way to all connections.
+    fn held_from(&self, to_all: i64) -> i64 {
+        if to_all >= CROWD {
+            return HELD_IN_CROWD;
+        }
+        self.line.as_ref().map_or(HELD_FROM, |line| line.ahead().max(HELD_FROM))
+    }
 }
 
 impl Consumer {
@@ -38,7 +73,7 @@ impl Clients {
         let state = self.conns.get_mut(&conn)?;
         state.on_the_way = state.on_the_way.saturating_add_unsigned(bytes);
         self.on_the_way = self.on_the_way.saturating_add_unsigned(bytes);
-        let is_too_much = !state.held && state.on_the_way >= held_from(self.on_the_way);
+        let is_too_much = !state.held && state.on_the_way >= state.held_from(self.on_the_way);
         state.held |= is_too_much;
         is_too_much.then_some(conn)
     }
@@ -64,11 +99,14 @@ impl Broker {
     /// A connection has written so many bytes of messages to its socket.
     pub(crate) fn written(&mut self, conn: ConnId, bytes: u64) {
         let Some(state) = self.clients.conns.get_mut(&conn) else { return };
+        if let Some(line) = &mut state.line {
+            line.note_written(bytes, self.storage.state.now.mono);
+        }
         // Consumers may not have counted all of these bytes yet, so the number can fall below zero for a while.
         state.on_the_way = state.on_the_way.saturating_sub_unsigned(bytes);
         self.clients.on_the_way = self.clients.on_the_way.saturating_sub_unsigned(bytes);
         // They go on once half of it is left.
-        if state.held && state.on_the_way <= held_from(self.clients.on_the_way) / 2 {
+        if state.held && state.on_the_way <= state.held_from(self.clients.on_the_way) / 2 {
             state.held = false;
             self.hold_consumers(conn, false);
         }
@@ -91,5 +129,30 @@ impl Broker {
                 });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Client;
+
+    /// The bound of a connection after it has taken so many bytes each millisecond, in each of these seconds.
+    fn bound_after(make: fn(Client) -> Conn, speeds: &[u64], to_all: i64) -> i64 {
+        let mut conn = make(Client { id: "b".into(), user: "b".into(), address: String::new(), sole: false });
+        let each_ms = speeds.iter().flat_map(|&bytes| std::iter::repeat_n(bytes, 1_000));
+        for (now, bytes) in (0..).zip(each_ms) {
+            conn.line.iter_mut().for_each(|line| line.note_written(bytes, now));
+        }
+        conn.held_from(to_all)
+    }
+
+    #[test]
+    fn only_a_fast_line_to_a_neighbour_is_given_more() {
+        assert_eq!(bound_after(Conn::of_neighbour, &[50_000], 0), 64 * 50_000);
+        assert_eq!(bound_after(Conn::of_neighbour, &[1_000_000], 0), MOST_AHEAD.cast_signed());
+        assert_eq!(bound_after(Conn::of_neighbour, &[1_000_000, 100], 0), HELD_FROM);
+        assert_eq!(bound_after(Conn::of_neighbour, &[1_000_000], CROWD), HELD_IN_CROWD);
+        assert_eq!(bound_after(Conn::new, &[1_000_000], 0), HELD_FROM);
     }
 }

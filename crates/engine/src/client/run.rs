@@ -125,7 +125,7 @@ pub(crate) fn to_reader(broker: &mut Broker, key: ReaderKey, most: usize) -> usi
     let Some(consumer) = ready_consumer(broker, key) else { return 0 };
     let reader = &broker.storage.state.readers[key];
     let (channel, Position::Behind(at)) = (reader.store, reader.position) else { return 0 };
-    if at <= reader.returned_up_to || reader.pending().range(at..).next().is_some() {
+    if at <= reader.returned_up_to || reader.pending().last() >= Some(at) {
         return 0;
     }
     let (from, marked_up_to) = match reader.who.object().map(|key| &broker.storage.state.objects[&key]) {

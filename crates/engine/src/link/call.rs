@@ -349,7 +349,7 @@ impl Engine {
             address: neighbour.address.clone(),
             sole: false,
         };
-        self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
+        self.broker.clients.conns.insert(conn, Box::new(Conn::of_neighbour(client)));
         let hello = self.state().hello(&neighbour.hello.link, direction);
         let clock = self.state().clock_difference(&neighbour);
         self.storage().remember_neighbour(key, &neighbour);

@@ -64,7 +64,7 @@ pub(crate) fn give(
     let room = usize::try_from(consumer.window(state.settings.max_window)).unwrap_or(usize::MAX);
     let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room.clamp(1, more + 1));
     let (first, recorded) = (flow.next, Step(work.step_done().0 + 1));
-    let (mut given, mut crowded) = (Vec::new(), None);
+    let (mut given, mut crowded) = (Vec::with_capacity(room.min(more) + 1), None);
     for (id, number) in ids.zip(first..) {
         let entry = &store.log[id];
         let Some(message) = giver.message_of(entry) else { break };

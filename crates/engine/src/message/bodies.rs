@@ -14,8 +14,8 @@ use postroad_model::message::Message;
 use postroad_record::{BodyPlace, FramePlace, PAGE, PageError, StoredBody, take_bodies};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Hot pages that are kept.
-const HOT_PAGES: usize = 32;
+/// Hot pages that are kept: enough for the messages of a busy link, those under way and those that wait.
+const HOT_PAGES: usize = 80;
 /// Bytes that a body in memory takes besides its own.
 const OVERHEAD: u64 = 256;
 /// Ids that the lists of what is in memory may have besides two for each body there.

@@ -15,6 +15,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
+use crate::store::sent_marks::BLOCK;
 use crate::view::View;
 use crate::work::{Task, Work};
 use postroad_model::id::{EventId, StoreKey};
@@ -31,7 +32,7 @@ const MUCH_WAITS: u64 = 16_384;
 /// Deliverable messages from which on they wait in the queue for the disk, not at their consumers.
 const BURST: u64 = 32;
 /// Credit from which on consumers count as able to take a burst.
-const WIDE_WINDOW: u64 = 256;
+pub(crate) const WIDE_WINDOW: u64 = 256;
 /// Messages that one task of dispatch tries against selectors at most.
 const TRIES_PER_TASK: usize = 2_000;
 
@@ -86,7 +87,7 @@ impl Broker {
             queue.keeps_up = match done {
                 Done::Syncing => true,
                 Done::Part => queue.keeps_up,
-                Done::All => queue.keeps_up && queue.ready.len() <= 4 * queue.window().min(1_024),
+                Done::All => queue.keeps_up && queue.ready.len() <= 4 * queue.window().min(BLOCK),
                 Done::Reading | Done::Searching => false,
             };
             if std::mem::replace(&mut queue.behind, behind) && !behind {
@@ -94,7 +95,9 @@ impl Broker {
             }
             // A neighbour that has messages under way takes the next ones when these are confirmed.
             let is_flowing = is_transmission && queue.delivered > 0;
-            let leave_soon = (matches!(done, Done::Part) || is_flowing) && queue.ready.len() <= MUCH_WAITS;
+            // Producers that are slowed down keep the backlog at about `MUCH_WAITS`, now below and now above.
+            let leave_soon =
+                (matches!(done, Done::Part) || is_flowing) && queue.ready.len() <= 2 * MUCH_WAITS;
             let stay = if queue.keeps_up || leave_soon { 0 } else { queue.ready.len() };
             store.log.keep_hot(store.log.len().saturating_sub(stay));
         }
@@ -108,7 +111,13 @@ impl Broker {
         }
         self.look_again_at_returned(key);
         let mut tries = TRIES_PER_TASK;
+        let before = self.storage.state.stores[key].counters.delivered_total;
         let done = self.dispatch_with(key, &mut tries);
+        let has_delivered =
+            |store: &Store| store.counters.delivered_total > before && !store.is_transmission();
+        if self.storage.state.store(key).is_some_and(has_delivered) {
+            self.storage.mark_backlog(key);
+        }
         if tries < TRIES_PER_TASK
             && let Some(queue) = self.storage.state.store_mut(key).and_then(Store::queue_mut)
         {

@@ -18,7 +18,7 @@ pub(crate) const SLOT: u64 = size_of::<Option<Entry>>() as u64;
 /// Hot pages of a store that are kept: where it is filled, where it is read, where it is acknowledged.
 const HOT_PAGES: usize = 4;
 /// Further ones at most, while many messages are under way.
-const BUSY_PAGES: usize = 64;
+const BUSY_PAGES: usize = 96;
 
 /// State of a message in a queue. Channels leave it at `Ready`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,14 @@
 use crate::channel::reader::Attempts;
 use crate::effect::Step;
 use crate::queue::Queue;
+use crate::queue::dispatch::WIDE_WINDOW;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Place, Record};
+
+/// Deliveries that one mark covers at most, where it is made for a single message.
+pub(crate) const BLOCK: u64 = 1_024;
 
 /// The steps that moved the sent mark of a queue or named object lately, oldest first, each with the mark before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,12 +91,31 @@ impl Storage {
             return;
         }
         let ahead =
-            store.queue().filter(|queue| queue.keeps_up || queue.ready.is_empty()).map_or(0, Queue::window);
+            store.queue().filter(|queue| queue.keeps_up || queue.ready.is_empty()).map_or(0, block_ahead);
         if ahead > 0 {
-            let up_to = id + ahead.min(1_024) - 1;
+            let up_to = id + ahead - 1;
             self.record(Record::Sent { place: Place::Store(key), up_to }, true);
         }
     }
+
+    /// Keeps the sent mark of a queue three to four windows ahead of consumers that go through a backlog. Otherwise they would stop
+    /// for a sync after each window. For the end of a step: deliveries wait for the step in which they are made.
+    pub(crate) fn mark_backlog(&mut self, key: StoreKey) {
+        let store = &self.state.stores[key];
+        let queue = store.expect_queue();
+        let window = block_ahead(queue);
+        let Some((_, next)) = queue.ready.first().filter(|_| queue.ready.len() > window) else { return };
+        let has_taken_much = store.counters.delivered_total >= BLOCK && window >= WIDE_WINDOW;
+        let is_mark_near = (next..=next + 3 * window).contains(&(store.sent_up_to + 1));
+        if has_taken_much && is_mark_near && store.durable_next > store.sent_up_to + 1 {
+            self.record(Record::Sent { place: Place::Store(key), up_to: next + 4 * window }, true);
+        }
+    }
+}
+
+/// Messages of a queue that may be marked before they are sent. Where attempts are counted ahead, only what was sent is flagged.
+fn block_ahead(queue: &Queue) -> u64 {
+    if queue.settings.redelivery.persist_count_before_delivery { 0 } else { queue.window().min(BLOCK) }
 }
 
 #[cfg(test)]

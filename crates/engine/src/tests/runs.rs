@@ -92,6 +92,54 @@ fn all_that_a_run_has_sent_comes_flagged_after_a_crash() {
     }
 }
 
+/// A queue with 10,000 messages on disk, of which consumer `A` has got 1,500 in three windows.
+fn in_a_backlog() -> Broker {
+    let mut broker = check("queue q");
+    let name = producer(&mut broker, "q");
+    for _ in 0..10_000 {
+        broker.publish(&name, Draft::new("m").incoming());
+    }
+    continue_with(&mut broker, "consume A q credit=500");
+    broker.credit("A", 1_000, false);
+    broker.credit("A", 1_500, false);
+    broker
+}
+
+#[test]
+fn a_consumer_of_a_backlog_does_not_stop_for_sent_marks() {
+    let mut broker = in_a_backlog();
+    broker.auto_sync = false;
+    for limit in [2_000, 2_500, 3_000] {
+        broker.credit("A", limit, false);
+    }
+    assert_eq!(broker.consumers["A"].got.len(), 3_000);
+}
+
+#[test]
+fn sent_marks_of_a_backlog_cover_what_was_sent_and_four_windows_at_most() {
+    let mut broker = in_a_backlog();
+    broker.auto_sync = false;
+    (4..10).for_each(|windows| broker.credit("A", windows * 500, false));
+    let sent = broker.consumers["A"].got.len();
+    broker.crash();
+    broker.auto_sync = true;
+    continue_with(&mut broker, "consume B q credit=5000");
+    let flagged = broker.consumers["B"].got.iter().take_while(|got| got.count > 0).count();
+    assert!((sent..=1_501 + 4 * 500).contains(&flagged), "{flagged} are flagged, {sent} were sent");
+}
+
+#[test]
+fn nothing_is_marked_ahead_where_attempts_are_counted_before_delivery() {
+    let broker = check(
+        "queue q persist_count_before_delivery=true
+        consume A q credit=2
+        publish q 1 2 3 4
+        crash
+        consume B q credit=9",
+    );
+    assert_eq!(broker.consumers["B"].got.iter().map(|got| got.count).collect::<Vec<_>>(), [1, 1, 0, 0]);
+}
+
 #[test]
 fn a_burst_takes_no_credit_before_it_is_durable() {
     let mut broker = check("queue q\nconsume A q credit=1000");
