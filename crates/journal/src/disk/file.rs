@@ -15,6 +15,8 @@ use crate::segment::file_number;
 const OWN: u32 = 0o600;
 /// How much is zeroed by one write.
 const FILL_WRITE: usize = 1 << 20;
+/// Zeros that such a write repeats. Their memory may stay with an idle broker.
+const ZEROS: usize = 64 << 10;
 /// How much is zeroed between syncs: one long flush would hold up the syncs of the log meanwhile.
 const FILL_SYNC: u64 = 8 << 20;
 /// The most buffers that one vectored write takes; Linux allows 1,024.
@@ -155,14 +157,18 @@ fn reserve(file: &File, size: u64) -> io::Result<()> {
 
 /// Writes zeros and syncs, in pieces. Reserved blocks alone would cost metadata at the first sync of each.
 fn fill(path: &Path, file: &File, size: u64) -> io::Result<()> {
-    let zeros = AlignedMemory::new(FILL_WRITE);
+    let zeros = AlignedMemory::new(ZEROS);
     let mut direct = open_direct(path)?;
     let mut at = 0;
     while at < size {
-        let piece = zeros.get(usize::try_from(size - at).unwrap_or(FILL_WRITE));
+        let length = usize::try_from(size - at).map_or(FILL_WRITE, |left| left.min(FILL_WRITE));
+        let starts = (0..length).step_by(ZEROS);
+        let mut parts: Vec<_> = starts.clone().map(|start| IoSlice::new(zeros.get(length - start))).collect();
         let written = match &direct {
-            Some(direct) => write_blocks(direct, &mut [IoSlice::new(piece)], at).map(drop),
-            None => file.write_all_at(piece, at),
+            Some(direct) => write_blocks(direct, &mut parts, at).map(drop),
+            None => {
+                starts.zip(&parts).try_for_each(|(start, part)| file.write_all_at(part, at + start as u64))
+            }
         };
         match written {
             // The file system wants larger blocks than there are here.
@@ -172,7 +178,7 @@ fn fill(path: &Path, file: &File, size: u64) -> io::Result<()> {
             }
             other => other?,
         }
-        at += piece.len() as u64;
+        at += length as u64;
         if at % FILL_SYNC == 0 {
             file.sync_data()?;
         }
