@@ -115,6 +115,7 @@ impl Sections {
             kind.check_place(last, &start)?;
             kind.check_type(&mut reader.clone())?;
             reader.skip_value()?;
+            reader.take(kind.repeats_len(reader.remaining()))?;
             sections.add(kind, span(&start, &reader));
             last = Some(kind);
         }
@@ -260,9 +261,29 @@ impl SectionKind {
     }
 
     /// Sections come in order, each once; only `data` and `amqp-sequence` may be repeated.
+    /// Bytes of the further sections of this kind with which `bytes` begins, as far as their encoding is usual. A body may have
+    /// millions, and other clients wait while they are scanned.
+    fn repeats_len(self, bytes: &[u8]) -> usize {
+        let repeats = |next: &Described<'_>| {
+            let fits = next.value.first().is_some_and(|code| self.check_code(*code).is_ok());
+            fits && Self::from_code(next.descriptor) == Some(self)
+        };
+        let mut rest = bytes;
+        while self.may_repeat()
+            && let Some(next) = Described::read(rest).filter(repeats)
+        {
+            rest = next.behind;
+        }
+        bytes.len() - rest.len()
+    }
+
+    const fn may_repeat(self) -> bool {
+        matches!(self, Self::Data | Self::Sequence)
+    }
+
     fn check_place(self, last: Option<Self>, at: &Reader<'_>) -> Result<(), DecodeError> {
         let Some(last) = last else { return Ok(()) };
-        let repeats = last == self && matches!(self, Self::Data | Self::Sequence);
+        let repeats = last == self && self.may_repeat();
         if repeats || self.place() > last.place() {
             return Ok(());
         }
