@@ -98,9 +98,12 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, S
     std::fs::create_dir_all(&data).map_err(|e| format!("{}: {e}", data.display()))?;
     if let Some(other) = &options.against {
         disk::refuse_memory(&data)?;
-        let bench = Bench::new(build(workspace)?, Vec::new(), &data, options.quick);
-        let passes = turns::compare(&bench, other, lines::LINES.iter().filter(|line| options.wants(line.id)));
-        return bench.remove(&data).and(passes);
+        raise_open_files();
+        let programs = build(workspace)?;
+        let builds = [Programs { broker: other.clone(), ..programs.clone() }, programs];
+        let builds = builds.map(|programs| Bench::new(programs, Vec::new(), &data, options.quick));
+        let passes = turns::compare(&builds, &options);
+        return builds[0].remove(&data).and(passes);
     }
     let result = disk::refuse_memory(&data).and_then(|kind| measure(workspace, &options, &data, &kind));
     // What failed is worth more than the data it left.
@@ -163,6 +166,7 @@ fn build(workspace: &Workspace) -> Result<Programs, String> {
     let release = workspace.cargo_target().join("release");
     Ok(Programs {
         postroad: release.join("postroad"),
+        broker: release.join("postroad"),
         limits: release.join("postroad-limits"),
         hot_paths: release.join("postroad-hot-paths"),
         settings: workspace.root().join("xtask").join("peers"),
@@ -228,6 +232,13 @@ impl Bench {
         if options.wants("nats") {
             rows.extend(nats::measure(self)?);
         }
+        rows.extend(self.rows_of_several_loads(options)?);
+        Ok(rows)
+    }
+
+    /// The lines that take several loads or brokers for a figure, but for those of MQTT.
+    fn rows_of_several_loads(&self, options: &Options) -> Result<Vec<Row>, String> {
+        let mut rows = Vec::new();
         for pair in pairs::PAIRS.iter().filter(|pair| options.wants(pair.id)) {
             rows.push(pair.measure(self)?);
         }

@@ -87,8 +87,10 @@ impl Running {
 /// The programs of this workspace, built for release.
 #[derive(Clone, Debug)]
 pub(crate) struct Programs {
-    /// `postroad`.
+    /// `postroad`, for loads and operators.
     pub(crate) postroad: PathBuf,
+    /// The `postroad` that is measured: the same, or another build.
+    pub(crate) broker: PathBuf,
     /// `postroad-limits`.
     pub(crate) limits: PathBuf,
     /// `postroad-hot-paths`.
@@ -153,7 +155,7 @@ impl Postroad {
             .replace("\"HTTP\"", &format!("\"127.0.0.1:{http}\""));
         let config = data.join("postroad.toml");
         std::fs::write(&config, text + tables).map_err(|e| format!("{}: {e}", config.display()))?;
-        let mut command = Command::new(&self.programs.postroad);
+        let mut command = Command::new(&self.programs.broker);
         command.args(["serve", "--config"]).arg(&config).args(options).env_remove("POSTROAD_LOG");
         let mut running = Running::plain(Process::start("postroad", &mut command, data)?, amqp)?;
         running.http = Some(http);
@@ -167,7 +169,7 @@ impl Server for Postroad {
     }
 
     fn version(&self) -> String {
-        let version = run::output(Command::new(&self.programs.postroad).arg("--version"));
+        let version = run::output(Command::new(&self.programs.broker).arg("--version"));
         version.map_or_else(|error| error, |version| version.trim().to_owned())
     }
 
