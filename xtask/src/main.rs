@@ -50,7 +50,8 @@ usage: cargo xtask COMMAND
   bench [compare] [--quick] [--data-dir DIR] [--only LINE]…
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
   bench against PROGRAM [--quick] [--only LINE]…
-                    this build and another `postroad` in turns, 15 rounds; fails where this one is a tenth slower
+                    this build and another `postroad` in turns, 15 rounds; fails where this one is a tenth slower.
+                    Lines of several loads run only when named, twice for each build and without a verdict
   instructions [--bless]
                     instructions of the hot paths against crates/bench/instructions.toml (needs valgrind)
   ci [--long]       verify, deny, instructions, interop and short soaks. With `--long` also the attacks, and the soaks

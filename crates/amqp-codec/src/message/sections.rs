@@ -260,7 +260,6 @@ impl SectionKind {
         }
     }
 
-    /// Sections come in order, each once; only `data` and `amqp-sequence` may be repeated.
     /// Bytes of the further sections of this kind with which `bytes` begins, as far as their encoding is usual. A body may have
     /// millions, and other clients wait while they are scanned.
     fn repeats_len(self, bytes: &[u8]) -> usize {
@@ -281,6 +280,7 @@ impl SectionKind {
         matches!(self, Self::Data | Self::Sequence)
     }
 
+    /// Sections come in order, each once; only `data` and `amqp-sequence` may be repeated.
     fn check_place(self, last: Option<Self>, at: &Reader<'_>) -> Result<(), DecodeError> {
         let Some(last) = last else { return Ok(()) };
         let repeats = last == self && self.may_repeat();

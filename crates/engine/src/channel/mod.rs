@@ -6,7 +6,6 @@ pub(crate) mod expiry;
 pub(crate) mod fill;
 pub(crate) mod named_object;
 pub(crate) mod outcome;
-pub(crate) mod owed;
 pub(crate) mod page_counts;
 pub(crate) mod reader;
 pub(crate) mod retry;
@@ -598,7 +597,7 @@ impl State {
         }
         let wanted = !self.is_expired(reader.store, id)
             && !reader.done.contains(id)
-            && !reader.pending().contains(id)
+            && !reader.pending().contains_key(&id)
             && (!reader.is_selective() || self.reader_matches(key, id))
             && !self.is_own(key, id);
         let position = Position::Behind(if wanted { id } else { id + 1 });

@@ -563,7 +563,10 @@ impl State {
         // Cumulative: everything at or below it, but nothing that came back since and is out again (EX-4).
         let upper = closed.iter().copied().filter(|&(tag, _)| tag != NO_DELIVERY).max_by_key(|&(_, id)| id);
         if let (true, Some((tag, upper))) = (cumulative, upper) {
-            finished.extend(reader.pending().delivered_up_to(upper, tag));
+            let lower = reader.pending().range(..=upper);
+            finished.extend(
+                lower.filter(|(_, o)| matches!(o, Pending::Delivered(t) if *t <= tag)).map(|(&id, _)| id),
+            );
             finished.extend(reader.finish_passed(upper));
         }
         finished.sort_unstable();
@@ -597,7 +600,7 @@ impl State {
         let reader = &self.readers[key];
         let waits = matches!(reader.position, Position::Behind(at) if at <= id) && !reader.done.contains(id);
         let owed =
-            matches!(reader.pending().get(id), Some(Pending::Returned(_))) || reader.passed.contains(id);
+            matches!(reader.pending().get(&id), Some(Pending::Returned(_))) || reader.passed.contains(id);
         // Readers by the thousand may have to be asked. A count of what they missed is not worth that others wait.
         let matches = || self.bodies.have_looked_enough() || self.reader_matches(key, id);
         (waits && matches() && !self.is_own(key, id)) || owed
@@ -619,7 +622,7 @@ impl State {
     /// Whether a reader owes an event that is stored: it holds it, or has still to look at it.
     pub(crate) fn is_pending_for(&self, key: ReaderKey, id: EventId) -> bool {
         let reader = &self.readers[key];
-        if reader.pending().contains(id) || reader.passed.contains(id) {
+        if reader.pending().contains_key(&id) || reader.passed.contains(id) {
             return true;
         }
         let ahead = matches!(reader.position, Position::Behind(at) if id >= at);

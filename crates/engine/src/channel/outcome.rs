@@ -61,7 +61,7 @@ impl Broker {
         back: Return,
     ) {
         let reader = &self.storage.state.readers[key];
-        if reader.pending().get(id) != Some(Pending::Delivered(tag)) {
+        if reader.pending().get(&id) != Some(&Pending::Delivered(tag)) {
             return;
         }
         let store = reader.store;
@@ -108,7 +108,7 @@ impl Storage {
     /// The reader goes on without an event that its consumer refused. It owes the event to the next consumer (AK-3).
     fn refuse_for_reader(&mut self, key: ReaderKey, id: EventId) {
         let reader = &self.state.readers[key];
-        let came_back = matches!(reader.pending().get(id), Some(Pending::Returned(_)));
+        let came_back = matches!(reader.pending().get(&id), Some(Pending::Returned(_)));
         if !came_back || self.state.is_over(reader.store, id) {
             // The event is a dead letter now, or has expired or left the channel.
             return;

@@ -7,7 +7,6 @@
 //! sleep.
 
 use crate::access::Clearance;
-use crate::channel::owed::Owed;
 use crate::command::ConsumerKey;
 use crate::effect::Step;
 use crate::message::outcome_annotations::OutcomeAnnotations;
@@ -119,7 +118,7 @@ pub(crate) struct Reader {
     /// How far it has looked.
     pub position: Position,
     /// Events that it has looked at and still owes.
-    pending: Owed,
+    pending: BTreeMap<EventId, Pending>,
     /// Those of it that came back.
     returned: BTreeSet<EventId>,
     /// Events that the present consumer's own filter passed over, or that it refused: owed to the next consumer
@@ -164,7 +163,7 @@ impl Reader {
             waits_for: None,
             backlog: None,
             position,
-            pending: Owed::new(),
+            pending: BTreeMap::new(),
             returned: BTreeSet::new(),
             passed: RangeSet::new(),
             refused: RangeSet::new(),
@@ -203,7 +202,7 @@ impl Reader {
     }
 
     /// Events that it has looked at and still owes, ascending.
-    pub(crate) const fn pending(&self) -> &Owed {
+    pub(crate) const fn pending(&self) -> &BTreeMap<EventId, Pending> {
         &self.pending
     }
 
@@ -223,7 +222,7 @@ impl Reader {
         self.waits_for = self.waits_for.max((low < self.begin).then(|| self.begin - 1));
         self.begin = low;
         self.position = Position::Behind(low);
-        self.pending = Owed::new();
+        self.pending.clear();
         self.returned.clear();
         self.counted_ahead.clear();
         self.passed = RangeSet::new();
@@ -264,7 +263,7 @@ impl Reader {
 
     /// Forgets an event that it owed.
     pub(crate) fn forgive(&mut self, id: EventId) {
-        self.pending.remove(id);
+        self.pending.remove(&id);
         self.returned.remove(&id);
         self.counted_ahead.remove(&id);
     }
@@ -296,8 +295,8 @@ impl Reader {
     /// The first event that came back, and the monotonic time in milliseconds before which it is not sent again.
     pub(crate) fn first_returned(&self) -> Option<(EventId, u64)> {
         let id = *self.returned.first()?;
-        match self.pending.get(id) {
-            Some(Pending::Returned(due)) => Some((id, due)),
+        match self.pending.get(&id) {
+            Some(&Pending::Returned(due)) => Some((id, due)),
             _ => None,
         }
     }
@@ -308,7 +307,7 @@ impl Reader {
         if self.parked {
             return None;
         }
-        let owed = self.pending.first();
+        let owed = self.pending.keys().next().copied();
         let passed = self.passed.iter().next().map(|(first, _)| first);
         let behind = match self.position {
             Position::Tail => None,
@@ -320,10 +319,8 @@ impl Reader {
     /// Deliveries without outcome.
     #[must_use]
     pub(crate) fn delivered(&self) -> u64 {
-        self.pending
-            .iter()
-            .filter(|(_, owed)| matches!(owed, Pending::Delivered(_) | Pending::Enlisted))
-            .count() as u64
+        self.pending.values().filter(|owed| matches!(owed, Pending::Delivered(_) | Pending::Enlisted)).count()
+            as u64
     }
 
     /// The consumer is gone: what its own filter passed over is to be looked at again.

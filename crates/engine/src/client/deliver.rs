@@ -9,7 +9,6 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
-use crate::store::sent_marks::BLOCK;
 use crate::work::Work;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
@@ -85,7 +84,7 @@ impl Broker {
         if let Some(place) = from.place(key) {
             // A delivery that is counted before it is sent needs no mark.
             if presettled || !self.storage.count_ahead(place, key, id) {
-                self.storage.mark_sent(place, key, id, window.min(BLOCK));
+                self.storage.mark_sent(place, key, id, window);
             }
         }
         let Storage { state, work } = &mut self.storage;

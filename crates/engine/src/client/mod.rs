@@ -88,8 +88,8 @@ pub(crate) struct Conn {
     pub(crate) on_the_way: i64,
     /// Its consumers are sent nothing until more is written.
     pub(crate) held: bool,
-    /// How much it takes, if it is a neighbour's.
-    pub(crate) line: Option<Box<outgoing::LineSpeed>>,
+    /// The bytes that were written lately; `None` for a client, whose bound is fixed.
+    throughput: Option<Box<outgoing::Throughput>>,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
     /// Its recent searches among retained publications: what they cost, and when the first one was.
@@ -111,7 +111,7 @@ impl Conn {
 
     /// The connection of a neighbour broker, without flows.
     pub(crate) fn of_neighbour(client: Client) -> Self {
-        Self { line: Some(Box::default()), ..Self::new(client) }
+        Self { throughput: Some(Box::default()), ..Self::new(client) }
     }
 
     /// A connection without links.
@@ -125,7 +125,7 @@ impl Conn {
             selectors: Tally::default(),
             on_the_way: 0,
             held: false,
-            line: None,
+            throughput: None,
             session: None,
             searched: (0, 0),
             ended: Vec::new(),

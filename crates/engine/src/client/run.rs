@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
         self.made.redelivered += u64::from(again);
         self.made.full = (consumer.window(self.state.settings.max_window) == 0).then_some(key);
         if consumer.has_much_uncounted() {
-            self.made.crowded = self.clients.count_on_the_way(key);
+            self.made.crowded = self.clients.count_on_the_way(key, self.state.now.mono);
         }
         self.made.full.is_none() && self.made.crowded.is_none()
     }
@@ -125,7 +125,7 @@ pub(crate) fn to_reader(broker: &mut Broker, key: ReaderKey, most: usize) -> usi
     let Some(consumer) = ready_consumer(broker, key) else { return 0 };
     let reader = &broker.storage.state.readers[key];
     let (channel, Position::Behind(at)) = (reader.store, reader.position) else { return 0 };
-    if at <= reader.returned_up_to || reader.pending().last() >= Some(at) {
+    if at <= reader.returned_up_to || reader.pending().range(at..).next().is_some() {
         return 0;
     }
     let (from, marked_up_to) = match reader.who.object().map(|key| &broker.storage.state.objects[&key]) {

@@ -77,7 +77,7 @@ pub(crate) fn give(
         work.emit(consumer.after, Effect::Transfer(Box::new(transfer)));
         given.push((id, entry.on_disk.then_some(entry.event.body)));
         if consumer.has_much_uncounted() {
-            crowded = clients.count_on_the_way(choice.consumer);
+            crowded = clients.count_on_the_way(choice.consumer, state.now.mono);
             if crowded.is_some() {
                 break;
             }

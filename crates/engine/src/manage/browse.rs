@@ -100,7 +100,7 @@ impl Engine {
                 reader.attempts.get(&entry.event.id).copied().unwrap_or_default();
             Deliveries {
                 under_way: matches!(
-                    reader.pending().get(entry.event.id),
+                    reader.pending().get(&entry.event.id),
                     Some(Pending::Delivered(_) | Pending::Enlisted)
                 ),
                 tries: Tries { failed, counted },

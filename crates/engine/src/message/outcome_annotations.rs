@@ -114,7 +114,7 @@ impl Storage {
                 Source::Reader(reader) => {
                     let reader = self.state.readers.get(reader);
                     let Some(reader) =
-                        reader.filter(|r| r.pending().get(event) == Some(Pending::Delivered(tag)))
+                        reader.filter(|r| r.pending().get(&event) == Some(&Pending::Delivered(tag)))
                     else {
                         continue;
                     };

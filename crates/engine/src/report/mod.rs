@@ -12,7 +12,7 @@ mod compose;
 pub(crate) use compose::address as reply_address;
 
 use crate::broker::Broker;
-use crate::channel::reader::ReaderKey;
+use crate::channel::reader::{Pending, ReaderKey};
 use crate::client::admit::Sent;
 use crate::client::publish::Facts;
 use crate::state::State;
@@ -112,7 +112,10 @@ impl<'a> Reporter<'a> {
             && let Some(&(tag, upper)) = closed.iter().max_by_key(|&&(_, id)| id)
         {
             // The outcome covers what was delivered before, too (EX-4).
-            ids.extend(reader.pending().delivered_up_to(upper, tag).filter(|&id| id < upper));
+            let before = reader.pending().range(..upper);
+            ids.extend(
+                before.filter(|(_, o)| matches!(o, Pending::Delivered(t) if *t <= tag)).map(|(&id, _)| id),
+            );
         }
         ids.sort_unstable();
         ids.dedup();

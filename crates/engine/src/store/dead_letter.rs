@@ -238,7 +238,7 @@ impl Broker {
         for reader in readers {
             let blocked: Vec<(EventId, Code)> =
                 self.storage.state.readers.get(reader).map_or_else(Vec::new, |reader| {
-                    let code = |(id, owed)| match owed {
+                    let code = |(&id, &owed): (&EventId, &Pending)| match owed {
                         Pending::Blocked(code) => Some((id, code)),
                         Pending::Delivered(_) | Pending::Enlisted | Pending::Returned(_) => None,
                     };

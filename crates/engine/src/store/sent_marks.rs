@@ -10,7 +10,7 @@ use crate::store::Store;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Place, Record};
 
-/// Deliveries that one mark covers at most, where it is made for a single message.
+/// Messages in a block at most. A block is the window of a consumer, and is marked at once.
 pub(crate) const BLOCK: u64 = 1_024;
 
 /// The steps that moved the sent mark of a queue or named object lately, oldest first, each with the mark before it.
@@ -66,16 +66,19 @@ impl Storage {
         is_new
     }
 
-    /// Marks durably that deliveries up to `id`, and some ahead, may have been sent (AK-10).
-    pub(crate) fn mark_sent(&mut self, place: Place, key: StoreKey, id: EventId, ahead: u64) {
+    /// Marks durably that deliveries up to `id`, and some of a consumer's window behind it, may have been sent (AK-10).
+    pub(crate) fn mark_sent(&mut self, place: Place, key: StoreKey, id: EventId, window: u64) {
         let store = &self.state.stores[key];
-        let marked = match place {
-            Place::Store(_) => store.sent_up_to,
+        let (marked, is_exact) = match place {
+            Place::Store(_) => {
+                (store.sent_up_to, store.expect_queue().settings.redelivery.persist_count_before_delivery)
+            }
             Place::Object(object) => match self.state.objects.get(&object) {
-                Some(object) if object.settings.persistent => object.sent_up_to,
+                Some(object) if object.settings.persistent => (object.sent_up_to, object.counts_ahead()),
                 _ => return,
             },
         };
+        let ahead = if is_exact { 0 } else { window.min(BLOCK) };
         // Behind the newest event that was ever on disk there is nothing to look up.
         let may_be_on_disk = id > marked && id < store.durable_next;
         if may_be_on_disk && store.log.get(id).is_some_and(|e| e.on_disk) {
@@ -98,17 +101,19 @@ impl Storage {
         }
     }
 
-    /// Keeps the sent mark of a queue three to four windows ahead of consumers that go through a backlog. Otherwise they would stop
-    /// for a sync after each window. For the end of a step: deliveries wait for the step in which they are made.
+    /// Keeps the sent mark of a queue three to four blocks ahead of fast consumers that go through a backlog. Otherwise they would
+    /// stop for a sync after each block. Call it behind the deliveries of a step: later ones in that step would wait for the record.
     pub(crate) fn mark_backlog(&mut self, key: StoreKey) {
         let store = &self.state.stores[key];
         let queue = store.expect_queue();
-        let window = block_ahead(queue);
-        let Some((_, next)) = queue.ready.first().filter(|_| queue.ready.len() > window) else { return };
-        let has_taken_much = store.counters.delivered_total >= BLOCK && window >= WIDE_WINDOW;
-        let is_mark_near = (next..=next + 3 * window).contains(&(store.sent_up_to + 1));
-        if has_taken_much && is_mark_near && store.durable_next > store.sent_up_to + 1 {
-            self.record(Record::Sent { place: Place::Store(key), up_to: next + 4 * window }, true);
+        let block = block_ahead(queue);
+        if block < WIDE_WINDOW || store.counters.delivered_total < BLOCK || queue.ready.len() <= block {
+            return;
+        }
+        let Some((_, next)) = queue.ready.first() else { return };
+        let unmarked = store.sent_up_to + 1;
+        if (next..=next + 3 * block).contains(&unmarked) && unmarked < store.durable_next {
+            self.record(Record::Sent { place: Place::Store(key), up_to: next + 4 * block }, true);
         }
     }
 }

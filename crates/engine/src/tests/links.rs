@@ -4,8 +4,8 @@ use super::Draft;
 use super::broker::{Broker, Fate};
 use super::network::{Network, state_of};
 use super::script::continue_with;
-use crate::ProducerTarget;
 use crate::admin::{Request, Resend, Response, Selection};
+use crate::{Command, Effect, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{
     BrokerAliasSettings, Definition, Direction, Initiate, LinkSettings, Noun, RemoteSettings,
@@ -47,6 +47,28 @@ fn a_message_for_a_queue_of_a_neighbour_is_read_there() {
     sent(&mut net.brokers[1], "REPLY@a", &["ok"]);
     net.settle();
     continue_with(&mut net.brokers[0], "stored REPLY = ok");
+}
+
+#[test]
+fn a_neighbour_is_given_as_much_ahead_as_it_has_just_taken() {
+    let mut net = Network::new(&["a", "b"]);
+    net.link(0, "b", 1, LinkSettings::default());
+    net.settle();
+    net.stalled = Some(0);
+    sent(&mut net.brokers[0], "PAY@b", &[&*"x".repeat(256 << 10); 110]);
+    // The socket takes all that was given; the engine goes on so many milliseconds later.
+    let given = [0, 0, 0, 0, 0, 1_000, 0].map(|pause| {
+        net.settle();
+        let held = std::mem::take(&mut net.held);
+        for (_, effect) in &held {
+            let Effect::Transfer(transfer) = effect else { continue };
+            let written = Command::Written { conn: transfer.conn, bytes: transfer.message.len() as u64 };
+            net.brokers[0].handle(written);
+        }
+        net.brokers[0].now.mono += pause;
+        held.len()
+    });
+    assert_eq!(given, [4, 4, 8, 16, 32, 32, 4], "1 MiB at first and after a pause, and 8 MiB at most");
 }
 
 #[test]

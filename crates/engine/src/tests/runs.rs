@@ -141,6 +141,18 @@ fn nothing_is_marked_ahead_where_attempts_are_counted_before_delivery() {
 }
 
 #[test]
+fn nor_is_anything_marked_ahead_there_for_a_consumer_that_settles_nothing() {
+    let exact = "persist_count_before_delivery=true";
+    for (store, address) in [("q", "q"), ("c", "c::one")] {
+        let mut broker = check(&format!("queue q {exact}\nchannel c\nobject c::one {exact}"));
+        continue_with(&mut broker, &format!("consume A {address} credit=9 presettled\npublish {store} 1"));
+        broker.credit("A", 1, false);
+        continue_with(&mut broker, &format!("publish {store} 2 3\ncrash\nconsume B {address} credit=9"));
+        continue_with(&mut broker, "got B = 2 3");
+    }
+}
+
+#[test]
 fn a_burst_takes_no_credit_before_it_is_durable() {
     let mut broker = check("queue q\nconsume A q credit=1000");
     broker.auto_sync = false;

@@ -247,7 +247,7 @@ impl<'a> Coordinator<'a> {
             Source::Reader(reader) => {
                 self.engine.storage().work.schedule(Task::Feed(reader));
                 if let Some(reader) = self.engine.broker.storage.state.readers.get_mut(reader) {
-                    closed.retain(|&(tag, id)| reader.pending().get(id) == Some(Pending::Delivered(tag)));
+                    closed.retain(|&(tag, id)| reader.pending().get(&id) == Some(&Pending::Delivered(tag)));
                     closed.iter().for_each(|&(_, id)| reader.set_pending(id, Pending::Enlisted));
                 }
                 Some(Taken::Reader(reader))

@@ -96,7 +96,7 @@ impl Coordinator<'_> {
         }
         let Taken::Reader(key) = enlisted.source else { return Some(enlisted) };
         let reader = engine.broker.storage.state.readers.get_mut(key)?;
-        enlisted.closed.retain(|&(_, id)| reader.pending().get(id) == Some(Pending::Enlisted));
+        enlisted.closed.retain(|&(_, id)| reader.pending().get(&id) == Some(&Pending::Enlisted));
         let is_theirs = reader.consumer == Some(enlisted.consumer);
         for (tag, id) in &mut enlisted.closed {
             if !is_theirs {
