@@ -127,10 +127,16 @@ impl Adapter {
     /// Takes what the client sent; what it asks of the engine is appended to `commands`. The rest of a frame stays in
     /// `bytes`. While a login waits for its answer nothing is taken: call it again after [`Adapter::login_result`].
     pub fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        while self.amqp.handle_input(now_ms, bytes) {
+        loop {
+            let before = bytes.len();
+            let has_many_events = self.amqp.handle_input(now_ms, bytes);
             self.pump(commands);
+            // An anonymous login is answered at once, and the client's open may wait behind it.
+            let may_open = self.stage == Stage::Fresh && (1..before).contains(&bytes.len());
+            if !has_many_events && !may_open {
+                return;
+            }
         }
-        self.pump(commands);
     }
 
     /// Takes an effect of the engine for this connection; others are ignored, as are effects for links that have gone.

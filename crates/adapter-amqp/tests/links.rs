@@ -4,6 +4,7 @@
 
 mod support;
 
+use postroad_adapter_amqp::Adapter;
 use postroad_amqp::{Config, InitiateSasl};
 use postroad_amqp_codec::error::condition;
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, ReceiverSettleMode, UnsettledMap};
@@ -11,8 +12,10 @@ use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
 use postroad_amqp_codec::{AmqpError, Fields, Symbol, Value};
 use postroad_engine::admin::Request;
+use postroad_engine::{Command, ConnId};
 use postroad_model::settings::{ChannelSettings, NamedObjectSettings, Start};
 use postroad_testkit::proves;
+use std::sync::Arc;
 use support::*;
 
 /// A durable subscription as JMS asks for it.
@@ -676,4 +679,13 @@ fn settling_second_and_resuming_are_answered_with_what_is_there() {
     let answer = &world.clients[a].attached[&link];
     assert_eq!((answer.rcv_settle_mode, &answer.unsettled), (ReceiverSettleMode::First, &None));
     proves("AM-16");
+}
+
+#[test]
+fn a_client_may_open_in_one_write_with_its_anonymous_login() {
+    let sasl = b"AMQP\x03\x01\x00\x00\0\0\0\x19\x02\x01\0\0\0\x53\x41\xc0\x0c\x01\xa3\x09ANONYMOUS";
+    let open = b"AMQP\x00\x01\x00\x00\0\0\0\x11\x02\x00\0\0\0\x53\x10\xc0\x04\x01\xa1\x01x";
+    let (mut adapter, mut commands) = (Adapter::new(ConnId(1), Arc::default(), "test".into(), 0), Vec::new());
+    adapter.input(0, &mut [&sasl[..], open].concat()[..].into(), &mut commands);
+    assert!(matches!(commands[..], [Command::Connect { .. }]), "{commands:?}");
 }

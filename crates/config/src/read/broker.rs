@@ -119,6 +119,15 @@ fn patterns(
 /// Reads `[storage]`.
 pub(super) fn storage(mut table: Table<'_>, storage: &mut StorageSettings) {
     set(&mut storage.segment_size, table.size("segment_size", 1 << 20..=1 << 30));
+    if !storage.segment_size.is_multiple_of(4 << 10) {
+        let place = table.place("segment_size");
+        table.bad_value(
+            "segment_size",
+            place,
+            "must be a multiple of 4 KiB",
+            "write it in MiB, such as \"64MiB\"",
+        );
+    }
     set(&mut storage.checkpoint_every, table.size("checkpoint_every", 1 << 20..=1 << 40));
     table.finish();
 }

@@ -359,3 +359,9 @@ fn every_key_of_a_join_arrives() {
     assert_eq!(primary.written.settings["source"], "a");
     assert_eq!(primary.written.settings.keys().collect::<Vec<_>>(), ["destination", "source"]);
 }
+
+#[test]
+fn a_segment_has_whole_blocks() {
+    let (config, report) = super::read("[storage]\nsegment_size = \"1025KiB\"\n");
+    assert!(config.is_none() && report.to_string().contains("a multiple of 4 KiB"), "{report}");
+}
