@@ -278,8 +278,10 @@ fn long_line(
     let to = format!("127.0.0.1:{port}");
     command.args(["line", "--to", &to, "--delay-ms", &DELAY_MS.to_string()]);
     command.args(megabits.map(|megabits| format!("--megabits={megabits}")));
-    // Its port is read from its log, so each line has a log of its own.
-    let line = Process::start(&format!("line-{}", megabits.unwrap_or(0)), &mut command, folder)?;
+    // Its port is read from its log, which must not name that of an earlier line.
+    let log = folder.join("line.log");
+    std::fs::write(&log, "").map_err(|e| format!("{}: {e}", log.display()))?;
+    let line = Process::start("line", &mut command, folder)?;
     let deadline = Instant::now() + Duration::from_secs(30);
     while Instant::now() < deadline {
         let words = line.last_words();
