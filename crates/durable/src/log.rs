@@ -11,6 +11,9 @@ use postroad_record::FramePlace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
+/// Bytes from which on a step is not copied into its batch: everybody would wait for that copy.
+const LARGE_STEP: u64 = 4 << 20;
+
 /// Kind of the frames that hold a step: a list of records.
 pub(crate) const KIND_STEP: u8 = 1;
 /// Kind of the frames that hold a further piece of a checkpoint: records that rebuild the state, like those of a step.
@@ -147,7 +150,8 @@ impl Log {
         }
     }
 
-    /// Appends steps behind those that wait, as far as there is room; `placed` is told where each came to lie, and gets it back.
+    /// Appends steps behind those that wait, as far as there is room; `placed` is told where each came to lie, and gets it back,
+    /// a large one without its payload.
     ///
     /// # Errors
     /// If the journal has failed; the broker must end.
@@ -162,13 +166,21 @@ impl Log {
             self.waiting.range(waited..).filter_map(Pending::frame).map(|(_, payload)| payload.len()),
         );
         let mut last = None;
-        while let Some(pending) = self.waiting.front() {
+        while let Some(pending) = self.waiting.front_mut() {
             let Some((kind, payload)) = pending.frame() else {
                 self.note();
                 continue;
             };
             let label = Label { log: LogId(0), kind, version: postroad_record::FORMAT };
-            let appended = match self.journal.append(label, &[payload]) {
+            let bytes = payload.len() as u64;
+            let appended = if bytes >= LARGE_STEP
+                && let Pending::Step(step) = pending
+            {
+                self.journal.hand_over(label, &mut step.payload)
+            } else {
+                self.journal.append(label, &[payload])
+            };
+            let appended = match appended {
                 Ok(appended) => appended,
                 // Steps wait behind it, and the next segment is there only when they have made room.
                 Err(AppendError::NoSpace { .. }) if self.give_up_checkpoint() => continue,
@@ -176,7 +188,6 @@ impl Log {
                 Err(AppendError::PreviousIo) => return Err(postroad_journal::Error::PreviousIo.into()),
                 Err(error) => return Err(DurableError::Frame(error)),
             };
-            let bytes = payload.len() as u64;
             match self.waiting.pop_front() {
                 Some(Pending::Step(step)) => {
                     self.since_checkpoint += bytes;

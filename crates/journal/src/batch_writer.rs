@@ -113,7 +113,8 @@ impl BatchWriter {
         let mut buffers: Vec<IoSlice<'_>> = Vec::with_capacity(1 + 2 * run.len());
         buffers.extend(header.as_deref().map(IoSlice::new));
         for (mark, chunk) in marks.iter().zip(run) {
-            buffers.extend([IoSlice::new(mark), IoSlice::new(&chunk.frames)]);
+            buffers.push(IoSlice::new(mark));
+            buffers.extend(chunk.parts().map(IoSlice::new));
         }
         let offset = if header.is_some() { 0 } else { first.offset };
         let result = segment.file.file.write_at(offset, &buffers);

@@ -34,6 +34,13 @@ impl Mask {
     pub(crate) fn checksum(self, bytes: &[u8]) -> u32 {
         crc_fast::crc32_iscsi(bytes) ^ self.0
     }
+
+    /// The checksum of parts that lie apart in memory, and one behind the other in the file.
+    fn checksum_of_parts(self, parts: &[&[u8]]) -> u32 {
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        parts.iter().for_each(|part| digest.update(part));
+        u32::try_from(digest.finalize()).expect("a CRC-32 has 32 bits") ^ self.0
+    }
 }
 
 /// A frame's header, not yet believed.
@@ -82,14 +89,40 @@ pub(crate) fn frame_size(payload: u64) -> u64 {
 pub(crate) fn seal(frame: &mut [u8], mask: Mask, lsn: Lsn, generation: SegmentNumber, label: Label) {
     let (header, payload) =
         frame.split_first_chunk_mut::<FRAME_HEADER>().expect("a frame has room for its header");
-    let length = u32::try_from(payload.len()).expect("payloads are below 4 GiB (Options::check)");
+    describe(header, payload.len(), lsn, generation, label);
+    let checksum = mask.checksum(&frame[4..]);
+    frame[..4].copy_from_slice(&checksum.to_le_bytes());
+}
+
+/// The header for a payload that lies elsewhere in memory.
+pub(crate) fn header_for(
+    payload: &[u8],
+    mask: Mask,
+    lsn: Lsn,
+    generation: SegmentNumber,
+    label: Label,
+) -> [u8; FRAME_HEADER] {
+    let mut header = [0; FRAME_HEADER];
+    describe(&mut header, payload.len(), lsn, generation, label);
+    let checksum = mask.checksum_of_parts(&[&header[4..], payload]);
+    header[..4].copy_from_slice(&checksum.to_le_bytes());
+    header
+}
+
+/// Fills in all of a header but its checksum.
+fn describe(
+    header: &mut [u8; FRAME_HEADER],
+    length: usize,
+    lsn: Lsn,
+    generation: SegmentNumber,
+    label: Label,
+) {
+    let length = u32::try_from(length).expect("payloads are below 4 GiB (Options::check)");
     header[4..8].copy_from_slice(&length.to_le_bytes());
     header[8..16].copy_from_slice(&lsn.0.to_le_bytes());
     header[16..24].copy_from_slice(&generation.0.to_le_bytes());
     header[24..28].copy_from_slice(&label.log.0.to_le_bytes());
     header[28..32].copy_from_slice(&[label.kind, label.version, 0, 0]);
-    let checksum = mask.checksum(&frame[4..]);
-    frame[..4].copy_from_slice(&checksum.to_le_bytes());
 }
 
 /// A sound mark: when it was written, every frame up to and with `synced` was safe on disk.

@@ -8,7 +8,7 @@ use crate::control::CONTROL;
 use crate::disk::{BLOCK, Identity};
 use crate::error::{AppendError, FreeError};
 use crate::frame::{
-    ALIGNMENT, FIRST_RESERVED_KIND, FRAME_HEADER, KIND_CLEAN_STOP, MARK_SIZE, frame_size, seal,
+    ALIGNMENT, FIRST_RESERVED_KIND, FRAME_HEADER, KIND_CLEAN_STOP, MARK_SIZE, frame_size, header_for, seal,
 };
 use crate::ids::{Appended, Checkpoint, Label, Location, Lsn, SegmentNumber};
 use crate::segment::HEADER_BLOCK;
@@ -30,7 +30,7 @@ pub struct Journal {
     life: u32,
     last_index: u32,
     current: Option<Current>,
-    /// Chunks of the batch in segments that are full.
+    /// Chunks of the batch that take no further frame: their segment is full, or they end with a payload that was handed over.
     full_chunks: Vec<Chunk>,
     buffer_hint: usize,
     stopped: bool,
@@ -73,20 +73,23 @@ impl Current {
 
     /// Ends the chunk, if there is anything in it; the next one begins behind it.
     fn take_chunk(&mut self, next: Lsn, buffer: usize) -> Option<Chunk> {
-        if self.frames.is_empty() {
-            return None;
-        }
-        let end = self.end();
+        (!self.frames.is_empty()).then(|| self.end_chunk(Bytes::new(), next, buffer))
+    }
+
+    /// Ends the chunk with `last_payload` behind its frames.
+    fn end_chunk(&mut self, last_payload: Bytes, next: Lsn, buffer: usize) -> Chunk {
+        let end = self.end() + last_payload.len().next_multiple_of(ALIGNMENT) as u64;
         let frames = std::mem::replace(&mut self.frames, buffer_for(end, buffer)).freeze();
         let chunk = Chunk {
             segment: Arc::clone(&self.segment),
             offset: self.chunk_at,
             first: self.chunk_first,
             frames,
+            last_payload,
         };
         self.chunk_at = end;
         self.chunk_first = next;
-        Some(chunk)
+        chunk
     }
 }
 
@@ -109,6 +112,8 @@ pub(crate) struct Chunk {
     pub(crate) offset: u64,
     pub(crate) first: Lsn,
     pub(crate) frames: Bytes,
+    /// The payload of the last frame, if it was handed over: then `frames` ends with its header.
+    last_payload: Bytes,
 }
 
 impl Chunk {
@@ -119,7 +124,19 @@ impl Chunk {
 
     /// Where the next chunk begins.
     pub(crate) fn end(&self) -> u64 {
-        self.offset + MARK_SIZE as u64 + self.frames.len() as u64
+        self.offset + MARK_SIZE as u64 + self.len() as u64
+    }
+
+    /// Bytes of its frames.
+    const fn len(&self) -> usize {
+        self.frames.len() + self.last_payload.len().next_multiple_of(ALIGNMENT)
+    }
+
+    /// Those bytes, in the order of the file.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &[u8]> {
+        let padding = self.len() - self.frames.len() - self.last_payload.len();
+        let parts = [&self.frames[..], &self.last_payload[..], &[0; ALIGNMENT][..padding]];
+        parts.into_iter().filter(|part| !part.is_empty())
     }
 }
 
@@ -142,20 +159,6 @@ impl Batch {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// The payload of a frame of this batch, without a copy; `None` if the frame is not in it.
-    #[must_use]
-    pub fn payload(&self, location: &Location) -> Option<Bytes> {
-        let chunk = self.chunks.iter().find(|chunk| {
-            chunk.segment.number == location.segment
-                && chunk.offset < u64::from(location.offset)
-                && u64::from(location.offset) < chunk.end()
-        })?;
-        let in_chunk = u64::from(location.offset).checked_sub(chunk.offset + MARK_SIZE as u64)?;
-        let start = usize::try_from(in_chunk).ok()? + FRAME_HEADER;
-        let end = start.checked_add(usize::try_from(location.length).ok()?)?;
-        (end <= chunk.frames.len()).then(|| chunk.frames.slice(start..end))
     }
 }
 
@@ -211,6 +214,23 @@ impl Journal {
         self.append_unchecked(label, parts, length)
     }
 
+    /// Appends one frame without a copy: the batch takes the payload, and leaves an empty one. For large payloads, because the frame
+    /// ends its chunk.
+    ///
+    /// # Errors
+    /// As [`AppendError`] says; then nothing was changed, and the payload stays.
+    pub fn hand_over(&mut self, label: Label, payload: &mut Vec<u8>) -> Result<Appended, AppendError> {
+        self.check(label, payload.len())?;
+        let mask = self.segments.mask;
+        let (current, appended) = self.place_frame(payload.len())?;
+        let Appended { lsn, location } = appended;
+        current.reserve(FRAME_HEADER);
+        current.frames.extend_from_slice(&header_for(payload, mask, lsn, location.segment, label));
+        let chunk = current.end_chunk(std::mem::take(payload).into(), lsn.next(), MIN_BUFFER);
+        self.full_chunks.push(chunk);
+        Ok(appended)
+    }
+
     /// Makes room in the batch for frames with payloads of these lengths, so that it is not copied while it grows.
     pub fn reserve(&mut self, lengths: impl Iterator<Item = usize>) {
         let bytes: usize = lengths.map(|length| FRAME_HEADER + length + ALIGNMENT).sum();
@@ -254,7 +274,7 @@ impl Journal {
     /// Bytes of the frames appended since the last [`take_batch`](Self::take_batch), headers included.
     #[must_use]
     pub fn pending_bytes(&self) -> usize {
-        let full: usize = self.full_chunks.iter().map(|chunk| chunk.frames.len()).sum();
+        let full: usize = self.full_chunks.iter().map(Chunk::len).sum();
         full + self.current.as_ref().map_or(0, |current| current.frames.len())
     }
 
@@ -376,26 +396,34 @@ impl Journal {
         parts: &[&[u8]],
         length: usize,
     ) -> Result<Appended, AppendError> {
+        let mask = self.segments.mask;
+        let (current, appended) = self.place_frame(length)?;
+        let start = current.frames.len();
+        current.reserve(FRAME_HEADER + length + ALIGNMENT);
+        current.frames.extend_from_slice(&[0; FRAME_HEADER]);
+        parts.iter().for_each(|part| current.frames.extend_from_slice(part));
+        seal(&mut current.frames[start..], mask, appended.lsn, appended.location.segment, label);
+        let padding = length.next_multiple_of(ALIGNMENT) - length;
+        current.frames.put_bytes(0, padding);
+        Ok(appended)
+    }
+
+    /// Gives the next number and place to a frame with a payload of this length, which must then be put there.
+    #[inline]
+    fn place_frame(&mut self, length: usize) -> Result<(&mut Current, Appended), AppendError> {
         let size = frame_size(length as u64);
         if !self.current.as_ref().is_some_and(|current| current.fits(size)) {
             self.next_segment(size)?;
         }
         let current = self.current.as_mut().expect("a segment has room for the frame");
-        let (lsn, number, start) = (self.next, current.segment.number, current.frames.len());
-        current.reserve(FRAME_HEADER + length + ALIGNMENT);
-        current.frames.extend_from_slice(&[0; FRAME_HEADER]);
-        parts.iter().for_each(|part| current.frames.extend_from_slice(part));
-        let offset = current.chunk_at + (MARK_SIZE + start) as u64;
-        seal(&mut current.frames[start..], self.segments.mask, lsn, number, label);
-        let padding = length.next_multiple_of(ALIGNMENT) - length;
-        current.frames.put_bytes(0, padding);
-        self.next = lsn.next();
         let location = Location {
-            segment: number,
-            offset: u32::try_from(offset).expect("segments are below 4 GiB (Options::check)"),
+            segment: current.segment.number,
+            offset: u32::try_from(current.end()).expect("segments are below 4 GiB (Options::check)"),
             length: u32::try_from(length).expect("payloads are below 4 GiB (Options::check)"),
         };
-        Ok(Appended { lsn, location })
+        let lsn = self.next;
+        self.next = lsn.next();
+        Ok((current, Appended { lsn, location }))
     }
 
     /// Goes on in a new segment that has room for a frame of `frame` bytes.

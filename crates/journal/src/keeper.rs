@@ -8,6 +8,7 @@ use crate::control::{Control, ControlFile, Start};
 use crate::disk::Disk;
 use crate::error::{Error, Operation};
 use crate::ids::{Checkpoint, SegmentNumber};
+use crate::options::Options;
 use crate::segment::{HEADER_BLOCK, file_name};
 use crate::segments::{Segment, SegmentFile, Segments};
 
@@ -151,7 +152,7 @@ impl Keeper {
     }
 
     fn create(&mut self, name: String, size: u64) -> Result<Work, Error> {
-        match create_spare(self.segments.disk.as_ref(), &name, size) {
+        match create_spare(self.segments.disk.as_ref(), &self.segments.options, &name, size) {
             Ok(file) => {
                 self.add_ready(SegmentFile { name, size, file });
                 Ok(Work::Ready)
@@ -183,10 +184,14 @@ fn has_no_files(error: &io::Error) -> bool {
 /// Makes a spare segment file, durably. If that fails, what was begun is removed, so that a full disk is not left fuller.
 pub(crate) fn create_spare(
     disk: &dyn Disk,
+    options: &Options,
     name: &str,
     size: u64,
 ) -> io::Result<Arc<dyn crate::disk::DiskFile>> {
-    let made = disk.create(name, size).and_then(|file| disk.sync_folder().map(|()| file));
+    // A larger one is for a single frame, and all later frames wait until it is there.
+    let is_larger = size > options.segment_size;
+    let made = if is_larger { disk.create_for_one_write(name, size) } else { disk.create(name, size) };
+    let made = made.and_then(|file| disk.sync_folder().map(|()| file));
     if made.is_err() {
         // The first error is the one that counts; a file that stays behind is removed at the next start.
         drop(disk.remove(name));

@@ -65,6 +65,13 @@ impl FileDisk {
     pub fn folder(&self) -> &Path {
         &self.folder
     }
+
+    fn create_empty(&self, name: &str) -> io::Result<OpenFile> {
+        let path = self.folder.join(name);
+        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(OWN).open(&path)?;
+        self.direct.forget(&path);
+        Ok(OpenFile { path, file, direct: Arc::clone(&self.direct) })
+    }
 }
 
 impl Disk for FileDisk {
@@ -97,12 +104,20 @@ impl Disk for FileDisk {
     }
 
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
-        let path = self.folder.join(name);
-        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(OWN).open(&path)?;
-        self.direct.forget(&path);
-        reserve(&file, size)?;
-        fill(&path, &file, size)?;
-        Ok(Arc::new(OpenFile { path, file, direct: Arc::clone(&self.direct) }))
+        let new = self.create_empty(name)?;
+        reserve(&new.file, size)?;
+        fill(&new.path, &new.file, size)?;
+        Ok(Arc::new(new))
+    }
+
+    fn create_for_one_write(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
+        let new = self.create_empty(name)?;
+        if reserve(&new.file, size)? {
+            new.file.sync_all()?;
+        } else {
+            fill(&new.path, &new.file, size)?;
+        }
+        Ok(Arc::new(new))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
@@ -148,10 +163,11 @@ fn holder(file: &mut File) -> String {
 }
 
 /// Asks the file system for the blocks at once: they lie together, and a full disk says so before anything is written.
-fn reserve(file: &File, size: u64) -> io::Result<()> {
+/// False if the file system can't do that.
+fn reserve(file: &File, size: u64) -> io::Result<bool> {
     match rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, size) {
-        Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
-        other => Ok(other?),
+        Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(false),
+        other => Ok(other.map(|()| true)?),
     }
 }
 

@@ -36,6 +36,14 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// Kind `StorageFull` or `QuotaExceeded` if there is no room; otherwise what the system says.
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>>;
 
+    /// As [`create`](Disk::create), for a file that one write will fill. Its zeros need not be written, if its room is certain.
+    ///
+    /// # Errors
+    /// As [`create`](Disk::create).
+    fn create_for_one_write(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
+        self.create(name, size)
+    }
+
     /// Opens a file for reading and writing.
     ///
     /// # Errors

@@ -15,7 +15,6 @@ fn labels_and_payloads_come_back() {
     let label = Label { log: LogId(77), kind: 239, version: 5 };
     let appended = opened.journal.append(label, &[b"a", b"", b"bc"]).unwrap();
     let batch = opened.journal.take_batch().unwrap();
-    assert_eq!(batch.payload(&appended.location).unwrap(), b"abc".as_slice());
     assert_eq!((batch.last(), batch.bytes()), (Lsn(1), 40));
     assert!(opened.journal.take_batch().is_none());
     opened.writer.write(&[batch]).unwrap();
@@ -28,6 +27,23 @@ fn labels_and_payloads_come_back() {
     assert_eq!((frame.lsn, frame.label, frame.location), (Lsn(1), label, appended.location));
     assert_eq!(frame.payload, b"abc");
     assert!(recovery.next_frame().unwrap().is_none());
+}
+
+#[test]
+fn a_payload_that_is_handed_over_is_not_copied() {
+    let mut opened = open(&MemDisk::new()).unwrap().0;
+    let mut payload = vec![7; 20_001];
+    let place = payload.as_ptr();
+    let refused = opened.journal.hand_over(Label::kind(1), &mut payload);
+    assert!(matches!(refused, Err(AppendError::NotReady { .. })) && payload.len() == 20_001);
+    opened.keeper.work().unwrap();
+    let appended = opened.journal.hand_over(Label::kind(1), &mut payload).unwrap();
+    let batch = opened.journal.take_batch().unwrap();
+    assert_eq!((payload.len(), batch.bytes() as u64), (0, frame_size(20_001)));
+    assert!(batch.chunks[0].parts().any(|part| part.as_ptr() == place));
+    opened.writer.write(&[batch]).unwrap();
+    opened.writer.sync().unwrap();
+    assert_eq!(opened.reader.read(&appended.location).unwrap().payload(), vec![7; 20_001]);
 }
 
 #[test]

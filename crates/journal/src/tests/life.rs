@@ -141,6 +141,24 @@ fn many_idle_lives_use_no_space() {
     assert!(disk.list().unwrap().len() <= 4, "{:?}", disk.list());
 }
 
+/// Its segment is not filled with zeros first, and small frames go on behind it in the same batch.
+#[test]
+fn a_frame_larger_than_a_segment_in_real_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = || Arc::new(FileDisk::new(folder.path()).unwrap());
+    let (mut opened, _) = open_with(disk(), Options::small()).unwrap();
+    let large: Vec<u8> = (0..=250).cycle().take(100_003).collect();
+    let mut payload = large.clone();
+    while let Err(error) = opened.journal.hand_over(crate::Label::kind(1), &mut payload) {
+        assert!(matches!(error, AppendError::NotReady { .. }), "{error}");
+        opened.keeper.work().unwrap();
+    }
+    commit(&mut opened, &[b"behind"]);
+    drop(opened);
+    assert_eq!(open_with(disk(), Options::small()).unwrap().1, [&large[..], b"behind"]);
+    assert_eq!(verify(disk().as_ref()).unwrap().damage, []);
+}
+
 #[test]
 fn real_files() {
     let folder = tempfile::tempdir().unwrap();
