@@ -453,7 +453,7 @@ impl Storage {
                 record.level() <= self.state.level || matches!(record, Record::Level { .. }),
                 "a member may not be able to read {record:?}"
             );
-            postroad_record::append(&record, &mut self.work.pending);
+            self.work.encoder.append(&record, &mut self.work.pending);
         }
         self.apply(record, durable);
     }

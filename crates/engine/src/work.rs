@@ -7,6 +7,7 @@ use crate::effect::{Effect, Output, Step, StepBytes};
 use crate::link::LinkKey;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Refusal;
+use postroad_record::Encoder;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Bytes from which on nothing more is begun in a step: messages that first go to disk now are in it, and a frame of the
@@ -149,6 +150,7 @@ pub(crate) struct Work {
     syncing: BTreeSet<Task>,
     /// Records of the step under way, encoded.
     pub(crate) pending: Vec<u8>,
+    pub(crate) encoder: Encoder,
     pub(crate) last_step: Step,
     /// The step under way is one transaction's, and is not cut.
     whole: bool,
@@ -173,6 +175,7 @@ impl Work {
             durable: Step(0),
             syncing: BTreeSet::new(),
             pending: Vec::new(),
+            encoder: Encoder::default(),
             last_step: Step(0),
             whole: false,
             out: Output::default(),

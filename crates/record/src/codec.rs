@@ -61,17 +61,30 @@ pub fn append_body(body: &BodyRef<'_>, step: &mut Vec<u8>) -> u32 {
 
 /// Appends the byte form of `record` to the payload of a step.
 pub fn append(record: &Record, step: &mut Vec<u8>) {
-    if let Record::Body { id, annotations, bytes } = record {
-        append_body(&BodyRef { id: *id, annotations: *annotations, bytes }, step);
-        return;
+    Encoder::default().append(record, step);
+}
+
+/// Writes many records. What one shares with the one before is not encoded again.
+#[derive(Debug, Default)]
+pub struct Encoder {
+    latest: usual::LatestTransit,
+}
+
+impl Encoder {
+    /// As [`append`].
+    pub fn append(&mut self, record: &Record, step: &mut Vec<u8>) {
+        if let Record::Body { id, annotations, bytes } = record {
+            append_body(&BodyRef { id: *id, annotations: *annotations, bytes }, step);
+            return;
+        }
+        let start = step.len();
+        if usual::append(record, &mut self.latest, step) {
+            debug_assert_eq!(postcard::to_allocvec(record).ok().as_deref(), step.get(start..));
+            return;
+        }
+        // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
+        postcard::serialize_with_flavor(record, Behind(step)).expect("a record always has a byte form");
     }
-    let start = step.len();
-    if usual::append(record, step) {
-        debug_assert_eq!(postcard::to_allocvec(record).ok().as_deref(), step.get(start..));
-        return;
-    }
-    // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
-    postcard::serialize_with_flavor(record, Behind(step)).expect("a record always has a byte form");
 }
 
 /// Lets postcard write behind what a step has.

@@ -22,7 +22,7 @@ mod session;
 mod tests;
 mod usual;
 
-pub use codec::{BodyRef, DecodeError, Item, append, append_body, decode_step, read_step};
+pub use codec::{BodyRef, DecodeError, Encoder, Item, append, append_body, decode_step, read_step};
 pub use columns::{put_column, put_number, take_column, take_number};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};

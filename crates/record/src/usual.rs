@@ -4,20 +4,39 @@
 use crate::columns::put_number;
 use crate::{Extra, Record, StoredEvent};
 use postroad_model::transit::{Destination, Transit};
+use std::sync::Arc;
 
 /// The numbers of the variants of [`Record`].
 const STORED: u8 = 7;
 const GIVEN: u8 = 44;
 const TAKEN: u8 = 47;
 
+/// The transit that was written last, and its bytes. The messages of a link mostly share one.
+#[derive(Debug, Default)]
+pub(crate) struct LatestTransit {
+    transit: Option<Arc<Transit>>,
+    bytes: Vec<u8>,
+}
+
+impl LatestTransit {
+    fn put(&mut self, transit: &Arc<Transit>, out: &mut Vec<u8>) {
+        if !self.transit.as_ref().is_some_and(|latest| Arc::ptr_eq(latest, transit)) {
+            self.transit = Some(Arc::clone(transit));
+            self.bytes.clear();
+            put_transit(transit, &mut self.bytes);
+        }
+        out.extend_from_slice(&self.bytes);
+    }
+}
+
 /// Appends a usual record; false for any other, of which nothing is written.
 #[inline]
-pub(crate) fn append(record: &Record, out: &mut Vec<u8>) -> bool {
+pub(crate) fn append(record: &Record, latest: &mut LatestTransit, out: &mut Vec<u8>) -> bool {
     match record {
         Record::Stored { store, event } if event.extra.as_deref().is_none_or(is_usual) => {
             out.push(STORED);
             put_number(store.0.into(), out);
-            put_event(event, out);
+            put_event(event, latest, out);
         }
         Record::Given { flow, number, event } => {
             out.push(GIVEN);
@@ -39,16 +58,16 @@ const fn is_usual(extra: &Extra) -> bool {
     extra.dead.is_none() && extra.feedback.is_none()
 }
 
-fn put_event(event: &StoredEvent, out: &mut Vec<u8>) {
+fn put_event(event: &StoredEvent, latest: &mut LatestTransit, out: &mut Vec<u8>) {
     let StoredEvent { id, body, arrived, expires, priority, durable, extra } = event;
     for number in [*id, body.0, *arrived, *expires] {
         put_number(number, out);
     }
     out.extend_from_slice(&[*priority, (*durable).into()]);
-    put_optional(extra.as_deref(), put_extra, out);
+    put_optional(extra.as_deref(), |extra, out| put_extra(extra, latest, out), out);
 }
 
-fn put_extra(extra: &Extra, out: &mut Vec<u8>) {
+fn put_extra(extra: &Extra, latest: &mut LatestTransit, out: &mut Vec<u8>) {
     let Extra {
         origin,
         origin_store,
@@ -78,7 +97,7 @@ fn put_extra(extra: &Extra, out: &mut Vec<u8>) {
     put_optional(publisher.as_deref(), put_text, out);
     put_optional(message_id.as_deref(), put_text, out);
     out.extend_from_slice(&[NONE, (*archived).into(), (*archive_duplicate).into()]);
-    put_optional(transit.as_deref(), put_transit, out);
+    put_optional(transit.as_ref(), |transit, out| latest.put(transit, out), out);
     put_optional(topic.as_deref(), put_text, out);
     out.push((*is_local).into());
     put_number(report.bits().into(), out);

@@ -217,7 +217,10 @@ impl<'a> Giver<'a> {
             transit.from = Some(Destination { store: store.clone(), broker });
         }
         let (before, store, behind) = (before.cloned(), store.cloned(), behind.cloned());
-        Arc::clone(&self.onward.insert(Onward { before, store, behind, after: Arc::new(transit) }).after)
+        // Equal facts of another producer stay one value, so that the adapter need not compare them for each message.
+        let known = self.onward.take().map(|known| known.after).filter(|after| **after == transit);
+        let after = known.unwrap_or_else(|| Arc::new(transit));
+        Arc::clone(&self.onward.insert(Onward { before, store, behind, after }).after)
     }
 
     /// A message that leaves the broker where it was published says where answers go, for brokers that don't know the names
