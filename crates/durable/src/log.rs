@@ -11,8 +11,8 @@ use postroad_record::FramePlace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
-/// Bytes from which on a step is not copied into its batch: everybody would wait for that copy.
-const LARGE_STEP: u64 = 4 << 20;
+/// The part of a segment from which on a step is not copied into its batch: the engine would stand still for that copy.
+const LARGE_STEP_PART: u64 = 16;
 
 /// Kind of the frames that hold a step: a list of records.
 pub(crate) const KIND_STEP: u8 = 1;
@@ -162,9 +162,10 @@ impl Log {
     ) -> Result<(), DurableError> {
         let waited = self.waiting.len();
         self.waiting.extend(steps.map(Pending::Step));
-        self.journal.reserve(
-            self.waiting.range(waited..).filter_map(Pending::frame).map(|(_, payload)| payload.len()),
-        );
+        let large = self.journal.segment_size() / LARGE_STEP_PART;
+        let lengths =
+            self.waiting.range(waited..).filter_map(Pending::frame).map(|(_, payload)| payload.len());
+        self.journal.reserve(lengths.filter(|length| (*length as u64) < large));
         let mut last = None;
         while let Some(pending) = self.waiting.front_mut() {
             let Some((kind, payload)) = pending.frame() else {
@@ -173,10 +174,10 @@ impl Log {
             };
             let label = Label { log: LogId(0), kind, version: postroad_record::FORMAT };
             let bytes = payload.len() as u64;
-            let appended = if bytes >= LARGE_STEP
+            let appended = if bytes >= large
                 && let Pending::Step(step) = pending
             {
-                self.journal.hand_over(label, &mut step.payload)
+                self.journal.append_owned(label, &mut step.payload)
             } else {
                 self.journal.append(label, &[payload])
             };

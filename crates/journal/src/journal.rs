@@ -30,7 +30,7 @@ pub struct Journal {
     life: u32,
     last_index: u32,
     current: Option<Current>,
-    /// Chunks of the batch that take no further frame: their segment is full, or they end with a payload that was handed over.
+    /// Chunks of the batch that take no further frame: their segment is full, or they end with a payload of its own ([`Self::append_owned`]).
     full_chunks: Vec<Chunk>,
     buffer_hint: usize,
     stopped: bool,
@@ -112,7 +112,7 @@ pub(crate) struct Chunk {
     pub(crate) offset: u64,
     pub(crate) first: Lsn,
     pub(crate) frames: Bytes,
-    /// The payload of the last frame, if it was handed over: then `frames` ends with its header.
+    /// The payload of the last frame, if the batch took it as it was: then `frames` ends with its header.
     last_payload: Bytes,
 }
 
@@ -214,12 +214,12 @@ impl Journal {
         self.append_unchecked(label, parts, length)
     }
 
-    /// Appends one frame without a copy: the batch takes the payload, and leaves an empty one. For large payloads, because the frame
+    /// Appends one frame without a copy on this thread: the batch takes the payload, and leaves an empty one. For large payloads, because the frame
     /// ends its chunk.
     ///
     /// # Errors
     /// As [`AppendError`] says; then nothing was changed, and the payload stays.
-    pub fn hand_over(&mut self, label: Label, payload: &mut Vec<u8>) -> Result<Appended, AppendError> {
+    pub fn append_owned(&mut self, label: Label, payload: &mut Vec<u8>) -> Result<Appended, AppendError> {
         self.check(label, payload.len())?;
         let mask = self.segments.mask;
         let (current, appended) = self.place_frame(payload.len())?;

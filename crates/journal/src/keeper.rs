@@ -190,7 +190,7 @@ pub(crate) fn create_spare(
 ) -> io::Result<Arc<dyn crate::disk::DiskFile>> {
     // A larger one is for a single frame, and all later frames wait until it is there.
     let is_larger = size > options.segment_size;
-    let made = if is_larger { disk.create_for_one_write(name, size) } else { disk.create(name, size) };
+    let made = if is_larger { disk.create_reserved(name, size) } else { disk.create(name, size) };
     let made = made.and_then(|file| disk.sync_folder().map(|()| file));
     if made.is_err() {
         // The first error is the one that counts; a file that stays behind is removed at the next start.

@@ -110,7 +110,7 @@ impl Disk for FileDisk {
         Ok(Arc::new(new))
     }
 
-    fn create_for_one_write(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
+    fn create_reserved(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         let new = self.create_empty(name)?;
         if reserve(&new.file, size)? {
             new.file.sync_all()?;

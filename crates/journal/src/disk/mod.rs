@@ -36,11 +36,11 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// Kind `StorageFull` or `QuotaExceeded` if there is no room; otherwise what the system says.
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>>;
 
-    /// As [`create`](Disk::create), for a file that one write will fill. Its zeros need not be written, if its room is certain.
+    /// As [`create`](Disk::create), for a file that is filled at once, with one sync. Its zeros need not be written, if its room is reserved.
     ///
     /// # Errors
     /// As [`create`](Disk::create).
-    fn create_for_one_write(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
+    fn create_reserved(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         self.create(name, size)
     }
 

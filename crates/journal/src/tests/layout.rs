@@ -30,14 +30,14 @@ fn labels_and_payloads_come_back() {
 }
 
 #[test]
-fn a_payload_that_is_handed_over_is_not_copied() {
+fn an_owned_payload_is_not_copied_into_its_batch() {
     let mut opened = open(&MemDisk::new()).unwrap().0;
     let mut payload = vec![7; 20_001];
     let place = payload.as_ptr();
-    let refused = opened.journal.hand_over(Label::kind(1), &mut payload);
+    let refused = opened.journal.append_owned(Label::kind(1), &mut payload);
     assert!(matches!(refused, Err(AppendError::NotReady { .. })) && payload.len() == 20_001);
     opened.keeper.work().unwrap();
-    let appended = opened.journal.hand_over(Label::kind(1), &mut payload).unwrap();
+    let appended = opened.journal.append_owned(Label::kind(1), &mut payload).unwrap();
     let batch = opened.journal.take_batch().unwrap();
     assert_eq!((payload.len(), batch.bytes() as u64), (0, frame_size(20_001)));
     assert!(batch.chunks[0].parts().any(|part| part.as_ptr() == place));

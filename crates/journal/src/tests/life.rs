@@ -149,7 +149,7 @@ fn a_frame_larger_than_a_segment_in_real_files() {
     let (mut opened, _) = open_with(disk(), Options::small()).unwrap();
     let large: Vec<u8> = (0..=250).cycle().take(100_003).collect();
     let mut payload = large.clone();
-    while let Err(error) = opened.journal.hand_over(crate::Label::kind(1), &mut payload) {
+    while let Err(error) = opened.journal.append_owned(crate::Label::kind(1), &mut payload) {
         assert!(matches!(error, AppendError::NotReady { .. }), "{error}");
         opened.keeper.work().unwrap();
     }

@@ -123,7 +123,7 @@ impl<'a> Owner<'a> {
             let (a, b) = payload.split_at(payload.len() / 3);
             let appended = match random.below(3) {
                 0 => self.opened.journal.append(Label::kind(1), &[a, b]),
-                1 => self.opened.journal.hand_over(Label::kind(1), &mut payload.clone()),
+                1 => self.opened.journal.append_owned(Label::kind(1), &mut payload.clone()),
                 _ => self.opened.journal.append(Label::kind(1), &[&payload]),
             };
             match appended {
