@@ -409,7 +409,8 @@ impl Journal {
     }
 
     /// Gives the next number and place to a frame with a payload of this length, which must then be put there.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "as a call it makes every append 2 % longer")]
     fn place_frame(&mut self, length: usize) -> Result<(&mut Current, Appended), AppendError> {
         let size = frame_size(length as u64);
         if !self.current.as_ref().is_some_and(|current| current.fits(size)) {
