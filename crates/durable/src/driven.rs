@@ -4,7 +4,7 @@
 
 use postroad_engine::{Command, Engine, Now, Output, Step};
 use postroad_model::settings::BrokerSettings;
-use postroad_record::{DecodeError, FramePlace};
+use postroad_record::{DecodeError, Format, FramePlace};
 use std::collections::BTreeSet;
 
 /// The engine, with a twin if one is wanted.
@@ -41,10 +41,20 @@ impl Driven {
 
     /// As [`Engine::replay`].
     pub(crate) fn replay(&mut self, payload: &[u8], place: FramePlace) -> Result<(), DecodeError> {
+        self.replay_as(Format::Current, payload, place)
+    }
+
+    /// As [`Engine::replay_as`].
+    pub(crate) fn replay_as(
+        &mut self,
+        format: Format,
+        payload: &[u8],
+        place: FramePlace,
+    ) -> Result<(), DecodeError> {
         if let Some(twin) = &mut self.twin {
-            twin.engine.replay(payload, place)?;
+            twin.engine.replay_as(format, payload, place)?;
         }
-        self.engine.replay(payload, place)
+        self.engine.replay_as(format, payload, place)
     }
 
     /// The end of the replay: as [`Engine::recovered`], [`Engine::configure`] and [`Engine::bootstrap`].

@@ -16,7 +16,7 @@ use postroad_journal::{
     SegmentNumber, Stop,
 };
 use postroad_model::settings::BrokerSettings;
-use postroad_record::FramePlace;
+use postroad_record::{Format, FramePlace};
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -65,8 +65,8 @@ pub enum OpenError {
     /// The journal does not agree with what was read from it.
     #[error(transparent)]
     Free(#[from] FreeError),
-    /// The records have another format than those of this program ([`postroad_record::FORMAT`]).
-    #[error("the records have format {found}, and this version of Postroad reads format {known} only", known = postroad_record::FORMAT)]
+    /// The records have a format that this program does not read ([`Format`]).
+    #[error("the records have format {found}, and this version of Postroad reads formats 1 and {known} only", known = postroad_record::FORMAT)]
     Format {
         /// The format found.
         found: u8,
@@ -224,9 +224,8 @@ fn replay(disk: Arc<dyn Disk>, setup: &Setup, mut see: impl FnMut(Frame<'_>)) ->
     while let Some(frame) = recovery.next_frame()? {
         read += frame.payload.len() as u64;
         let lsn = frame.lsn;
-        if frame.label.version != postroad_record::FORMAT {
-            return Err(OpenError::Format { found: frame.label.version });
-        }
+        let format =
+            Format::numbered(frame.label.version).ok_or(OpenError::Format { found: frame.label.version })?;
         let unreadable = |reason| OpenError::Frame { lsn, reason };
         let place = place_of(&frame.location);
         let used = pieces
@@ -234,7 +233,7 @@ fn replay(disk: Arc<dyn Disk>, setup: &Setup, mut see: impl FnMut(Frame<'_>)) ->
             .ok_or_else(|| unreadable(format!("its kind is {}", frame.label.kind)))?;
         if !read_member_frame(&mut found, frame.label.kind, used, frame.payload, place).map_err(unreadable)? {
             if used != Use::Passed {
-                let replayed = engine.replay(frame.payload, place);
+                let replayed = engine.replay_as(format, frame.payload, place);
                 TooOld::check(setup.level, engine.engine().level())?;
                 replayed.map_err(|error| unreadable(error.to_string()))?;
                 frames += 1;

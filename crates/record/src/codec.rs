@@ -1,7 +1,7 @@
 //! The byte form of records: postcard, one record after the other, to the end of the frame.
 
 use crate::columns::put_number;
-use crate::{Record, usual};
+use crate::{FORMAT, Record, format_1, usual};
 use bytes::Bytes;
 use postroad_model::id::BodyId;
 use serde::Deserialize;
@@ -132,23 +132,60 @@ pub fn decode_step(payload: &[u8]) -> Result<Vec<Record>, DecodeError> {
 /// # Errors
 /// [`DecodeError`] at the first record that can't be read; `visit` has seen those before it.
 pub fn read_step<'a>(payload: &'a [u8], visit: &mut dyn FnMut(Item<'a>)) -> Result<(), DecodeError> {
-    let (mut rest, mut index) = (payload, 0);
-    while let Some(&first) = rest.first() {
-        let offset = payload.len() - rest.len();
-        let failed = |source| DecodeError { index, offset, source };
-        if first == BODY {
-            let (body, after) = postcard::take_from_bytes::<BodyRef<'a>>(&rest[1..]).map_err(failed)?;
-            let at = payload.len() - after.len() - body.bytes.len();
-            visit(Item::Body(body, u32::try_from(at).unwrap_or(u32::MAX)));
-            rest = after;
-        } else {
-            let (record, after) = postcard::take_from_bytes(rest).map_err(failed)?;
-            visit(Item::Record(record));
-            rest = after;
+    Format::Current.read_step(payload, visit)
+}
+
+/// The formats of records that a release has written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Format 1.
+    One,
+    /// [`FORMAT`].
+    Current,
+}
+
+impl Format {
+    /// The format that a frame names, if this program reads it.
+    #[must_use]
+    pub const fn numbered(number: u8) -> Option<Self> {
+        match number {
+            1 => Some(Self::One),
+            FORMAT => Some(Self::Current),
+            _ => None,
         }
-        index += 1;
     }
-    Ok(())
+
+    /// As [`read_step`], for a step of this format.
+    ///
+    /// # Errors
+    /// As [`read_step`].
+    pub fn read_step<'a>(
+        self,
+        payload: &'a [u8],
+        visit: &mut dyn FnMut(Item<'a>),
+    ) -> Result<(), DecodeError> {
+        let (mut rest, mut index) = (payload, 0);
+        while let Some(&first) = rest.first() {
+            let offset = payload.len() - rest.len();
+            let failed = |source| DecodeError { index, offset, source };
+            if first == BODY {
+                let (body, after) = postcard::take_from_bytes::<BodyRef<'a>>(&rest[1..]).map_err(failed)?;
+                let at = payload.len() - after.len() - body.bytes.len();
+                visit(Item::Body(body, u32::try_from(at).unwrap_or(u32::MAX)));
+                rest = after;
+            } else {
+                let (record, after) = match self {
+                    Self::One => format_1::take_record(rest),
+                    Self::Current => postcard::take_from_bytes(rest),
+                }
+                .map_err(failed)?;
+                visit(Item::Record(record));
+                rest = after;
+            }
+            index += 1;
+        }
+        Ok(())
+    }
 }
 
 /// Definitions as JSON text inside a record.

@@ -14,6 +14,7 @@ mod codec;
 mod columns;
 mod dead_letter;
 mod event;
+mod format_1;
 mod kept;
 mod origins;
 mod pages;
@@ -22,7 +23,7 @@ mod session;
 mod tests;
 mod usual;
 
-pub use codec::{BodyRef, DecodeError, Encoder, Item, append, append_body, decode_step, read_step};
+pub use codec::{BodyRef, DecodeError, Encoder, Format, Item, append, append_body, decode_step, read_step};
 pub use columns::{put_column, put_number, take_column, take_number};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
@@ -43,7 +44,7 @@ use postroad_model::id::{
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
 use serde::{Deserialize, Serialize};
 
-/// The format of all that is encoded here. Each frame of the journal carries it, and a broker refuses a folder of another one.
+/// The format of all that is encoded here. Each frame of the journal carries it; [`Format`] names those that are read.
 /// Raise it with every change that an older or a newer program would misread. A new record raises [`LEVEL`] instead.
 pub const FORMAT: u8 = 4;
 

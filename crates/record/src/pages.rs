@@ -4,6 +4,7 @@
 use crate::columns::{put_column, put_number, take_column, take_number};
 use crate::{Extra, StoredEvent};
 use postroad_model::id::{BodyId, Origin};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -180,13 +181,20 @@ fn put_postcard<T: Serialize>(value: &T, out: &mut Vec<u8>) {
 /// # Errors
 /// [`PageError`] if the bytes are none, or hold more events than a page may.
 pub fn take_events(bytes: &mut &[u8]) -> Result<Vec<PagedEvent>, PageError> {
+    take_events_with::<Extra>(bytes)
+}
+
+/// As [`take_events`], of a page whose extra facts have the bytes of `E`.
+pub(crate) fn take_events_with<E: DeserializeOwned + Into<Extra>>(
+    bytes: &mut &[u8],
+) -> Result<Vec<PagedEvent>, PageError> {
     let count = take_count(bytes)?;
     let mut column = |what| take_column(bytes, count).ok_or(PageError(what));
     let (ids, bodies) = (column("event ids")?, column("bodies")?);
     let (arrived, expires) = (column("times of arrival")?, column("times of expiry")?);
     let (priorities, durable) = (column("priorities")?, column("durability")?);
     let (failed, counted) = (column("attempts")?, column("counted attempts")?);
-    let extras = take_extras(bytes, count)?;
+    let extras = take_extras::<E>(bytes, count)?;
     let mut events = Vec::with_capacity(count);
     for (at, extra) in extras.into_iter().enumerate() {
         events.push(PagedEvent {
@@ -206,13 +214,16 @@ pub fn take_events(bytes: &mut &[u8]) -> Result<Vec<PagedEvent>, PageError> {
     Ok(events)
 }
 
-fn take_extras(bytes: &mut &[u8], count: usize) -> Result<Vec<Option<Arc<Extra>>>, PageError> {
+fn take_extras<E: DeserializeOwned + Into<Extra>>(
+    bytes: &mut &[u8],
+    count: usize,
+) -> Result<Vec<Option<Arc<Extra>>>, PageError> {
     let wrong = PageError("extra facts");
     let numbers = take_column(bytes, count).ok_or(wrong)?;
     let kinds = take_number(bytes).ok_or(wrong)?;
     let mut known = Vec::new();
     for _ in 0..kinds {
-        known.push(Arc::new(take_postcard::<Extra>(bytes).ok_or(wrong)?));
+        known.push(Arc::new(take_postcard::<E>(bytes).ok_or(wrong)?.into()));
     }
     let mut extras = Vec::with_capacity(count);
     for number in numbers {

@@ -15,7 +15,7 @@ use crate::work::Task;
 use postroad_model::id::{BodyId, EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::PublishKey;
 use postroad_record::{
-    BodyPlace, BodyRef, DecodeError, FramePlace, IdRange, Item, MadeBy, Owner, Place, Record,
+    BodyPlace, BodyRef, DecodeError, Format, FramePlace, IdRange, Item, MadeBy, Owner, Place, Record,
     StoreDefinition, StoredBody,
 };
 use postroad_selector::Selector;
@@ -28,9 +28,22 @@ impl Engine {
     /// # Errors
     /// If the payload is no list of records; those before the bad one have been applied.
     pub fn replay(&mut self, payload: &[u8], frame: FramePlace) -> Result<(), DecodeError> {
+        self.replay_as(Format::Current, payload, frame)
+    }
+
+    /// As [`Self::replay`], for a frame of any format.
+    ///
+    /// # Errors
+    /// As [`Self::replay`].
+    pub fn replay_as(
+        &mut self,
+        format: Format,
+        payload: &[u8],
+        frame: FramePlace,
+    ) -> Result<(), DecodeError> {
         self.storage().work.replaying = true;
         self.broker.storage.state.bodies.replaying = true;
-        postroad_record::read_step(payload, &mut |item| match item {
+        format.read_step(payload, &mut |item| match item {
             Item::Body(BodyRef { id, annotations, bytes }, at) => {
                 let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
                 let place = BodyPlace { frame, at };
