@@ -148,7 +148,7 @@ impl<'t> Table<'t> {
         value
     }
 
-    /// A duration such as `"5s"` as milliseconds. A number without a unit is refused: some would read it as seconds.
+    /// A duration such as `"5s"` as milliseconds. A number without a unit is taken so, with a warning.
     pub(crate) fn duration(&mut self, key: &'static str) -> Option<u64> {
         let most = i128::from(u64::MAX);
         self.quantity(key, &Kind::Duration { unit: 1, bounds: Bounds { least: 0, most } })
@@ -162,8 +162,14 @@ impl<'t> Table<'t> {
 
     fn quantity(&mut self, key: &'static str, kind: &Kind) -> Option<u64> {
         let written = self.get(key)?;
-        match kind.take(&json(written.get_ref())) {
-            Ok(value) => value.as_u64(),
+        let written = json(written.get_ref());
+        match kind.take(&written) {
+            Ok(value) => {
+                kind.warnings(&written)
+                    .into_iter()
+                    .for_each(|doubt| self.warn(&doubt.within(key, Code::BadValue)));
+                value.as_u64()
+            }
             Err(faults) => {
                 faults.into_iter().for_each(|fault| self.fault(&fault.within(key, Code::BadValue)));
                 None
@@ -177,8 +183,12 @@ impl<'t> Table<'t> {
         for field in S::fields().iter() {
             let Some(written) = self.get(&field.name) else { continue };
             lines.insert(field.name.clone(), self.sink.source.position(written.span().start).line);
-            match field.read(&json(written.get_ref())) {
-                Ok(value) => drop(values.insert(field.name.clone(), value)),
+            let value = json(written.get_ref());
+            match field.read(&value) {
+                Ok(held) => {
+                    field.warnings(&value).iter().for_each(|doubt| self.warn(doubt));
+                    values.insert(field.name.clone(), held);
+                }
                 Err(faults) => faults.iter().for_each(|fault| self.fault(fault)),
             }
             if let (Kind::Selector, DeValue::String(text)) = (&field.kind, written.get_ref()) {
@@ -217,6 +227,16 @@ impl<'t> Table<'t> {
             _ => format!("'{path}' in {title} {}", fault.why),
         };
         self.sink.error(fault.code, self.span_of(path, fault.code), message, fault.advice.as_str());
+    }
+
+    /// Reports a doubt about a value that is taken.
+    fn warn(&self, Fault { path, code, why, advice, .. }: &Fault) {
+        self.sink.warn(
+            *code,
+            self.span_of(path, *code),
+            format!("'{path}' in {} {why}", self.title),
+            advice.as_str(),
+        );
     }
 
     /// Where a setting is written, `path` with dots into tables and lists; of an unknown one its key, else its value.

@@ -3,6 +3,7 @@
 use crate::commands::clients::ClientCommand;
 use crate::commands::demo::Demo;
 use crate::commands::failure::{Failure, Outcome};
+use crate::commands::flags;
 use crate::commands::manual::ManualCommand;
 use crate::commands::operators::OperatorCommand;
 use crate::commands::print;
@@ -147,7 +148,7 @@ impl Cli {
     /// Reads the command line of this process. Ends the process on bad usage, and after a help text.
     pub(crate) fn read() -> Self {
         if std::env::args_os().nth(1).is_none_or(|first| first != "serve") {
-            return Self::parse();
+            return flags::parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
         }
         let ServeOnly::Serve(serve) = ServeOnly::parse();
         Self { command: Command::Serve(serve) }
@@ -180,6 +181,9 @@ impl ServeCommand {
         // To be dropped last: it writes what is still to be logged.
         let _log = postroad_server::logging::start(&log)
             .map_err(|error| Failure::failed(format!("the log can't be started: {error}")))?;
+        if cfg!(debug_assertions) {
+            tracing::info!("this build is not optimised: for load and production, build with --release");
+        }
         let options = ServeOptions {
             config_file: self.config,
             data_dir: self.data_dir,

@@ -4,7 +4,7 @@ use super::{Fault, Fields, unit};
 use crate::name::{check_queue_name, shorten};
 use crate::settings::Start;
 use crate::suggest;
-use serde_json::{Number, Value};
+use serde_json::Value;
 
 /// How a value is written.
 #[derive(Clone, Debug, PartialEq)]
@@ -120,6 +120,32 @@ impl Kind {
         read.map_err(|advice| vec![cannot_be(written, advice)])
     }
 
+    /// The doubts about a written value that is taken: some would read a number without a unit as seconds or KiB.
+    #[must_use]
+    pub fn warnings(&self, written: &Value) -> Vec<Fault> {
+        let unit = match (self, written) {
+            (Self::Duration { unit: 1, .. }, _) => "milliseconds",
+            (Self::Duration { .. }, _) => "seconds",
+            (Self::Size(_), _) => "bytes",
+            (Self::Table(fields), Value::Object(members)) => return fields.warnings(members),
+            (Self::Tables(fields), Value::Array(items)) => {
+                let tables = items.iter().enumerate().filter_map(|(at, item)| Some((at, item.as_object()?)));
+                let doubts =
+                    |(at, item)| fields.warnings(item).into_iter().map(move |fault| within(fault, at));
+                return tables.flat_map(doubts).collect();
+            }
+            _ => return Vec::new(),
+        };
+        let doubt = |number| {
+            Fault::new(
+                "",
+                format!("has no unit, and is taken as {number} {unit}"),
+                format!("write {}", self.show(written)),
+            )
+        };
+        written.as_u64().filter(|number| *number > 0).map(doubt).into_iter().collect()
+    }
+
     /// The faults of a value that is held.
     pub(super) fn judge(&self, held: &Value) -> Vec<Fault> {
         let fault = match self {
@@ -127,7 +153,7 @@ impl Kind {
                 out_of_bounds(held, *bounds, &|number| number.to_string(), "a whole number")
             }
             Self::Duration { unit, bounds } => {
-                let show = |number| unit::show_duration(number * unit);
+                let show = |number| unit::show_duration(u64::saturating_mul(number, *unit));
                 out_of_bounds(held, *bounds, &show, "a duration")
             }
             Self::Size(bounds) => out_of_bounds(held, *bounds, &unit::show_size, "a size"),
@@ -160,9 +186,10 @@ impl Kind {
     pub(super) fn show(&self, held: &Value) -> Value {
         let number = held.as_u64();
         match (self, held) {
-            (Self::Duration { unit, .. }, _) => {
-                number.map_or_else(|| held.clone(), |number| unit::show_duration(number * unit).into())
-            }
+            (Self::Duration { unit, .. }, _) => number.map_or_else(
+                || held.clone(),
+                |number| unit::show_duration(number.saturating_mul(*unit)).into(),
+            ),
             (Self::Size(_), _) => {
                 number.map_or_else(|| held.clone(), |number| unit::show_size(number).into())
             }
@@ -231,10 +258,7 @@ fn whole(written: &Value, bounds: Bounds) -> Read {
 fn duration(written: &Value, unit: u64) -> Read {
     let ms = match written {
         Value::String(text) => unit::duration_ms(text),
-        Value::Number(number) if number.as_u64() == Some(0) => Ok(0),
-        Value::Number(number) if number.is_u64() => {
-            return Err(vec![without_unit(number, &format!("\"{number}ms\" or \"{number}s\""))]);
-        }
+        Value::Number(number) if number.is_u64() => return Ok(written.clone()),
         _ => Err("write a duration with its unit, such as \"250ms\" or \"5s\"".to_owned()),
     };
     let ms = ms.map_err(|advice| vec![cannot_be(written, advice)])?;
@@ -247,17 +271,10 @@ fn duration(written: &Value, unit: u64) -> Read {
 fn size(written: &Value) -> Read {
     let bytes = match written {
         Value::String(text) => unit::size_bytes(text),
-        Value::Number(number) if number.as_u64() == Some(0) => Ok(0),
-        Value::Number(number) if number.is_u64() => {
-            return Err(vec![without_unit(number, &format!("\"{number}B\" or \"{number}KiB\""))]);
-        }
+        Value::Number(number) if number.is_u64() => return Ok(written.clone()),
         _ => Err("write a size with its unit, such as \"64KiB\"".to_owned()),
     };
     bytes.map(Value::from).map_err(|advice| vec![cannot_be(written, advice)])
-}
-
-fn without_unit(number: &Number, examples: &str) -> Fault {
-    Fault::new("", format!("can't be {number} without a unit"), format!("write {examples}"))
 }
 
 /// A word of an enumeration, `-` and `_` alike.

@@ -119,6 +119,12 @@ impl Fields {
         if faults.is_empty() { Ok(held) } else { Err(faults) }
     }
 
+    /// The doubts about written values that are taken.
+    #[must_use]
+    pub fn warnings(&self, written: &Members) -> Vec<Fault> {
+        written.iter().filter_map(|(name, value)| Some(self.get(name)?.warnings(value))).flatten().collect()
+    }
+
     /// The fault of a name that is no field.
     #[must_use]
     pub fn unknown(&self, name: &str) -> Fault {
@@ -154,6 +160,12 @@ impl Field {
             return Ok(self.default.clone());
         }
         self.kind.take(written).map_err(|faults| self.own(faults))
+    }
+
+    /// The doubts about a written value that is taken.
+    #[must_use]
+    pub fn warnings(&self, written: &Value) -> Vec<Fault> {
+        self.own(self.kind.warnings(written))
     }
 
     /// Held as it is written.

@@ -31,16 +31,25 @@ fn units_are_written_and_numbers_are_held() {
 }
 
 #[test]
-fn a_number_without_a_unit_is_refused_unless_it_is_0() {
-    let found = faults::<ChannelSettings>(json!({ "ttl": 3600, "max_message_size": 1000 }));
-    let sentences: Vec<&str> = found.iter().map(|(_, _, sentence)| sentence.as_str()).collect();
+fn a_number_without_a_unit_is_taken_as_it_is_held_with_a_warning() {
+    let written = members(json!({
+        "ttl": 5000, "max_message_size": 1000, "dedupe": { "min_age": 1, "min_ids": 7 }, "publisher_dedupe_window": 0,
+    }));
+    let settings = merge(&ChannelSettings::default(), &written).unwrap();
+    assert_eq!((settings.ttl, settings.max_message_size, settings.dedupe.min_age), (5000, 1000, 1));
+    let warnings = ChannelSettings::fields().warnings(&written);
     assert_eq!(
-        sentences,
+        warnings.iter().map(|warning| warning.sentence("channel 'x'")).collect::<Vec<_>>(),
         [
-            "max_message_size of channel 'x' can't be 1000 without a unit: write \"1000B\" or \"1000KiB\"",
-            "ttl of channel 'x' can't be 3600 without a unit: write \"3600ms\" or \"3600s\"",
+            "dedupe.min_age of channel 'x' has no unit, and is taken as 1 milliseconds: write \"1ms\"",
+            "max_message_size of channel 'x' has no unit, and is taken as 1000 bytes: write \"1000B\"",
+            "ttl of channel 'x' has no unit, and is taken as 5000 milliseconds: write \"5s\"",
         ]
     );
+    let seconds =
+        |number: u64| merge(&NamedObjectSettings::default(), &members(json!({ "expiry_timeout": number })));
+    assert_eq!(seconds(90).unwrap().expiry_timeout, 90);
+    assert!(seconds(u64::MAX).is_err());
     let ttl = |ttl: Value| merge(&ChannelSettings::default(), &members(json!({ "ttl": ttl }))).unwrap().ttl;
     assert_eq!((ttl(json!(0)), ttl(json!("0")), ttl(Value::Null)), (0, 0, 0));
 }

@@ -13,7 +13,9 @@ const SIZES: &[(&str, u64)] =
 /// # Errors
 /// What to write.
 pub fn duration_ms(text: &str) -> Result<u64, String> {
+    // "min" is read and never shown.
     read(text, DURATIONS)
+        .or_else(|| read(text, &[("min", 60_000)]))
         .ok_or_else(|| "write a whole number and ms, s, m, h or d, such as \"250ms\" or \"5s\"".to_owned())
 }
 
@@ -66,6 +68,7 @@ mod tests {
     #[test]
     fn durations_and_sizes_have_units() {
         assert_eq!(duration_ms("250ms"), Ok(250));
+        assert_eq!((duration_ms("5m"), duration_ms("5min")), (Ok(300_000), Ok(300_000)));
         assert_eq!(duration_ms("7d"), Ok(604_800_000));
         assert_eq!(duration_ms("1_000 s"), Ok(1_000_000));
         assert_eq!(size_bytes("64KiB"), Ok(65_536));

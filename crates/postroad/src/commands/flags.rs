@@ -3,9 +3,11 @@
 use super::failure::Outcome;
 use super::values::key_value;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use clap::error::ContextKind;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 use postroad_model::fields::{Field, Kind, Members, Settings};
 use serde_json::Value;
+use std::ffi::OsString;
 use std::marker::PhantomData;
 
 /// Settings that are given in another way than by a flag: the ends of a join are its arguments.
@@ -89,6 +91,26 @@ fn flag(field: &'static Field) -> Arg {
         Kind::Texts => arg.value_name("TEXT,..."),
         Kind::Table(_) | Kind::Tables(_) => arg.value_name("JSON"),
     }
+}
+
+/// Reads a command line. A flag for a truth value takes the next word only if that is `true` or `false`, so that
+/// `join create --archive a b` means what it says.
+pub(crate) fn parse<P: Parser>(mut words: Vec<OsString>) -> Result<P, clap::Error> {
+    let error = match P::try_parse_from(&words) {
+        Ok(parsed) => return Ok(parsed),
+        Err(error) => error,
+    };
+    let Some(at) = flag_before_argument(&error, &words) else { return Err(error) };
+    words[at].push("=true");
+    parse(words).map_err(|_| error)
+}
+
+/// The place of the flag for a truth value that has taken another word for its value, if that is the error.
+fn flag_before_argument(error: &clap::Error, words: &[OsString]) -> Option<usize> {
+    let text = |kind| error.get(kind).map(ToString::to_string);
+    let flag = text(ContextKind::InvalidArg)?;
+    let (flag, word) = (flag.strip_suffix(" [<BOOL>]")?, text(ContextKind::InvalidValue)?);
+    words.windows(2).position(|pair| pair[0] == flag && pair[1] == *word)
 }
 
 /// Any setting by its name in the manual.

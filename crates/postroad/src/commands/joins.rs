@@ -168,6 +168,7 @@ fn done(api: &Api, answer: &Value, what: &str) -> Outcome {
     if api.json {
         return print::json(answer);
     }
+    print::warnings(answer);
     print::line(&format!("join '{}' {what}", member(answer, "name")))
 }
 
@@ -201,6 +202,7 @@ impl Creation {
                 Err(joins) => print::json_items(joins),
             };
         }
+        joins.iter().for_each(print::warnings);
         joins.iter().try_for_each(|join| print::line(&member(join, "name")))
     }
 }

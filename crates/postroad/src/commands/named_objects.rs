@@ -8,6 +8,7 @@ use super::flags::{AnySettings, Flags, Said};
 use super::print::{self, Column, cut, member};
 use super::values::utc;
 use clap::{Args, Subcommand};
+use postroad_model::fields::Members;
 use postroad_model::settings::NamedObjectSettings;
 use serde_json::Value;
 
@@ -143,6 +144,9 @@ struct Creation {
     name: String,
     #[command(flatten)]
     settings: Flags<NamedObjectSettings>,
+    /// The same as --persistent=false
+    #[arg(long, overrides_with = "persistent")]
+    no_persistent: bool,
     #[command(flatten)]
     any: AnySettings,
 }
@@ -244,23 +248,29 @@ fn list(api: &Api, pattern: &Pattern, channel: Option<String>, owner: Option<Str
 
 impl Creation {
     fn alter(self, api: &Api) -> Outcome {
-        let mut body = self.settings.said()?;
-        self.any.add_to(&mut body);
-        let answer = api.patch(&native(&self.channel).name(&self.name), body)?.body;
-        if api.json {
-            return print::json(&answer);
-        }
-        print::line(&format!("named object '{}' of channel '{}' altered", self.name, self.channel))
+        self.send(api, |path, body| Ok((api.patch(path, body)?.body, "altered")))
     }
 
     fn run(self, api: &Api) -> Outcome {
+        self.send(api, |path, body| {
+            let answer = api.put(path, body)?;
+            Ok((answer.body, if answer.created { "created" } else { "exists already" }))
+        })
+    }
+
+    fn send(
+        self,
+        api: &Api,
+        request: impl FnOnce(&Path, Members) -> Outcome<(Value, &'static str)>,
+    ) -> Outcome {
         let mut body = self.settings.said()?;
+        body.extend(self.no_persistent.then(|| ("persistent".to_owned(), false.into())));
         self.any.add_to(&mut body);
-        let answer = api.put(&native(&self.channel).name(&self.name), body)?;
+        let (answer, done) = request(&native(&self.channel).name(&self.name), body)?;
         if api.json {
-            return print::json(&answer.body);
+            return print::json(&answer);
         }
-        let done = if answer.created { "created" } else { "exists already" };
+        print::warnings(&answer);
         print::line(&format!("named object '{}' of channel '{}' {done}", self.name, self.channel))
     }
 }

@@ -49,6 +49,7 @@ mod topics;
 mod trace;
 mod upgrade;
 mod users;
+mod warnings;
 
 pub use answers::Answers;
 pub use backups::Backups;

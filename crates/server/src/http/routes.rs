@@ -16,7 +16,7 @@ use axum::Json;
 use axum::Router;
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{RawPathParams, Request, State};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use postroad_api::{Notice, Severity, StoreKind};
@@ -476,7 +476,8 @@ pub(super) fn router(app: &App) -> Router {
     for Route { method, path, right, subject, has_dry_run, takes_turns, does, handler } in table(app) {
         listed.push(json!({ "method": method, "path": path, "right": right, "does": does }));
         let gate = Gate { app: app.clone(), right, subject, does: does.into(), has_dry_run, takes_turns };
-        let handler = handler.with_state(app.clone()).route_layer(from_fn_with_state(gate, permit));
+        let handler = handler.with_state(app.clone()).route_layer(from_fn(super::warnings::add));
+        let handler = handler.route_layer(from_fn_with_state(gate, permit));
         router = router.route(&format!("/api/v1{path}"), handler);
     }
     let listed = Value::Array(listed);

@@ -1,6 +1,7 @@
 //! Settings from JSON, as the model reads them, so that a refusal can say which one is wrong.
 
 use super::errors::{ApiError, ApiResult};
+use super::warnings;
 use postroad_model::fields::{self, Described, Fault, Members, Settings};
 use serde_json::{Value, json};
 
@@ -10,10 +11,12 @@ use serde_json::{Value, json};
 /// # Errors
 /// `BAD_VALUE` or `UNKNOWN_KEY`, naming the member and, for an unknown one, the nearest that is known.
 pub(super) fn merge<S: Described>(owner: &str, object: &str, base: &S, body: &Members) -> ApiResult<S> {
-    fields::merge(base, body).map_err(|faults| match faults.first() {
+    let merged = fields::merge(base, body).map_err(|faults| match faults.first() {
         Some(fault) => refusal(owner, object, fault),
         None => ApiError::bad_value(object, "body", format!("{owner} can't be read")),
-    })
+    })?;
+    S::fields().warnings(body).iter().for_each(|doubt| warnings::warn(doubt.sentence(owner)));
+    Ok(merged)
 }
 
 /// The settings of the thing that is named so.
