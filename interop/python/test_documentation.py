@@ -34,7 +34,7 @@ def test_commands_that_need_other_machines_or_stand_in_a_sentence_exist():
         text = page.read_text()
         found = re.findall(r"`postroad ([^`\n]+)`", text)
         for block in re.findall(r"^```\w*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
-            found += re.findall(r"^(?:\$ |target/release/)?postroad (.+)", block, re.MULTILINE)
+            found += re.findall(r"^(?:\$ |target/\w+/)?postroad (.+)", block, re.MULTILINE)
         for command in found:
             words = re.match(r"[a-z -]*", command + " ")[0].rpartition(" ")[0].split(" -")[0].split()
             commands.add((page.name, tuple(words[:2]), tuple(re.findall(r"(?<= )--[a-z-]+", command.split("#")[0].split("|")[0]))))

@@ -11,6 +11,7 @@ import urllib.error
 
 from harness.client import Client
 from harness.machines import Machine
+from harness.ports import free_ports
 from harness.rest import Rest
 from harness.waiting import eventually
 
@@ -251,15 +252,3 @@ def _flat(resource):
     if isinstance(flat.get("consumers"), list):
         flat["consumers"] = len(flat["consumers"])
     return flat
-
-
-def free_ports(count):
-    """Ports that nobody listens on now."""
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-    finally:
-        for each in sockets:
-            each.close()

@@ -1,0 +1,99 @@
+"""Lists what a program offers to other programs: commands, flags, routes, JSON members, settings, codes, metrics and annotations."""
+
+import re
+import subprocess
+
+from harness import sites
+from harness.broker import BINARY, ROOT
+
+# A request for each route that needs names. The routes without any are found in the program's own list.
+REQUESTS = [
+    "stores/queue/jobs", "stores/channel/orders", "queues/jobs", "queues/jobs/browse", "queues/DLQ/browse", "queues/jobs/scheduled",
+    "channels/orders", "channels/orders/browse", "channels/orders/interest", "joins/to-eu", "channels/orders/named-objects",
+    "channels/orders/named-objects/billing", "channels/orders/named-objects/billing/events",
+    "subscriptions/orders/client:reports/nightly",
+    "links/B", "users/shop", "topic-strings/state%2Fpress", "topic-strings/results%2Ftoday/subscriptions", "network/routes/jobs",
+    "explain?address=PAYMENTS", "explain/right?user=shop&right=send&on=jobs", "explain/message?id=m-1",
+    "interest/explain?channel=orders&to=B", "at/B/status",
+    *(f"{collection}/{name}" for collection, name in sites.DEFINITIONS),
+]
+# These answers do not end, or tell of the moment.
+PASSED_OVER = {"interest/watch", "activity"}
+
+
+def manual(part):
+    return subprocess.check_output([BINARY, "manual", part], text=True)
+
+
+def sections(text):
+    """Each heading of a page with the text below it."""
+    parts = re.split(r"^##+ (.+)\n", text, flags=re.MULTILINE)
+    return zip(parts[1::2], parts[2::2], strict=True)
+
+
+def first_cells(text):
+    return re.findall(r"^\| `([^`]+)` \|", text, re.MULTILINE)
+
+
+def of_manual():
+    """The offers that the program's own manual names."""
+    for command, text in sections(manual("commands")):
+        yield f"command {command}"
+        for flags in re.findall(r"^ {2,6}((?:-\w, )?--[\w-]+)", text, re.MULTILINE):
+            yield from (f"flag {command} {flag}" for flag in flags.split(", "))
+        yield from (f"variable {name}" for name in re.findall(r"\bPOSTROAD_[A-Z_]+", text))
+    yield from (f"route {route}" for route in first_cells(manual("rest")))
+    yield from (f"code {' '.join(row)}" for row in re.findall(r"^\| `(\w+)` \| (\d+) \| `([^`]+)`", manual("codes"), re.MULTILINE))
+    yield from (f"metric {name} {kind}" for name, kind in re.findall(r"^\| `(\w+)` \| (\w+)", manual("metrics"), re.MULTILINE))
+
+
+def of_file(folder):
+    """The keys of the configuration file. The program names all keys of a table when it meets an unknown one."""
+    def keys(headers):
+        (folder / "probe.toml").write_text(f"{headers}\nzzzzzzzz = 1\n")
+        said = subprocess.run([BINARY, "check", folder / "probe.toml"], capture_output=True, text=True)
+        known = re.search(r"known here: (.+)", said.stdout + said.stderr)
+        return known[1].split(", ") if known else []
+
+    for table in keys(""):
+        yield from (f"setting {table} {key}" for key in keys(f"[{table}]") or keys(f"[[{table}]]"))
+    yield from (f"setting channel.named_object {key}" for key in keys("[[channel]]\n[[channel.named_object]]"))
+
+
+def members(value, path):
+    """The path of each member of a JSON value, and again with its type unless it is null."""
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from members(inner, f"{path}.{name}")
+    elif isinstance(value, list):
+        yield f"{path}[]"
+        for item in value:
+            yield from members(item, f"{path}[]")
+    else:
+        yield path
+        if value is not None:
+            yield f"{path} {'truth' if isinstance(value, bool) else 'text' if isinstance(value, str) else 'number'}"
+
+
+def of_broker(broker):
+    """The JSON members and the labels of metrics, of a broker that `sites` has filled."""
+    routes = broker.api.raw("GET", "/api/v1").body["items"]
+    plain = {route["path"][1:] for route in routes if route["method"] == "GET" and "{" not in route["path"]}
+    for request in [*(plain - PASSED_OVER), *REQUESTS]:
+        answer = broker.api.raw("GET", f"/api/v1/{request}")
+        yield from members(answer.body, f"member GET {request} {answer.status} ")
+    for method, request, body in [
+        ("PUT", "queues/spare", {}), ("PATCH", "queues/spare", {"capacity": 1}), ("POST", "queues/spare/purge", {}),
+        ("DELETE", "queues/spare", None), ("GET", "queues/spare", None), ("PUT", "queues/spare", {"capacity": "no"}),
+    ]:
+        answer = broker.api.raw(method, f"/api/v1/{request}", body)
+        yield from members(answer.body, f"member {method} {request} {answer.status} ")
+    for series in broker.metrics():
+        yield from (f"label {series.partition('{')[0]} {label}" for label in re.findall(r'[{,](\w+)="', series))
+
+
+def of_program(folder):
+    """The offers that need no running broker. A test of the documentation holds the page of annotations against the code."""
+    yield from of_manual()
+    yield from of_file(folder)
+    yield from (f"annotation {name}" for name in re.findall(r"`(x-opt-[a-z-]+)`", (ROOT / "docs" / "annotations.md").read_text()))

@@ -1,0 +1,66 @@
+"""Keeps what the built program stores and offers, for `test_release_promises.py`: `python keep_release.py COMMIT`.
+
+Do that for each release, and never again afterwards.
+"""
+
+import pathlib
+import sys
+import tarfile
+import tempfile
+import types
+
+from conftest import brokers_in
+from harness import Cluster, eventually, offers, sites
+
+
+def pack(folder, name, archive):
+    with tarfile.open(archive, "x:gz") as packed:
+        packed.add(folder, name)
+
+
+def keep_offers(make_broker, kept):
+    a, b = (broker.start() for broker in sites.make_sites(make_broker))
+    sites.define(a, b)
+    sites.fill(a)
+    # The statistics follow within seconds.
+    eventually(lambda: any(store["name"] == "jobs" and store["depth"] == 3 for store in a.api.must("GET", "stores")["items"]))
+    found = {*offers.of_program(a.folder), *offers.of_broker(a)}
+    untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith("member ")}
+    with open(kept / "offers.txt", "x") as file:
+        file.writelines(f"{offer}\n" for offer in sorted(found - untyped))
+
+
+def keep_sites(make_broker, kept):
+    a, b = (broker.start() for broker in sites.make_sites(make_broker))
+    sites.define(a, b)
+    assert b.stop() == 0
+    sites.fill(a)
+    assert a.cli("backup", str(a.folder / "backups")).returncode == 0
+    a.kill()
+    pack(a.data, "data", kept / "a-killed.tar.gz")
+    pack(a.folder / "backups", "backups", kept / "a-backup.tar.gz")
+    pack(b.data, "data", kept / "b-stopped.tar.gz")
+
+
+def keep_cluster(make_broker, kept):
+    members = sites.make_members(make_broker)
+    for member in members:
+        member.arguments = [] if member is members[0] else ["--join", members[0].api.root]
+        member.start()
+    cluster = Cluster(None, members)
+    leader = cluster.leader()
+    leader.queues("jobs", type="persistent")
+    leader.connect().sender("jobs").send_all([f"{number:<50000}" for number in range(30)])
+    cluster.await_whole()
+    for member in members:
+        member.kill()
+    for number, member in enumerate(members, 1):
+        pack(member.data, "data", kept / f"member-{number}.tar.gz")
+
+
+if __name__ == "__main__":
+    kept = pathlib.Path(__file__).parent / "releases" / sys.argv[1]
+    kept.mkdir(exist_ok=True)
+    for keep in [keep_offers, keep_sites, keep_cluster]:
+        with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace()) as make_broker:
+            keep(make_broker, kept)

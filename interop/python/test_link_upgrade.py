@@ -1,0 +1,61 @@
+"""Linked brokers are upgraded one by one. `POSTROAD_BEFORE` names the program of an earlier release, with which they begin."""
+
+import os
+
+import pytest
+
+from harness import eventually
+from harness.broker import BINARY
+
+BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
+
+
+def is_wanted(broker, name):
+    return any(entry["name"] == name for entry in broker.api.must("GET", "network", "demand")["items"])
+
+
+@pytest.mark.parametrize("order", ["ABC", "BCA"])
+def test_a_line_of_brokers_carries_everything_both_ways_at_each_step(order, make_broker):
+    brokers = {name: make_broker(name=name, start=False) for name in "ABC"}
+    for broker in brokers.values():
+        broker.program = BEFORE
+        broker.start()
+    a, b, c = brokers.values()
+    a.link(b)
+    c.link(b)
+    ways = [(a, c), (c, a)]
+
+    def subscriber(broker):
+        return broker.connect("reader").receiver(f"news/{broker.name}", name="news", capability="topic", durable=True)
+
+    for here, there in ways:
+        here.channels("events", type="persistent")
+        here.queues(f"work-{there.name}")
+        there.queues("addressed", "joined", f"work-{there.name}")
+        subscriber(there)
+    for here, there in ways:
+        eventually(lambda here=here, there=there: is_wanted(here, f"news/{there.name}"))
+        here.join("events", f"joined@{there.name}")
+
+    for upgraded in map(brokers.get, order):
+        for broker in brokers.values():
+            broker.drop_clients()
+        assert upgraded.stop() == 0
+        upgraded.program = BINARY
+        sent = {a: [], c: []}
+        for body in [f"{upgraded.name} is down", f"{upgraded.name} is new"]:
+            for here, there in ways:
+                if here.process.poll() is None:
+                    client = here.connect()
+                    for address in [f"addressed@{there.name}", "events", f"work-{there.name}"]:
+                        client.sender(address).send(body, durable=True)
+                    client.sender(f"news/{there.name}", capability="topic").send(body, durable=True)
+                    sent[there].append(body)
+            if upgraded.process.poll() is not None:
+                upgraded.start()
+        for there, bodies in sent.items():
+            client = there.connect()
+            receivers = [*(client.receiver(queue) for queue in ["addressed", "joined", f"work-{there.name}"]), subscriber(there)]
+            assert [receiver.accept(len(bodies)) for receiver in receivers] == [bodies] * 4
+            assert [receiver.drain(10) for receiver in receivers] == [[]] * 4
+    assert [broker.depth("DLQ", "queues") for broker in brokers.values()] == [0, 0, 0]

@@ -1,0 +1,86 @@
+"""Programs keep working, and stored data opens whole: held against what `keep_release.py` has kept of each release."""
+
+import pathlib
+
+import pytest
+
+from harness import Cluster, eventually, offers, sites
+from harness.mqtt import Device
+
+KEPT = sorted(file.parent for file in (pathlib.Path(__file__).parent / "releases").glob("*/offers.txt"))
+each_release = pytest.mark.parametrize("kept", KEPT, ids=lambda kept: kept.name)
+
+
+@each_release
+def test_everything_that_a_release_offered_is_offered(kept, make_broker):
+    a, b = (broker.start() for broker in sites.make_sites(make_broker))
+    sites.define(a, b)
+    sites.fill(a)
+    gone = set((kept / "offers.txt").read_text().splitlines()).difference(offers.of_program(a.folder))
+
+    def still_gone():
+        gone.difference_update(offers.of_broker(a))
+        return sorted(gone)
+
+    eventually(still_gone, [])
+
+
+@each_release
+@pytest.mark.parametrize("source", ["folder", "backup"])
+def test_two_sites_go_on_with_everything_that_they_held(kept, source, make_broker):
+    a, b = sites.make_sites(make_broker)
+    sites.unpack(kept / "b-stopped.tar.gz", b.folder)
+    sites.unpack(kept / ("a-killed.tar.gz" if source == "folder" else "a-backup.tar.gz"), a.folder)
+    checked = a.cli("upgrade", "check", str(a.data if source == "folder" else a.folder / "backups"))
+    assert checked.returncode == 0, checked.stderr
+    if source == "backup":
+        restored = a.cli("restore", str(a.folder / "backups"), "--instead", "--data-dir", str(a.data))
+        assert restored.returncode == 0, restored.stderr
+    # The first start of the new program ends in a crash, too.
+    a.start().restart()
+
+    for (collection, name), body in sites.DEFINITIONS.items():
+        shown = a.show(collection, name)
+        assert {setting: shown[setting] for setting in body} == body
+    logins = [a.api.call("POST", "session", body={"user": "shop", "password": password}).status for password in ["kept", "other"]]
+    assert logins == [200, 401]
+    assert a.cli("undelete", "mistake").returncode == 0
+    jobs = a.show("queues", "jobs")
+    assert (jobs["scheduled"], jobs["max_delivery_attempts"]) == (1, 7)
+
+    client = a.connect()
+    client.sender("once").send("again", id="m-1", durable=True)
+    client.sender("orders").send("order 3", properties={"region": "EU"}, durable=True)
+    client.sender("news/today", capability="topic").send("news/today 3", durable=True)
+    assert a.depths("queue:once", "queue:ballast") == [1, 12]
+    orders = ["order 1", "order 2", "order 3"]
+    expected = {
+        "jobs": ["job 1b", "job 2a", "job 2b"], "DLQ": ["job 1a"], "mistake": ["rescued"], "once": ["first"],
+        "results": ["results/today 1", "results/today 2"], "eu": orders, "orders::workers": orders, "orders::billing": orders[1:],
+    }
+    assert {address: client.receiver(address).accept(len(bodies)) for address, bodies in expected.items()} == expected
+    assert a.connect("reports").receiver("orders", name="nightly", capability="topic", durable=True).accept(3) == orders
+    assert [message.body for message in a.contents("prices")] == ["price 2"]
+
+    press, newcomer = sites.device(a), Device(a.mqtt_port)
+    assert press.connect() and press.take(2) == ["orders-for/press 1", "orders-for/press 2"]
+    newcomer.connect()
+    newcomer.subscribe("state/#")
+    assert newcomer.take(1) == ["on"]
+
+    there = b.start().connect()
+    assert there.receiver("PAY").accept(2) == ["payment 1", "payment 2"]
+    assert there.receiver("copies").accept(3) == orders
+    assert sites.news_reader(b).accept(3) == ["news/today 1", "news/today 2", "news/today 3"]
+
+
+@each_release
+def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
+    members = sites.make_members(make_broker)
+    for number, member in enumerate(members, 1):
+        sites.unpack(kept / f"member-{number}.tar.gz", member.folder)
+        member.launch()
+    cluster = Cluster(None, [member.await_ready() for member in members])
+    cluster.leader().connect().sender("jobs").send("30")
+    cluster.kill_leader()
+    assert [int(body) for body in cluster.leader().connect().receiver("jobs").accept(31)] == list(range(31))
