@@ -168,7 +168,7 @@ func binary(t *testing.T) string {
 // freePorts holds all of them at once, so that none is given twice.
 func freePorts(t *testing.T, count int) []int {
 	var ports []int
-	for range count {
+	for i := 0; i < count; i++ {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -43,6 +43,17 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Repo
     Ok(())
 }
 
+/// Compiles all targets as far as their types, which needs no nightly compiler.
+pub(crate) fn check(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    let mut check = Command::new("cargo");
+    check.args(["check", "--locked", "--quiet", "--manifest-path", "fuzz/Cargo.toml", "--target-dir"]);
+    report.step(
+        "fuzz targets",
+        run::status(check.arg(workspace.cargo_target()).current_dir(workspace.root()))?,
+    );
+    Ok(())
+}
+
 fn read_arguments(arguments: &[String]) -> Result<(&str, u64), String> {
     let wrong = || "say `cargo xtask fuzz TARGET [--seconds N]`".to_owned();
     match arguments {

@@ -6,14 +6,18 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::bench;
 use crate::report::{Report, Runner};
-use crate::run;
 use crate::workspace::Workspace;
+use crate::{bench, run, rust, setup};
 
-const SUITES: [&str; 5] = ["python", "node", "console", "go", "java"];
-/// The names that Chromium has on different systems.
-const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
+/// The suites, named by their folders.
+pub(crate) const SUITES: [&str; 5] = ["python", "node", "console", "go", "java"];
+
+const MAVEN: [&str; 2] = ["--batch-mode", "--no-transfer-progress"];
+
+/// The Python tests mostly wait for their brokers.
+const WORKERS_PER_CORE: usize = 2;
+const MOST_WORKERS: usize = 12;
 
 /// Builds the broker and runs the named suites, or all of them.
 pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) -> Result<(), String> {
@@ -25,19 +29,9 @@ pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) 
         return Err(format!("there is no interop suite `{unknown}`; there are {all}, and `artemis` alone"));
     }
     let suites = Suites::prepare(workspace, false)?;
-    for name in SUITES {
-        if !names.is_empty() && !names.iter().any(|wanted| wanted == name) {
-            continue;
-        }
-        match name {
-            "python" => suites.python(report)?,
-            "node" => suites.node(report)?,
-            "console" => suites.console(report)?,
-            "go" => suites.go(report)?,
-            _ => suites.java(report)?,
-        }
-    }
-    Ok(())
+    let mut wanted =
+        SUITES.iter().filter(|suite| names.is_empty() || names.iter().any(|name| name == *suite));
+    wanted.try_for_each(|suite| suites.run(suite, report))
 }
 
 /// Attacks an optimised broker: with the attacks that have one of these words in their names, or with all.
@@ -52,7 +46,7 @@ fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     std::fs::create_dir_all(&data).map_err(|e| format!("{}: {e}", data.display()))?;
     let broker = bench::start_artemis(workspace, &data)?;
     let mut maven = Command::new("mvn");
-    maven.args(["--batch-mode", "--no-transfer-progress", "--projects", "jakarta", "-Dgroups=jms", "test"]);
+    maven.args(MAVEN).args(["--projects", "jakarta", "-Dgroups=jms", "test"]);
     maven.current_dir(workspace.root().join("interop").join("java")).env("JMS_URL", broker.url());
     let tested = report.suite("interop artemis", Runner::Surefire, &mut maven);
     broker.kill();
@@ -60,86 +54,111 @@ fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     tested
 }
 
+/// Installs the clients of all suites, and compiles the tests that need it.
+pub(crate) fn install(workspace: &Workspace) -> Result<(), String> {
+    let suites = Suites::of(workspace, PathBuf::new());
+    suites.python_program()?;
+    ["node", "console"].iter().try_for_each(|folder| node_modules(&suites.sources.join(folder)))?;
+    run::must(&mut suites.command("go", "go", &["test", "-run", "^$", "./..."]))?;
+    run::must(suites.command("mvn", "java", &MAVEN).args(["--quiet", "test-compile"]))
+}
+
+/// Makes a virtual environment that has these requirements; its Python.
+pub(crate) fn python_environment(folder: &Path, requirements: &Path) -> Result<PathBuf, String> {
+    let python = folder.join("bin").join("python");
+    if !python.exists() {
+        run::must(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
+    }
+    let install = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"];
+    run::must(Command::new(&python).args(install).arg(requirements))?;
+    Ok(python)
+}
+
+/// Installs the packages of the lock file in a folder.
+pub(crate) fn node_modules(folder: &Path) -> Result<(), String> {
+    let install = ["ci", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
+    run::must(Command::new("npm").args(install).current_dir(folder))
+}
+
 /// What all suites share.
-struct Suites {
+pub(crate) struct Suites {
+    /// The folder `interop` whose tests run.
     sources: PathBuf,
+    /// Python tests that are left out.
+    deselected: Vec<String>,
+    requirements: PathBuf,
     output: PathBuf,
     broker: PathBuf,
 }
 
 impl Suites {
-    fn prepare(workspace: &Workspace, release: bool) -> Result<Self, String> {
-        // With the dependencies as the tests of the workspace have built them.
-        let build = ["build", "--workspace", "--bin", "postroad", "--locked", "--quiet"];
-        let profile = release.then_some("--release");
-        run::must(Command::new("cargo").args(build).args(profile).current_dir(workspace.root()))?;
-        let output = workspace.output().join("interop");
-        std::fs::create_dir_all(&output).map_err(|e| format!("{}: {e}", output.display()))?;
-        let broker =
-            workspace.cargo_target().join(if release { "release" } else { "debug" }).join("postroad");
-        Ok(Self { sources: workspace.root().join("interop"), output, broker })
+    /// Builds the broker.
+    pub(crate) fn prepare(workspace: &Workspace, release: bool) -> Result<Self, String> {
+        Ok(Self::of(workspace, rust::build(workspace, release)?.join("postroad")))
+    }
+
+    fn of(workspace: &Workspace, broker: PathBuf) -> Self {
+        let (sources, output) = (workspace.root().join("interop"), workspace.output().join("interop"));
+        let requirements = sources.join("python").join("requirements.txt");
+        Self { sources, deselected: Vec::new(), requirements, output, broker }
+    }
+
+    /// The same broker under the tests of another checkout.
+    pub(crate) fn with_tests_of(self, checkout: &Path, deselected: Vec<String>) -> Self {
+        Self { sources: checkout.join("interop"), deselected, ..self }
+    }
+
+    /// Runs one of [`SUITES`].
+    pub(crate) fn run(&self, suite: &str, report: &mut Report) -> Result<(), String> {
+        let name = format!("interop {suite}");
+        let (runner, mut command) = match suite {
+            "python" => (Runner::Pytest, self.pytest_in_parallel()?),
+            "console" if !run::answers("sh", &["-c", setup::HAS_BROWSER]) => {
+                report.skip(&name, "this machine has no Chromium");
+                return Ok(());
+            }
+            "node" | "console" => (Runner::Node, self.node(suite)?),
+            "go" => (Runner::Go, self.command("go", "go", &["test", "-count=1", "-v", "./..."])),
+            _ => (
+                Runner::Surefire,
+                self.command("mvn", "java", &[&MAVEN[..], &["--fail-at-end", "verify"]].concat()),
+            ),
+        };
+        report.suite(&name, runner, &mut command)
     }
 
     /// A command in a suite's folder that knows which broker to start.
-    fn command(&self, program: impl AsRef<Path>, folder: &str) -> Command {
+    fn command(&self, program: impl AsRef<Path>, folder: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(program.as_ref());
-        command.current_dir(self.sources.join(folder)).env("POSTROAD_BIN", &self.broker);
+        command.args(arguments).current_dir(self.sources.join(folder)).env("POSTROAD_BIN", &self.broker);
         command
     }
 
-    /// The acceptance suite: pytest and Qpid Proton, in a virtual environment of their own.
-    fn python(&self, report: &mut Report) -> Result<(), String> {
-        report.suite("interop python", Runner::Pytest, &mut self.pytest("python")?)
+    fn python_program(&self) -> Result<PathBuf, String> {
+        python_environment(&self.output.join("python"), &self.requirements)
     }
 
-    /// The command that runs the tests of a folder. What they need is installed first.
+    /// The command that runs the tests of a folder, one after the other. What they need is installed first.
     fn pytest(&self, folder: &str) -> Result<Command, String> {
-        let environment = self.output.join("python");
-        let python = environment.join("bin").join("python");
-        if !python.exists() {
-            run::must(self.command("python3", "python").args(["-m", "venv"]).arg(&environment))?;
-        }
-        let install =
-            ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", "requirements.txt"];
-        run::must(self.command(&python, "python").args(install))?;
         let test = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "console_output_style=count"];
-        let mut pytest = self.command(&python, folder);
-        pytest.args(test).env("PYTHONDONTWRITEBYTECODE", "1");
+        let mut pytest = self.command(self.python_program()?, folder, &test);
+        pytest.env("PYTHONDONTWRITEBYTECODE", "1");
         Ok(pytest)
     }
 
-    /// rhea under Node's own test runner.
-    fn node(&self, report: &mut Report) -> Result<(), String> {
-        run::must(self.command("npm", "node").args(["ci", "--no-audit", "--no-fund", "--loglevel=error"]))?;
-        let test = ["--test", "--test-reporter=tap", "--test-concurrency=1"];
-        report.suite("interop node", Runner::Node, self.command("node", "node").args(test))
+    /// The command that runs the Python suite. The tests of a file share brokers, so a file stays with one worker.
+    pub(crate) fn pytest_in_parallel(&self) -> Result<Command, String> {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let workers = (cores * WORKERS_PER_CORE).min(MOST_WORKERS);
+        let mut pytest = self.pytest("python")?;
+        pytest.arg(format!("--numprocesses={workers}")).args(["--dist=loadfile", "--durations=10"]);
+        pytest.args(self.deselected.iter().map(|test| format!("--deselect={test}")));
+        Ok(pytest)
     }
 
-    /// The console in a browser. A machine without one skips it and says so.
-    fn console(&self, report: &mut Report) -> Result<(), String> {
-        let is_there = |name: &&str| {
-            let found = Command::new("sh").args(["-c", &format!("command -v {name}")]).output();
-            found.is_ok_and(|found| found.status.success())
-        };
-        if std::env::var_os("CHROMIUM").is_none() && !BROWSERS.iter().any(is_there) {
-            println!("interop console: SKIPPED, this machine has no Chromium");
-            return Ok(());
-        }
-        let install = ["ci", "--no-audit", "--no-fund", "--loglevel=error"];
-        run::must(self.command("npm", "console").args(install))?;
-        let test = ["--test", "--test-reporter=tap", "--test-concurrency=1"];
-        report.suite("interop console", Runner::Node, self.command("node", "console").args(test))
-    }
-
-    /// Azure's go-amqp.
-    fn go(&self, report: &mut Report) -> Result<(), String> {
-        let test = ["test", "-count=1", "-v", "./..."];
-        report.suite("interop go", Runner::Go, self.command("go", "go").args(test))
-    }
-
-    /// Qpid JMS, in its javax and its jakarta edition.
-    fn java(&self, report: &mut Report) -> Result<(), String> {
-        let test = ["--batch-mode", "--no-transfer-progress", "--fail-at-end", "verify"];
-        report.suite("interop java", Runner::Surefire, self.command("mvn", "java").args(test))
+    /// The command that runs the tests of a folder under Node's own test runner.
+    fn node(&self, folder: &str) -> Result<Command, String> {
+        node_modules(&self.sources.join(folder))?;
+        Ok(self.command("node", folder, &["--test", "--test-reporter=tap", "--test-concurrency=1"]))
     }
 }

@@ -8,12 +8,16 @@
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
 mod bench;
+mod ci;
 mod fuzz;
 mod instructions;
 mod interop;
+mod lint;
+mod releases;
 mod report;
 mod run;
 mod rust;
+mod setup;
 mod sim;
 mod soak;
 mod tidy;
@@ -27,9 +31,11 @@ use workspace::Workspace;
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
-  verify            fmt --check, clippy, tidy, cargo test: fast, needs cargo only, writes nothing
+  setup             installs the Debian packages that the tests need, or names them
+  verify [CRATE]…   fmt --check, tidy, and clippy and the tests of these crates or of all: needs cargo only
   fix               fmt, and what clippy can mend by itself
   tidy              the rules of the house that no linter knows
+  lint              linters and type checkers for Python and JavaScript
   deny              licences, bans and sources of all dependencies (installs cargo-deny when it is missing)
   interop [SUITE]…  the built broker under real clients: python, node, console, go, java; all of them by default.
                     `artemis`: the JMS tests against Apache ActiveMQ Artemis, to compare
@@ -54,8 +60,9 @@ usage: cargo xtask COMMAND
                     Lines of several loads run only when named, twice for each build and without a verdict
   instructions [--bless]
                     instructions of the hot paths against crates/bench/instructions.toml (needs valgrind)
-  ci [--long]       verify, deny, instructions, interop and short soaks. With `--long` also the attacks, and the soaks
-                    and the simulator at full length, in a release build: about an hour
+  ci [--long]       setup, verify, lint, deny, instructions, interop and short soaks, beside each other. With `--long`
+                    also the tests of the last release, the attacks, and the soaks and the simulator at full length
+  ci --only STAGE   one stage of these, by the name that `ci` prints
 ";
 
 fn main() -> ExitCode {
@@ -94,16 +101,13 @@ impl From<String> for Failure {
 
 /// Runs one command; true if everything in it passed.
 fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
-    let long = command == "ci" && rest == ["--long"];
-    if !rest.is_empty()
-        && !long
-        && !matches!(command, "attacks" | "bench" | "instructions" | "interop" | "fuzz" | "sim" | "soak")
-    {
+    if !rest.is_empty() && matches!(command, "deny" | "fix" | "lint" | "setup" | "tidy") {
         return Err(Failure::Usage(format!("`{command}` does not take `{}`", rest.join(" "))));
     }
     let workspace = Workspace::find()?;
     match command {
-        "fix" => return Ok(rust::fix(&workspace)?),
+        "setup" => return Ok(setup::run().map(|()| true)?),
+        "fix" => return Ok(rust::fix(&workspace)? & lint::fix(&workspace)?),
         "bench" => return Ok(bench::run(&workspace, rest)?),
         "sim" => return Ok(sim::run(rest)?),
         "help" | "--help" | "-h" => {
@@ -114,7 +118,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
     }
     let mut report = Report::new(&workspace, command)?;
     match command {
-        "verify" => rust::verify(&workspace, &mut report)?,
+        "verify" => rust::verify(&workspace, rest, &mut report)?,
         "tidy" => report.step("tidy", tidy::run(&workspace)?),
         "attacks" => interop::attacks(&workspace, rest, &mut report)?,
         "deny" => rust::deny(&workspace, &mut report)?,
@@ -122,18 +126,8 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         "instructions" => instructions::run(&workspace, rest, &mut report)?,
         "interop" => interop::run(&workspace, rest, &mut report)?,
         "soak" => soak::run(&workspace, rest, &mut report)?,
-        "ci" => {
-            rust::verify(&workspace, &mut report)?;
-            rust::deny(&workspace, &mut report)?;
-            instructions::run(&workspace, &[], &mut report)?;
-            interop::run(&workspace, &[], &mut report)?;
-            soak::ci(&workspace, &mut report)?;
-            if long {
-                interop::attacks(&workspace, &[], &mut report)?;
-                soak::long(&workspace, &mut report)?;
-                sim::long(&mut report)?;
-            }
-        }
+        "lint" => lint::run(&workspace, &mut report)?,
+        "ci" => ci::run(&workspace, rest, &mut report)?,
         other => return Err(Failure::Usage(format!("there is no command `{other}`"))),
     }
     Ok(report.finish()?)

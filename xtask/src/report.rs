@@ -4,7 +4,7 @@
 //! appended by the tests to a file under `target`; [`Report::finish`] sorts them, those of `ci` into `target/spec-ids.txt`.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::run;
@@ -17,6 +17,8 @@ pub(crate) struct Totals {
     pub(crate) passed: u64,
     /// Tests that failed.
     pub(crate) failed: u64,
+    /// Tests and suites that did not run.
+    pub(crate) skipped: u64,
 }
 
 /// The test programs whose closing lines are understood.
@@ -39,13 +41,20 @@ pub(crate) struct Report {
     totals: Totals,
     broken: Vec<String>,
     raw_ids: PathBuf,
-    ids: PathBuf,
+    /// None in a stage of `ci`, whose ids go into the list of the whole run.
+    ids: Option<PathBuf>,
 }
 
 impl Report {
+    /// The variable that names the file to which tests append the ids that they prove.
+    pub(crate) const IDS: &str = "POSTROAD_SPEC_IDS";
+
     /// An empty report; what an earlier run of the command has proved is forgotten. Only `ci` runs everything, so what
     /// another command has proved must not take the place of what `ci` has.
     pub(crate) fn new(workspace: &Workspace, command: &str) -> Result<Self, String> {
+        if let Some(raw_ids) = std::env::var_os(Self::IDS).map(PathBuf::from) {
+            return Ok(Self { totals: Totals::default(), broken: Vec::new(), raw_ids, ids: None });
+        }
         let output = workspace.output();
         std::fs::create_dir_all(&output).map_err(|e| format!("{}: {e}", output.display()))?;
         let name = if command == "ci" { "spec-ids".to_owned() } else { format!("spec-ids-{command}") };
@@ -53,58 +62,70 @@ impl Report {
         if raw_ids.exists() {
             std::fs::remove_file(&raw_ids).map_err(|e| format!("{}: {e}", raw_ids.display()))?;
         }
-        let ids = output.join(format!("{name}.txt"));
+        let ids = Some(output.join(format!("{name}.txt")));
         Ok(Self { totals: Totals::default(), broken: Vec::new(), raw_ids, ids })
     }
 
     /// Counts a step that is no test suite, such as a lint, as one passed or failed check.
     pub(crate) fn step(&mut self, name: &str, passed: bool) {
-        if passed {
-            self.totals.passed += 1;
-        } else {
-            self.totals.failed += 1;
+        self.add(name, Totals { passed: passed.into(), failed: (!passed).into(), skipped: 0 });
+    }
+
+    /// Counts a suite that can't run on this machine.
+    pub(crate) fn skip(&mut self, name: &str, why: &str) {
+        println!("{name}: SKIPPED, {why}");
+        self.add(name, Totals { skipped: 1, ..Totals::default() }.judged(run::is_build_server()));
+    }
+
+    /// Counts the tests of a suite or of a stage.
+    pub(crate) fn add(&mut self, name: &str, totals: Totals) {
+        if totals.failed > 0 {
             self.broken.push(name.to_owned());
         }
+        self.totals.add(totals.passed, totals.failed);
+        self.totals.skipped += totals.skipped;
+    }
+
+    /// The file to which tests append the ids that they prove.
+    pub(crate) fn raw_ids(&self) -> &Path {
+        &self.raw_ids
     }
 
     /// Runs a test suite and counts its tests. A suite that fails without a failed test counts as one failure, and so
     /// does one that succeeds without a test: a runner that found nothing must not pass for a suite that passed.
     pub(crate) fn suite(&mut self, name: &str, runner: Runner, command: &mut Command) -> Result<(), String> {
         let mut suite = Totals::default();
-        command.env("POSTROAD_SPEC_IDS", &self.raw_ids);
+        command.env(Self::IDS, &self.raw_ids);
         let succeeded = run::read_lines(command, |line| runner.read(line, &mut suite))?;
         let silent = suite == Totals::default();
         if suite.failed == 0 && (!succeeded || silent) {
             suite.failed = 1;
         }
-        if suite.failed > 0 {
-            self.broken.push(name.to_owned());
-        }
-        self.totals.passed += suite.passed;
-        self.totals.failed += suite.failed;
+        self.add(name, suite.judged(run::is_build_server()));
         Ok(())
     }
 
     /// Writes the sorted ids, prints the totals as the last line and tells whether everything passed.
     pub(crate) fn finish(self) -> Result<bool, String> {
-        let proved = self.sort_ids()?;
         println!();
-        if proved > 0 {
-            let list = self.ids.file_name().unwrap_or_default().display();
+        if let Some(ids) = &self.ids
+            && let proved @ 1.. = self.sort_ids(ids)?
+        {
+            let list = ids.file_name().unwrap_or_default().display();
             println!("{proved} requirements and acceptance rows proved, listed in target/{list}");
         }
         for name in &self.broken {
             println!("failed: {name}");
         }
-        println!("{} passed, {} failed", self.totals.passed, self.totals.failed);
+        println!("{}", self.totals);
         Ok(self.totals.failed == 0)
     }
 
-    fn sort_ids(&self) -> Result<usize, String> {
+    fn sort_ids(&self, ids: &Path) -> Result<usize, String> {
         let Ok(raw) = std::fs::read_to_string(&self.raw_ids) else { return Ok(0) };
         let sorted: BTreeSet<&str> = raw.lines().filter(|line| !line.is_empty()).collect();
         let text: String = sorted.iter().flat_map(|id| [*id, "\n"]).collect();
-        std::fs::write(&self.ids, text).map_err(|e| format!("{}: {e}", self.ids.display()))?;
+        std::fs::write(ids, text).map_err(|e| format!("{}: {e}", ids.display()))?;
         Ok(sorted.len())
     }
 }
@@ -125,17 +146,21 @@ impl Runner {
                     before(line, "passed"),
                     before(line, "failed") + before_any(line, &["error", "errors"]),
                 );
+                totals.skipped += before(line, "skipped");
             }
             Self::Node => {
                 let word = line.trim_start_matches(['#', 'ℹ', ' ']);
-                totals.add(after(word, "pass"), after(word, "fail"));
+                totals.add(after(word, "pass"), after(word, "fail") + after(word, "cancelled"));
+                totals.skipped += after(word, "skipped");
             }
             Self::Go if line.starts_with("--- PASS") => totals.add(1, 0),
             Self::Go if line.starts_with("--- FAIL") => totals.add(0, 1),
+            Self::Go if line.starts_with("--- SKIP") => totals.skipped += 1,
             Self::Surefire if line.contains("Tests run:") && !line.contains("Time elapsed") => {
                 let failed = labelled(line, "Failures:") + labelled(line, "Errors:");
                 let skipped = labelled(line, "Skipped:");
                 totals.add(labelled(line, "Tests run:").saturating_sub(failed + skipped), failed);
+                totals.skipped += skipped;
             }
             _ => {}
         }
@@ -146,6 +171,31 @@ impl Totals {
     fn add(&mut self, passed: u64, failed: u64) {
         self.passed += passed;
         self.failed += failed;
+    }
+
+    /// On a build server a test that did not run has failed.
+    const fn judged(self, on_build_server: bool) -> Self {
+        if on_build_server { Self { failed: self.failed + self.skipped, skipped: 0, ..self } } else { self }
+    }
+
+    /// Reads the closing line of a command of this program.
+    pub(crate) fn read(line: &str) -> Option<Self> {
+        let [passed, failed, skipped] = ["passed", "failed", "skipped"].map(|word| before(line, word));
+        Some(Self { passed, failed, skipped }).filter(|totals| totals.to_string() == line)
+    }
+
+    /// The output of such a command without that line: a run has one count, at its end.
+    pub(crate) fn without_line(output: &str) -> &str {
+        let output = output.trim_end();
+        let (rest, last) = output.rsplit_once('\n').unwrap_or(("", output));
+        if Self::read(last).is_some() { rest.trim_end() } else { output }
+    }
+}
+
+impl std::fmt::Display for Totals {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} passed, {} failed", self.passed, self.failed)?;
+        if self.skipped > 0 { write!(f, ", {} skipped", self.skipped) } else { Ok(()) }
     }
 }
 
@@ -190,7 +240,23 @@ mod tests {
     fn check(runner: Runner, output: &str, passed: u64, failed: u64) {
         let mut totals = Totals::default();
         output.lines().for_each(|line| runner.read(line, &mut totals));
-        assert_eq!(totals, Totals { passed, failed }, "{runner:?}");
+        assert_eq!((totals.passed, totals.failed), (passed, failed), "{runner:?}");
+    }
+
+    #[test]
+    fn a_skipped_test_fails_on_a_build_server() {
+        for (runner, output) in [
+            (Runner::Pytest, "3 passed, 2 skipped in 1.0s"),
+            (Runner::Node, "# pass 3\n# skipped 2"),
+            (Runner::Surefire, "Tests run: 5, Failures: 0, Errors: 0, Skipped: 2"),
+        ] {
+            let mut totals = Totals::default();
+            output.lines().for_each(|line| runner.read(line, &mut totals));
+            assert_eq!(totals.judged(false).to_string(), "3 passed, 0 failed, 2 skipped");
+            assert_eq!(totals.judged(true).to_string(), "3 passed, 2 failed");
+            assert_eq!(Totals::read(&totals.to_string()), Some(totals));
+        }
+        assert_eq!(Totals::read("cargo build failed"), None);
     }
 
     #[test]

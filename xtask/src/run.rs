@@ -52,6 +52,11 @@ pub(crate) fn read_lines(command: &mut Command, mut line: impl FnMut(&str)) -> R
     Ok(status.success())
 }
 
+/// True on a build server, which sets `CI`.
+pub(crate) fn is_build_server() -> bool {
+    std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false")
+}
+
 fn announce(command: &Command) {
     println!("\n$ {}", command_line(command));
 }

@@ -1,5 +1,6 @@
-//! The commands that need cargo only: `verify`, `fix` and `deny`.
+//! The commands that need cargo only: `verify`, `fix`, `deny`, and the build that all tests share.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::report::{Report, Runner};
@@ -7,16 +8,64 @@ use crate::workspace::Workspace;
 use crate::{run, tidy};
 
 /// The release of cargo-deny that `deny` installs when none is there.
-const CARGO_DENY: &str = "0.20.2";
+const CARGO_DENY: &str = "0.19.0";
 
-/// Formatting, lints, the rules of the house and all tests of the workspace. Writes nothing but build results.
-pub(crate) fn verify(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    report.step("fmt", run::status(cargo(workspace).args(["fmt", "--all", "--check"]))?);
+/// Set for the stages of `ci` that follow its build. They must not wait for cargo's lock behind clippy.
+pub(crate) const IS_BUILT: &str = "XTASK_IS_BUILT";
+
+/// Formatting, the rules of the house, and the lints and tests of the named crates, or of all. Writes nothing but build results.
+pub(crate) fn verify(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
+    fmt(workspace, report)?;
     report.step("tidy", tidy::run(workspace)?);
-    let clippy = ["clippy", "--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"];
-    report.step("clippy", run::status(cargo(workspace).args(clippy))?);
-    let test = ["test", "--workspace", "--locked", "--no-fail-fast", "--quiet"];
-    report.suite("cargo test", Runner::Cargo, cargo(workspace).args(test))
+    clippy(workspace, crates, report)?;
+    test(workspace, crates, report)
+}
+
+/// Checks the formatting.
+pub(crate) fn fmt(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    report.step("fmt", run::status(cargo(workspace).args(["fmt", "--all", "--check"]))?);
+    Ok(())
+}
+
+/// The lints of the named crates, or of all.
+pub(crate) fn clippy(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
+    let mut clippy = cargo(workspace);
+    clippy.arg("clippy").args(packages(crates));
+    clippy.args(["--all-targets", "--locked", "--quiet", "--", "-D", "warnings"]);
+    report.step("clippy", run::status(&mut clippy)?);
+    Ok(())
+}
+
+/// The tests of the named crates, or of all.
+pub(crate) fn test(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
+    let mut test = cargo(workspace);
+    test.arg("test").args(packages(crates)).args(["--locked", "--no-fail-fast", "--quiet"]);
+    report.suite("cargo test", Runner::Cargo, &mut test)
+}
+
+/// Cargo's words for crates that are named by their folders.
+fn packages(crates: &[String]) -> Vec<String> {
+    let package = |name: &String| match name.as_str() {
+        "xtask" => "--package=xtask".to_owned(),
+        name if name.starts_with("postroad") => format!("--package={name}"),
+        name => format!("--package=postroad-{name}"),
+    };
+    if crates.is_empty() { vec!["--workspace".to_owned()] } else { crates.iter().map(package).collect() }
+}
+
+/// Builds the broker and the programs that test it; their folder.
+///
+/// Cargo compiles a crate again for each set of features. With all targets, programs and tests have the same set.
+pub(crate) fn build(workspace: &Workspace, release: bool) -> Result<PathBuf, String> {
+    let targets: &[&str] = if release {
+        &["--release", "--bin", "postroad", "--bin", "postroad-soak"]
+    } else {
+        &["--all-targets"]
+    };
+    if release || std::env::var_os(IS_BUILT).is_none() {
+        run::must(cargo(workspace).args(["build", "--workspace", "--locked", "--quiet"]).args(targets))?;
+    }
+    Ok(workspace.cargo_target().join(if release { "release" } else { "debug" }))
 }
 
 /// Formats the tree and lets clippy mend what it can.
@@ -36,14 +85,41 @@ pub(crate) fn fix(workspace: &Workspace) -> Result<bool, String> {
 /// Licences, bans and sources by `deny.toml`. The advisory database is left out: it lives in a git repository that a
 /// build machine cannot be expected to reach.
 pub(crate) fn deny(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    if !run::answers("cargo", &["deny", "--version"]) {
-        // A debug build does the same work here and is ready three times sooner.
-        let install = ["install", "cargo-deny", "--version", CARGO_DENY, "--locked", "--debug", "--quiet"];
-        run::must(Command::new("cargo").args(install).env_remove("CARGO_TARGET_DIR"))?;
-    }
-    let check = ["deny", "--workspace", "check", "bans", "licenses", "sources"];
-    report.step("deny", run::status(cargo(workspace).args(check))?);
+    let mut deny = Command::new(cargo_deny(workspace)?);
+    deny.args(["--workspace", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"]);
+    report.step("deny", run::status(deny.current_dir(workspace.root()))?);
     Ok(())
+}
+
+/// The machine's cargo-deny, else conda-forge's build, else one from source.
+fn cargo_deny(workspace: &Workspace) -> Result<PathBuf, String> {
+    if run::answers("cargo-deny", &["--version"]) {
+        return Ok("cargo-deny".into());
+    }
+    let root = workspace.output().join(format!("cargo-deny-{CARGO_DENY}"));
+    let program = root.join("bin").join("cargo-deny");
+    if !program.exists() && run::answers("micromamba", &["--version"]) {
+        let mut create = Command::new("micromamba");
+        create.args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--override-channels",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ]);
+        if !run::status(create.arg(&root).arg(format!("cargo-deny={CARGO_DENY}")))? {
+            println!("micromamba could not install cargo-deny: it is built from source");
+        }
+    }
+    if !program.exists() {
+        // A debug build does the same work here and is ready three times sooner.
+        let install =
+            ["install", "cargo-deny", "--version", CARGO_DENY, "--locked", "--debug", "--quiet", "--root"];
+        run::must(Command::new("cargo").args(install).arg(&root).env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
+    }
+    Ok(program)
 }
 
 fn cargo(workspace: &Workspace) -> Command {

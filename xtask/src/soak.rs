@@ -1,9 +1,10 @@
 //! Soaks: the built broker under load while things are done to it that must not matter.
 
+use std::path::Path;
 use std::process::Command;
 
 use crate::report::{Report, Runner};
-use crate::run;
+use crate::rust;
 use crate::workspace::Workspace;
 
 /// What `ci` runs: few rounds, and always the same seeds.
@@ -27,46 +28,29 @@ const LONG: &[[&str; 3]] = &[
 /// hands the arguments on to that.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Report) -> Result<(), String> {
     let release = arguments.iter().any(|argument| argument == "--release");
-    build(workspace, release)?;
+    let programs = rust::build(workspace, release)?;
     let arguments = arguments.iter().map(String::as_str).filter(|argument| *argument != "--release");
-    soak(workspace, release, arguments, report)
+    soak(workspace, &programs, arguments, report)
 }
 
 /// The soaks of the build server.
 pub(crate) fn ci(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    build(workspace, false)?;
-    IN_CI.into_iter().try_for_each(|arguments| soak(workspace, false, arguments.into_iter(), report))
+    let programs = rust::build(workspace, false)?;
+    IN_CI.into_iter().try_for_each(|arguments| soak(workspace, &programs, arguments.into_iter(), report))
 }
 
 /// The soaks at full length.
 pub(crate) fn long(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    build(workspace, true)?;
-    LONG.iter().try_for_each(|arguments| soak(workspace, true, arguments.iter().copied(), report))
-}
-
-fn build(workspace: &Workspace, release: bool) -> Result<(), String> {
-    let mut build = Command::new("cargo");
-    build.args([
-        "build",
-        "--workspace",
-        "--bin",
-        "postroad",
-        "--bin",
-        "postroad-soak",
-        "--locked",
-        "--quiet",
-    ]);
-    build.args(release.then_some("--release")).current_dir(workspace.root());
-    run::must(&mut build)
+    let programs = rust::build(workspace, true)?;
+    LONG.iter().try_for_each(|arguments| soak(workspace, &programs, arguments.iter().copied(), report))
 }
 
 fn soak<'a>(
     workspace: &Workspace,
-    release: bool,
+    programs: &Path,
     arguments: impl Iterator<Item = &'a str>,
     report: &mut Report,
 ) -> Result<(), String> {
-    let programs = workspace.cargo_target().join(if release { "release" } else { "debug" });
     let mut command = Command::new(programs.join("postroad-soak"));
     command.args(arguments).arg("--broker").arg(programs.join("postroad"));
     command.arg("--dir").arg(workspace.output().join("soak"));
