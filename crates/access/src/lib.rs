@@ -10,7 +10,7 @@
 mod tests;
 
 use postroad_model::definition::{AuthoritySettings, Right};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The group whose members may do everything.
 pub const ADMIN: &str = "admin";
@@ -79,9 +79,9 @@ impl std::fmt::Display for On {
     }
 }
 
-/// All entries, by the place where they stand.
+/// All entries, by the place where they stand; and the names of those that deny something.
 #[derive(Clone, Debug, Default)]
-pub struct Entries(BTreeMap<On, BTreeMap<String, AuthoritySettings>>);
+pub struct Entries(BTreeMap<On, BTreeMap<String, AuthoritySettings>>, BTreeSet<String>);
 
 /// The answer to whether a person has a right, with the entry that decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,11 +96,13 @@ impl Entries {
     /// Adds an entry, or replaces the one of that name.
     pub fn insert(&mut self, name: &str, settings: AuthoritySettings) {
         self.remove(name);
+        self.1.extend((!settings.deny.is_empty()).then(|| name.to_owned()));
         self.0.entry(On::of(&settings)).or_default().insert(name.to_owned(), settings);
     }
 
     /// Removes an entry.
     pub fn remove(&mut self, name: &str) {
+        self.1.remove(name);
         self.0.retain(|_, entries| {
             entries.remove(name);
             !entries.is_empty()
@@ -122,6 +124,18 @@ impl Entries {
     pub fn allows_some(&self, right: Right) -> bool {
         let on_broker = self.0.get(&On::Broker).into_iter().flat_map(BTreeMap::values);
         on_broker.into_iter().any(|entry| entry.allow.contains(&right))
+    }
+
+    /// The entries for a person, each with its name and its place.
+    pub fn of<'a>(&'a self, person: Person<'a>) -> impl Iterator<Item = (&'a On, &'a str, &'a AuthoritySettings)> {
+        let all = self.0.iter().flat_map(|(on, entries)| entries.iter().map(move |(name, entry)| (on, &**name, entry)));
+        all.filter(move |(.., entry)| person.is(&entry.who))
+    }
+
+    /// Whether any entry denies anything.
+    #[must_use]
+    pub fn has_denials(&self) -> bool {
+        !self.1.is_empty()
     }
 
     /// Whether a person has a right, with `way` from the name upwards.

@@ -63,7 +63,7 @@ impl LatestSection {
     fn write(&mut self, added: &Annotations, sent: Option<&[u8]>, out: &mut Vec<u8>) -> bool {
         let ids =
             [added.origin.as_ref().map(|origin| origin.2), added.channel.as_ref().map(|channel| channel.1)];
-        if ids == [None; 2] || has_rare_notes(added) || sent.is_some_and(|sent| sent.len() > Self::MAX_SENT) {
+        if (ids == [None; 2] && added.sender.is_none()) || has_rare_notes(added) || sent.is_some_and(|sent| sent.len() > Self::MAX_SENT) {
             return false;
         }
         let is_same = names(added) == names(&self.added)
@@ -84,6 +84,7 @@ impl LatestSection {
         sent.unwrap_or_default().clone_into(&mut self.sent);
         self.added.channel = added.channel.clone().map(|(name, _)| (name, u64::MAX));
         self.added.origin = added.origin.clone().map(|(place, store, _)| (place, store, u64::MAX));
+        self.added.sender.clone_from(&added.sender);
         self.bytes.clear();
         write_section(sent, usual(&self.added).into_iter().flatten(), &mut self.bytes);
         // The broker's annotations stand behind the sender's.
@@ -95,12 +96,13 @@ impl LatestSection {
 }
 
 /// The names in the usual annotations.
-fn names(added: &Annotations) -> [Option<&str>; 3] {
+fn names(added: &Annotations) -> [Option<&str>; 4] {
     let origin = added.origin.as_ref();
     [
         added.channel.as_ref().map(|channel| &*channel.0),
         origin.map(|origin| &*origin.0),
         origin.map(|origin| &*origin.1),
+        added.sender.as_deref(),
     ]
 }
 
@@ -189,7 +191,7 @@ fn write_annotations(
     out: &mut Vec<u8>,
 ) -> bool {
     let Some(dead) = added.dead.as_deref() else {
-        let has_notes = added.channel.is_some() || added.origin.is_some() || has_rare_notes(added);
+        let has_notes = added.channel.is_some() || added.origin.is_some() || added.sender.is_some() || has_rare_notes(added);
         return has_notes && write_section(sent, usual(added).into_iter().flatten(), out);
     };
     let queue = dead.named_object.as_ref().map(|object| format!("{}::{object}", dead.dest));
@@ -233,13 +235,14 @@ const fn has_rare_notes(added: &Annotations) -> bool {
         topic,
         dead,
         channel: _,
+        sender: _,
         begins_group: _,
     } = added;
     *archive_duplicate || *in_delivery || events_skipped.is_some() || topic.is_some() || dead.is_some()
 }
 
 /// The notes that not only dead letters have.
-fn usual(added: &Annotations) -> [Option<(&'static str, Note<'_>)>; 9] {
+fn usual(added: &Annotations) -> [Option<(&'static str, Note<'_>)>; 10] {
     let channel = added.channel.as_ref();
     let origin = added.origin.as_ref();
     [
@@ -252,6 +255,7 @@ fn usual(added: &Annotations) -> [Option<(&'static str, Note<'_>)>; 9] {
         added.in_delivery.then_some(("x-opt-postroad-in-delivery", Note::Bool(true))),
         added.events_skipped.map(|count| ("x-opt-postroad-events-skipped", Note::Ulong(count))),
         added.topic.as_deref().map(|topic| ("x-opt-postroad-topic", Note::Text(topic))),
+        added.sender.as_deref().map(|sender| ("x-opt-postroad-sender", Note::Text(sender))),
     ]
 }
 
@@ -269,6 +273,7 @@ mod tests {
             let added = Annotations {
                 channel: (id / 7 % 3 != 0).then(|| (name.into(), id)),
                 origin: (id / 7 % 3 != 1).then(|| ("munich".into(), name.into(), id * 3)),
+                sender: (id / 3 % 4 != 0).then(|| format!("user-{}", id / 3 % 4).into()),
                 ..Annotations::default()
             };
             let sent = (id / 11 % 2 == 0).then_some(&tricky[..]);

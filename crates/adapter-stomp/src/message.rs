@@ -9,7 +9,8 @@ use postroad_model::annotations::Delay;
 use postroad_stomp::Frame;
 
 /// Headers that say something of the frame, or have a field of their own. All others are properties.
-const OWN: [&str; 18] = [
+const OWN: [&str; 19] = [
+    "postroad-sender",
     "destination",
     "destination-type",
     "receipt",
@@ -91,6 +92,7 @@ pub(crate) fn fill(frame: &mut Frame, delivery: &Delivery, draft: Draft) {
         ("retain", yes(Draft::is_retained(&delivery.message))),
         ("JMSXGroupID", draft.group),
         ("type", subject),
+        ("postroad-sender", delivery.annotations.sender.as_deref().map(str::to_owned)),
     ] {
         frame.headers.extend(value.map(|value| (name.to_owned(), value)));
     }

@@ -172,6 +172,8 @@ pub struct Annotations {
     pub events_skipped: Option<u64>,
     /// `topic`: the topic string of a publication that a filter matched (TO-5).
     pub topic: Option<Arc<str>>,
+    /// `sender`: the user who sent it, or that of the link that brought it (AU-17).
+    pub sender: Option<compact_str::CompactString>,
     /// The dead-letter header (DLQ-3).
     pub dead: Option<Box<postroad_record::DeadLetter>>,
     /// The first message of its group that its consumer gets: the property `JMSXGroupFirstForConsumer` (QU-11).

@@ -375,11 +375,11 @@ impl Engine {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }
-        if let Err(refusal) = self.state().check_connect(&client.user) {
+        if let Err(refusal) = self.state().check_connect(&client.user).and_then(|()| self.broker.check_connections(&client.user)) {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }
-        self.broker.clients.conns.insert(conn, Box::new(Conn::new(client)));
+        self.broker.clients.admit(conn, Conn::new(client));
         self.storage().work.emit(Step(0), Effect::Connected { conn });
     }
 
@@ -409,9 +409,7 @@ impl Engine {
         for store in temporaries {
             self.broker.delete_store_now(store);
         }
-        if let Some(gone) = self.broker.clients.conns.remove(&conn) {
-            self.broker.clients.on_the_way -= gone.on_the_way;
-        }
+        self.broker.clients.forget(conn);
     }
 }
 

@@ -12,6 +12,7 @@ pub mod id;
 pub mod login;
 pub mod message;
 pub mod name;
+pub mod percent;
 pub mod refusal;
 pub mod report;
 pub mod settings;

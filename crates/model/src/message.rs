@@ -161,6 +161,12 @@ impl Message {
         find_in_map(self.application.of(&self.bytes), key)
     }
 
+    /// `user-id`, as its sender wrote it.
+    #[must_use]
+    pub fn user_id(&self) -> Option<&[u8]> {
+        PropertiesRef::parse(self.properties.of(&self.bytes)).ok()?.user_id()
+    }
+
     /// `message-id`.
     #[must_use]
     pub fn message_id(&self) -> Option<ValueRef<'_>> {

@@ -140,6 +140,12 @@ impl ReportOptions {
         Self(self.0 | NOT_RETURNED)
     }
 
+    /// What the broker has noted, for a copy that causes no reports.
+    #[must_use]
+    pub const fn only_marks(self) -> Self {
+        Self(self.0 & NOT_RETURNED)
+    }
+
     /// Whether the message may go back to its reply-to.
     #[must_use]
     pub const fn may_return(self) -> bool {

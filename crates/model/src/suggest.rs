@@ -38,6 +38,15 @@ pub fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!(" (did you mean '{name}'?)"))
 }
 
+/// A sentence without what [`did_you_mean`] has added, for somebody who may not know that name.
+#[must_use]
+pub fn without_suggestion(text: &str) -> String {
+    let (begin, end) = (" (did you mean '", "'?)");
+    let mut parts = text.split(begin);
+    let first = parts.next().unwrap_or_default();
+    parts.fold(first.to_owned(), |all, part| all + part.split_once(end).map_or(part, |(_, after)| after))
+}
+
 /// "did you mean 'x'?", or every known word if none is near.
 #[must_use]
 pub fn advice(written: &str, known: &[&str]) -> String {

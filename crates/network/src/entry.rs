@@ -1,6 +1,6 @@
 //! Entries of the table, as brokers tell them to each other.
 
-use postroad_model::definition::{Direction, LinkLimits, LinkSettings};
+use postroad_model::definition::{Border, Direction, LinkLimits, LinkSettings};
 use postroad_model::id::BrokerId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -82,6 +82,8 @@ pub struct LinkState {
     pub hop_priority: bool,
     /// Its filters and hop limits.
     pub limits: LinkLimits,
+    /// The demand that this end lets through, in both directions.
+    pub border: Border,
 }
 
 impl LinkState {
@@ -94,7 +96,14 @@ impl LinkState {
             cost: settings.cost.max(1),
             hop_priority: settings.hop_priority,
             limits: settings.limits(),
+            border: Border::default(),
         }
+    }
+
+    /// The same with a border.
+    #[must_use]
+    pub fn with_border(self, border: Border) -> Self {
+        Self { limits: self.limits.narrowed_by(&border.receive), border, ..self }
     }
 }
 
@@ -140,6 +149,9 @@ pub(crate) fn size(key: &Key, value: Option<&Value>) -> usize {
         Some(Value::Link(link)) => {
             let limits = &link.limits;
             let patterns = limits.include.iter().chain(&limits.r#static).chain(&limits.exclude);
+            let Border { receive, send, filters } = &link.border;
+            let rules = [receive, send, filters].into_iter().flat_map(|rules| &rules.0);
+            let patterns = patterns.chain(rules.map(|rule| &rule.pattern));
             40 + patterns.map(|pattern| pattern.pattern.len() + 8).sum::<usize>()
         }
         Some(Value::Wanted(wanted)) => 8 + wanted.selectors().iter().map(|s| s.len() + 5).sum::<usize>(),

@@ -2,7 +2,7 @@
 
 use crate::entries::Entries;
 use crate::entry::{LinkState, Name};
-use postroad_model::definition::LinkLimits;
+use crate::gate::Gate;
 use postroad_model::id::BrokerId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -32,7 +32,7 @@ pub(crate) struct Graph {
     edges: Vec<Edge>,
     /// For each broker the index of its first edge.
     first: Vec<u32>,
-    pub(crate) limits: Vec<LinkLimits>,
+    pub(crate) limits: Vec<Gate>,
     own: Rank,
     pub(crate) own_links: BTreeMap<Name, Edge>,
     neighbours: Vec<Rank>,
@@ -62,14 +62,16 @@ impl Graph {
         let mut different = BTreeMap::new();
         for &&(from, to, name, link) in up.iter().filter(|(.., link)| link.sends) {
             let next = u32::try_from(different.len()).unwrap_or(NONE);
-            let limits = *different.entry(&link.limits).or_insert(next);
+            let back = said[said.partition_point(|link| (link.0, link.1) < (to, from))..].iter();
+            let back = back.take_while(|link| (link.0, link.1) == (to, from)).map(|link| link.3);
+            let limits = *different.entry(Gate::new(link, back)).or_insert(next);
             let edge = Edge { from, to, cost: link.cost.max(1), hop_priority: link.hop_priority, limits };
             graph.edges.push(edge);
             if from == graph.own {
                 graph.own_links.insert(name.clone(), edge);
             }
         }
-        let mut limits: Vec<_> = different.into_iter().map(|(limits, at)| (at, limits.clone())).collect();
+        let mut limits: Vec<_> = different.into_iter().map(|(limits, at)| (at, limits)).collect();
         limits.sort_unstable_by_key(|(at, _)| *at);
         graph.limits = limits.into_iter().map(|(_, limits)| limits).collect();
         graph.first = (0..=ids.len()).map(|rank| index_of(&graph.edges, rank)).collect();

@@ -52,6 +52,7 @@
 
 mod entries;
 mod entry;
+mod gate;
 mod graph;
 mod say;
 mod table;
@@ -64,7 +65,7 @@ pub use entry::{Key, LinkState, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach, 
 pub use say::{Changes, Control, Say, Version};
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};
 pub use ways::{NoWay, Way};
-pub use wire::MAX_CONTROL;
+pub use wire::{MAX_CONTROL, MAX_RULES};
 
 use postroad_model::id::BrokerId;
 use std::collections::BTreeSet;

@@ -3,7 +3,8 @@
 use crate::entries::Entries;
 use crate::entry::Key;
 use crate::graph::{Edge, Graph, Rank, Tree};
-use postroad_model::definition::{Crossing, DestinationKind, LinkLimits};
+use crate::gate::Gate;
+use postroad_model::definition::LinkLimits;
 use postroad_model::id::BrokerId;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
@@ -130,18 +131,13 @@ impl Ways {
     }
 
     fn group(&mut self, destination: &Key) -> Group {
-        if self.graph.limits.iter().all(LinkLimits::admits_all) {
+        if self.graph.limits.iter().all(Gate::admits_all) {
             return 0;
         }
         if let Some(&group) = self.groups.get(destination) {
             return group;
         }
-        let crosses = |limits: &LinkLimits| match destination {
-            Key::Queue(name) => limits.crossing(DestinationKind::Queue, name) != Crossing::Never,
-            // It may be a subscriber's filter.
-            _ => limits.may_cross(destination.name()),
-        };
-        let admitted: Vec<bool> = self.graph.limits.iter().map(crosses).collect();
+        let admitted: Vec<bool> = self.graph.limits.iter().map(|gate| gate.admits(destination)).collect();
         let known = self.admitted.iter().position(|group| *group == admitted);
         let group = known.unwrap_or_else(|| {
             self.admitted.push(admitted);
@@ -158,14 +154,14 @@ impl Ways {
 
 /// Whether a way keeps the hop limits of all its links. The edges come from the last to the first.
 fn is_within<'e>(
-    limits: &[LinkLimits],
+    limits: &[Gate],
     edges: impl Iterator<Item = &'e Edge>,
     hops: u32,
     passed: usize,
 ) -> bool {
     let passed = u32::try_from(passed).unwrap_or(u32::MAX);
     edges.zip(1..).all(|(edge, left)| {
-        let LinkLimits { message_ttl, consumer_ttl, .. } = &limits[edge.limits as usize];
+        let LinkLimits { message_ttl, consumer_ttl, .. } = &limits[edge.limits as usize].limits;
         let before = passed.saturating_add(hops - left);
         message_ttl.is_none_or(|ttl| before < u32::from(ttl))
             && consumer_ttl.is_none_or(|ttl| left <= u32::from(ttl))

@@ -7,12 +7,15 @@ use postroad_amqp_codec::composite::{FieldReader, FieldWriter, encode_fields};
 use postroad_amqp_codec::decode_error::DecodeErrorKind;
 use postroad_amqp_codec::writer::Compound;
 use postroad_amqp_codec::{Buffer, Decode, DecodeError, Encode, Reader};
-use postroad_model::definition::{DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS};
+use postroad_model::definition::{Border, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules};
 use postroad_model::id::BrokerId;
 use std::sync::Arc;
 
 /// Maximum size of a control message, in bytes.
 pub const MAX_CONTROL: usize = 1024 * 1024;
+
+/// Maximum number of rules in each list of a link's border.
+pub const MAX_RULES: usize = 2_048;
 
 /// The descriptors. They are valid only inside a control message.
 mod code {
@@ -26,6 +29,7 @@ mod code {
     pub(super) const LINK: u64 = 18;
     pub(super) const WANTED: u64 = 19;
     pub(super) const PATTERN: u64 = 20;
+    pub(super) const RULE: u64 = 32;
 }
 
 impl Control {
@@ -225,6 +229,26 @@ impl Item for DestinationPattern {
     }
 }
 
+impl Item for Rule {
+    fn put<B: Buffer>(&self, out: &mut B) {
+        encode_fields(code::RULE, out, |fields| {
+            fields.put(&(self.pattern.kind == DestinationKind::Topic));
+            fields.put(&self.pattern.pattern);
+            fields.put(&self.passes);
+        });
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
+        let (_, mut fields) = reader.composite()?;
+        let is_topic = fields.optional()?.unwrap_or_default();
+        let kind = if is_topic { DestinationKind::Topic } else { DestinationKind::Queue };
+        let pattern = DestinationPattern { kind, pattern: fields.mandatory("rule", "match")? };
+        let passes = fields.mandatory("rule", "passes")?;
+        fields.finish()?;
+        Ok(Some(Self { pattern, passes }))
+    }
+}
+
 impl Item for Name {
     fn put<B: Buffer>(&self, out: &mut B) {
         (**self).encode(out);
@@ -298,6 +322,10 @@ fn put_link<B: Buffer>(link: &LinkState, fields: &mut FieldWriter<'_, B>) {
     for patterns in [include, r#static, exclude] {
         fields.put_optional(Some(&Many(patterns)).filter(|_| !patterns.is_empty()));
     }
+    let Border { receive, send, filters } = &link.border;
+    for Rules(rules) in [receive, send, filters] {
+        fields.put_optional(Some(&Many(rules)).filter(|_| !rules.is_empty()));
+    }
 }
 
 fn link(fields: &mut FieldReader<'_>) -> Result<LinkState, DecodeError> {
@@ -316,7 +344,17 @@ fn link(fields: &mut FieldReader<'_>) -> Result<LinkState, DecodeError> {
             DecodeErrorKind::TooLong { expected: "the patterns of a link", limit: MAX_PATTERNS, found };
         return Err(DecodeError { offset: fields.offset(), kind });
     }
-    Ok(LinkState { to, sends, cost, hop_priority, limits })
+    let border = Border { receive: rules(fields)?, send: rules(fields)?, filters: rules(fields)? };
+    Ok(LinkState { to, sends, cost, hop_priority, limits, border })
+}
+
+fn rules(fields: &mut FieldReader<'_>) -> Result<Rules, DecodeError> {
+    let rules = fields.optional::<List<Rule>>()?.unwrap_or_default().0;
+    if rules.len() > MAX_RULES {
+        let kind = DecodeErrorKind::TooLong { expected: "the rules of a link", limit: MAX_RULES, found: rules.len() };
+        return Err(DecodeError { offset: fields.offset(), kind });
+    }
+    Ok(Rules(rules))
 }
 
 fn put_wanted<B: Buffer>(wanted: &Wanted, fields: &mut FieldWriter<'_, B>) {

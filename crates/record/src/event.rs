@@ -27,6 +27,12 @@ pub struct StoredEvent {
 }
 
 impl StoredEvent {
+    /// See [`Extra::sender`].
+    #[must_use]
+    pub fn sender(&self) -> Option<&str> {
+        self.extra.as_ref()?.sender()
+    }
+
     /// The reports that its sender still wants.
     #[must_use]
     pub fn report_options(&self) -> ReportOptions {
@@ -53,7 +59,7 @@ pub struct Extra {
     pub path: Vec<StoreUid>,
     /// Links that it crossed only because of subscribers, since a client or a join brought it to the channel (INT-3).
     pub interest_hops: u32,
-    /// Client id of the publisher, where a subscription asks for no-local (AM-10).
+    /// Who published it: see [`Self::publisher_of`], [`Self::sender`] and [`Self::client_id`].
     pub publisher: Option<String>,
     /// The key under which a repeated message-id is recognised (DUP-11).
     pub message_id: Option<String>,
@@ -118,6 +124,30 @@ impl Feedback {
 }
 
 impl Extra {
+    /// The value of `publisher` for a user and a client id: the id alone, or NUL, the user, NUL and the id.
+    #[must_use]
+    pub fn publisher_of(sender: Option<&str>, client_id: Option<&str>) -> Option<String> {
+        match (sender, client_id) {
+            (None, id) if id.is_none_or(|id| !id.starts_with('\0')) => id.map(str::to_owned),
+            (user, Some(id)) => Some(format!("\0{}\0{id}", user.unwrap_or_default())),
+            (user, None) => user.map(|user| format!("\0{user}")),
+        }
+    }
+
+    /// The user who sent it, or the user of the link that brought it. Only brokers with logins keep one.
+    #[must_use]
+    pub fn sender(&self) -> Option<&str> {
+        let both = self.publisher.as_deref()?.strip_prefix('\0')?;
+        both.split('\0').next().filter(|user| !user.is_empty())
+    }
+
+    /// The client id of the publisher, where a subscription asks for no-local (AM-10).
+    #[must_use]
+    pub fn client_id(&self) -> Option<&str> {
+        let publisher = self.publisher.as_deref()?;
+        publisher.strip_prefix('\0').map_or(Some(publisher), |both| Some(both.split_once('\0')?.1))
+    }
+
     /// Whether there is nothing in it, so that it need not be kept.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -20,7 +20,8 @@ impl LinkFiles {
 
     /// The names of the files for a neighbour: its password, and its authorities.
     pub(crate) fn names(neighbour: &str) -> [String; 2] {
-        ["password", "pem"].map(|kind| format!("link-{neighbour}.{kind}"))
+        // No broker's name has a plus sign.
+        ["password", "pem"].map(|kind| format!("link-{}.{kind}", neighbour.replace('/', "+")))
     }
 
     pub(crate) fn path(&self, name: &str) -> String {

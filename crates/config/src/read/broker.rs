@@ -10,9 +10,10 @@ use crate::table::{Places, Table};
 use crate::telemetry::{LogSettings, TraceSettings};
 use crate::value::quote;
 use postroad_model::address::Address;
+use postroad_model::definition::names_people;
 use postroad_model::name;
 use postroad_model::refusal::Code;
-use postroad_model::settings::{BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Zone};
+use postroad_model::settings::{BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, Zone};
 use std::path::PathBuf;
 
 /// Keys of `[broker]` that belong to clusters and topics.
@@ -135,6 +136,7 @@ pub(super) fn storage(mut table: Table<'_>, storage: &mut StorageSettings) {
 /// Reads `[limits]`.
 pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &mut BrokerSettings) {
     set(&mut limits.max_connections, table.integer("max_connections", 1..=1_000_000));
+    broker.max_connections = limits.max_connections;
     set(&mut limits.max_sessions, table.integer("max_sessions", 1..=u16::MAX));
     set(&mut limits.max_links, table.integer("max_links", 1..=1_000_000));
     // 512 bytes is the least that AMQP 1.0 part 2.7.1 allows.
@@ -146,6 +148,25 @@ pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &
     set(&mut broker.client_memory, table.size("client_memory", 1 << 20..=1 << 50));
     set(&mut broker.cache, table.size("cache", 1 << 20..=1 << 50));
     table.finish();
+}
+
+/// Reads `[[user_limits]]`.
+pub(super) fn user_limits(mut table: Table<'_>) -> Option<UserLimits> {
+    let who = table.text("who");
+    match &who {
+        Some(who) if !names_people(&who.value) => {
+            table.bad_value("who", who.span, "names nobody", "write \"user:NAME\", \"group:NAME\" or \"anyone\"");
+        }
+        None if !table.has("who") => table.missing(Code::MissingKey, "who", "\"user:shop\""),
+        _ => {}
+    }
+    let mut read = |limit: Limit| match limit.is_size() {
+        true => table.size(limit.key(), 0..=1 << 50),
+        false => table.integer(limit.key(), 0..=u64::from(u32::MAX)),
+    };
+    let values = Limit::ALL.into_iter().filter_map(|limit| Some((limit, read(limit)?))).collect();
+    table.finish();
+    Some(UserLimits { who: who?.value, values })
 }
 
 /// Reads `[mqtt]`.

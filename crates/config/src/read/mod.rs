@@ -123,6 +123,8 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     telemetry(&mut root, &mut config);
     let rules = root.tables("dlq_rule", "[[dlq_rule]]");
     config.broker.dead_letter_rules = rules.into_iter().filter_map(broker::dead_letter_rule).collect();
+    let limits = root.tables("user_limits", "[[user_limits]]");
+    config.broker.user_limits = limits.into_iter().filter_map(broker::user_limits).collect();
     let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();
     let security = root.table("security", "[security]");
     let security = broker::security(security, !users.is_empty(), &mut config.security);

@@ -3,8 +3,13 @@
 //! A right is asked for when an address is resolved, never for a message. When users, groups or entries change, producers are
 //! placed again with their next message, and consumers that lost their right are closed at once.
 
+mod border;
+pub(crate) mod limits;
 mod neighbours;
+mod replies;
 mod sharing;
+pub(crate) mod sight;
+mod users;
 
 use crate::admin::{Response, RightOn, RightView};
 use crate::broker::Broker;
@@ -12,13 +17,12 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
-use crate::link::call::Link;
 use crate::link::identity::check_login;
 use crate::state::State;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{BASE_TOPIC, Noun, Right, UserSettings};
+use postroad_model::definition::{BASE_TOPIC, Right, UserSettings};
 use postroad_model::id::ObjectKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -34,6 +38,10 @@ pub(crate) struct Access {
     pub(crate) entries: Entries,
     /// The groups of each user of the configuration file; `None` while everybody is let in without a login, and may do everything.
     people: Option<BTreeMap<String, Vec<String>>>,
+    /// The temporary queues that users may answer to.
+    requests: replies::Requests,
+    /// What users with limits have used up.
+    usage: limits::Usage,
 }
 
 /// Entries that are looked through for what they say of the topics of one subscription.
@@ -61,6 +69,8 @@ pub(crate) enum Subject {
     Topic(String),
     /// The broker.
     Broker,
+    /// A temporary queue or topic, to send to.
+    Temporary(Box<replies::ReplyTo>),
 }
 
 impl Subject {
@@ -71,8 +81,26 @@ impl Subject {
             Self::Topic(name) if name.is_empty() => "all topics".to_owned(),
             Self::Topic(name) => format!("topic '{name}'"),
             Self::Broker => "this broker".to_owned(),
+            Self::Temporary(to) => format!("the temporary destination '{}'", to.name),
         }
     }
+}
+
+/// The refusal for a verdict that does not allow something.
+fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) -> Result<(), Refusal> {
+    if verdict.allowed {
+        return Ok(());
+    }
+    let (word, what) = (right.as_str(), subject.named());
+    let decided =
+        verdict.entry.map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
+    tracing::warn!(%user, right = word, on = %what, %decided, "refused for lack of a right");
+    let advice = match subject {
+        Subject::Temporary(_) => "it takes a request that names it as reply-to, or the right for all queues",
+        _ => "'postroad explain right' says why, 'postroad authority create' gives it",
+    };
+    let text = format!("the user '{user}' lacks the right '{word}' for {what}: {advice}");
+    Err(Refusal::new(Code::NotAuthorized, what, text))
 }
 
 /// The definitions as one user sees them: names that the user has no right for are not suggested.
@@ -118,6 +146,7 @@ impl State {
     /// The users are others. `None`: nobody is asked for a right.
     pub(crate) fn set_people(&mut self, people: Option<BTreeMap<String, Vec<String>>>) {
         if self.access.people != people {
+            self.warn_of_heirs(people.as_ref());
             self.access.people = people;
             self.definitions_changed += 1;
         }
@@ -147,13 +176,6 @@ impl State {
         Some(groups.map(Vec::as_slice).unwrap_or_default())
     }
 
-    /// A warning for an operator who makes a user.
-    pub(crate) fn user_warning(&self, noun: Noun) -> Option<String> {
-        (noun == Noun::User && self.access.people.is_none()).then(|| {
-            "this broker lets everybody in without a login: write mode = \"secure\" under [security] in its file".to_owned()
-        })
-    }
-
     /// Refuses somebody to whom an entry denies to connect, or whom none allows it though one allows it to others.
     pub(crate) fn check_connect(&self, user: &str) -> Result<(), Refusal> {
         let is_asked = self.access.entries.allows_some(Right::Connect);
@@ -177,6 +199,8 @@ impl State {
             Subject::Queue(name) => return way_of_queue(name).collect(),
             Subject::Broker => return vec![On::Broker],
             Subject::Topic(topic) => topic,
+            Subject::Temporary(to) if to.is_topic => &to.name,
+            Subject::Temporary(to) => return way_of_queue(&to.name).collect(),
         };
         let mut way = Vec::new();
         let mut pass = |name: &str, rest: &str| {
@@ -202,26 +226,21 @@ impl State {
 
     pub(crate) fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
         match self.person(user) {
-            Some(person) => self.access.entries.may(person, right, self.way_of_subject(user, subject)),
+            Some(person) => self.verdict_of(person, right, subject),
             None => Verdict { allowed: true, entry: None },
         }
     }
 
+    fn verdict_of(&self, person: Person<'_>, right: Right, subject: &Subject) -> Verdict {
+        if matches!(subject, Subject::Temporary(to) if self.may_answer(person, to)) {
+            return Verdict { allowed: true, entry: None };
+        }
+        self.access.entries.may(person, right, self.way_of_subject(person.user, subject))
+    }
+
     /// Refuses what a user may not do. The client is told no more than that.
     pub(crate) fn check_right(&self, user: &str, right: Right, subject: &Subject) -> Result<(), Refusal> {
-        let Verdict { allowed, entry } = self.verdict(user, right, subject);
-        if allowed {
-            return Ok(());
-        }
-        let (word, what) = (right.as_str(), subject.named());
-        let decided =
-            entry.map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
-        tracing::warn!(%user, right = word, on = %what, %decided, "refused for lack of a right");
-        let text = format!(
-            "the user '{user}' lacks the right '{word}' for {what}: 'postroad explain right' says why, 'postroad authority \
-             create' gives it"
-        );
-        Err(Refusal::new(Code::NotAuthorized, what, text))
+        refuse_unless(self.verdict(user, right, subject), user, right, subject)
     }
 
     /// Whether a subscriber is not to have a publication, though the filter matches it: the entries do not allow it (AU-8).
@@ -310,15 +329,20 @@ impl State {
         if allowed { Clearance::All } else { Clearance::None }
     }
 
-    /// The thing that a user needs a right for, to use an address; `None` if he needs none: for a temporary queue, or
-    /// without an address.
+    /// The thing that a user needs a right for, to use an address; `None` if the address leads nowhere, or to a temporary
+    /// destination to read: that is its maker's.
     pub(crate) fn subject_of(&self, address: &Address, intent: Intent) -> Option<Subject> {
         Some(match resolve(self, &Ask::new(address, intent), &mut ()).ok()? {
+            Place::Queue(name) | Place::Channel(name) if self.temporary_named(&name).is_some() => {
+                return (intent != Intent::Get).then(|| self.temporary_subject(&name, None));
+            }
+            Place::Away { queue, broker, .. } if replies::is_temporary(&queue) => {
+                self.temporary_subject(&queue, Some(address.broker.as_ref().unwrap_or(&broker)))
+            }
             Place::Channel(topic) | Place::Topic(topic) | Place::Make(Kind::Topic | Kind::Channel, topic) => {
                 Subject::Topic(topic)
             }
             Place::Topics(filter) => Subject::Topic(before_wildcards(&filter).to_owned()),
-            _ if address.name.starts_with("$tmp.") => return None,
             _ => Subject::Queue(address.name.clone()),
         })
     }
@@ -326,7 +350,7 @@ impl State {
     /// The thing that a sender needs a right for, also if its address leads nowhere yet.
     pub(crate) fn subject_written(&self, text: &str, kind: Option<Kind>) -> Subject {
         let Ok(address) = Address::parse(text, kind) else { return Subject::Queue(text.to_owned()) };
-        self.subject_of(&address, Intent::Put).unwrap_or(match address.kind {
+        self.subject_of(&address, Intent::Put).filter(|_| !replies::is_temporary(&address.name)).unwrap_or(match address.kind {
             Some(Kind::Topic | Kind::Channel) => Subject::Topic(address.name),
             _ => Subject::Queue(address.name),
         })
@@ -343,20 +367,27 @@ impl State {
         if message.reply_to().is_none() || self.person(user).is_none() {
             return Ok(asked);
         }
-        // An address that does not read gets no reports, which is told later.
-        let Ok(to) = crate::report::reply_address(message) else { return Ok(asked) };
-        let subject = match self.subject_of(&to, Intent::Put) {
-            Some(subject) => subject,
-            None if to.name.starts_with("$tmp.") => return Ok(asked),
-            // Somebody may make it before the report is sent.
-            None if to.kind == Some(Kind::Topic) => Subject::Topic(to.name),
-            None => Subject::Queue(to.name),
-        };
+        let Some(subject) = self.subject_of_reply(message) else { return Ok(asked) };
         if asked.needs_reply_to() {
             return self.check_right(user, Right::Send, &subject).map(|()| asked);
         }
         let allowed = self.verdict(user, Right::Send, &subject).allowed;
         Ok(if allowed { asked } else { asked.not_returned() })
+    }
+
+    /// The thing that the reply-to of a message names; `None` if nothing can ever be sent there.
+    fn subject_of_reply(&self, message: &Message) -> Option<Subject> {
+        // An address that does not read gets no reports, which is told later.
+        let to = crate::report::reply_address(message).ok()?;
+        self.subject_of(&to, Intent::Put).or_else(|| match to.broker.as_deref() {
+            Some(broker) if replies::is_temporary(&to.name) && broker != self.settings.name => {
+                Some(self.temporary_subject(&to.name, Some(broker)))
+            }
+            _ if replies::is_temporary(&to.name) => None,
+            // Somebody may make it before the report is sent.
+            _ if to.kind == Some(Kind::Topic) => Some(Subject::Topic(to.name)),
+            _ => Some(Subject::Queue(to.name)),
+        })
     }
 
     /// The thing that an operator asks about.
@@ -401,9 +432,8 @@ impl State {
             }
             _ => (allowed, reason),
         };
-        let calls = |link: &Link| link.neighbour_name() == Some(user) && link.user().is_none();
-        if !allowed && self.links.table.values().any(calls) {
-            reason.push_str(". That holds for logins: a neighbour that this broker calls may do everything");
+        if !allowed && entry.is_none() && self.is_trusted_neighbour(user) {
+            reason.push_str(". That holds for logins: a neighbour that this broker calls may do everything that no entry denies");
         }
         let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {

@@ -1,23 +1,43 @@
-//! What neighbours may do where users log in: a link acts as the user as whom its neighbour logged in (AU-13). That user needs the
-//! right to send to a store to bring messages for it, and the right to receive to get what others send there.
+//! What neighbours may do where users log in (AU-13). A neighbour that calls has the rights of the user as whom it logged in. One that
+//! this broker calls is the user with its name, and may also do what no entry denies, unless its link says otherwise.
 //!
-//! Whom this broker has called is no user here, and may do everything.
+//! It needs the right to send to a store to bring messages for it, and the right to receive to draw messages from there. Messages that
+//! were addressed to it need no right, and are stopped only by an entry that denies it to receive them.
 
-use super::Subject;
+use super::replies::is_temporary;
+use super::{Subject, refuse_unless};
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::join::Join;
 use crate::link::call::Link;
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::definition::Right;
+use postroad_access::{Person, Verdict};
+use postroad_model::definition::{Definition, LinkRights, Right};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
+use postroad_model::suggest::without_suggestion;
 use postroad_model::transit::{Carried, Transit};
+use postroad_record::StoredEvent;
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::sync::Arc;
+
+/// A neighbour that may not do everything.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Party<'a> {
+    pub(super) person: Person<'a>,
+    /// True if it may do what no entry mentions.
+    is_trusted: bool,
+}
+
+impl Party<'_> {
+    /// The verdict of the entries, as it holds for this neighbour.
+    pub(super) fn judge(self, verdict: Verdict) -> Verdict {
+        Verdict { allowed: verdict.allowed || (self.is_trusted && verdict.entry.is_none()), ..verdict }
+    }
+}
 
 impl Store {
     /// What a right for this store is about.
@@ -27,16 +47,72 @@ impl Store {
     }
 }
 
+impl Link {
+    /// The user whose rights and limits its neighbour has.
+    pub(crate) fn acts_as(&self) -> Option<&str> {
+        self.user().or_else(|| self.neighbour_name())
+    }
+
+    fn is_trusted(&self) -> bool {
+        self.user().is_none() && self.settings.rights == LinkRights::UnlessDenied
+    }
+}
+
 impl State {
-    /// The user as whom a neighbour logged in; `None` if it may do everything.
-    fn user_of<'a>(&'a self, link: &'a Link) -> Option<&'a str> {
-        self.person(link.user()?).map(|person| person.user)
+    /// The neighbour of a link; `None` if it may do everything.
+    pub(super) fn party<'a>(&'a self, link: &'a Link) -> Option<Party<'a>> {
+        let is_trusted = link.is_trusted();
+        if !self.knows_users() || (is_trusted && !self.access.entries.has_denials()) {
+            return None;
+        }
+        let user = link.acts_as()?;
+        // A broker that is called by its address alone chooses its name, so the groups of that name are not its own.
+        let is_proven = link.user().is_some() || !link.settings.to.is_empty();
+        let person = if is_proven { self.person(user)? } else { Person { user, groups: &[] } };
+        Some(Party { person, is_trusted })
+    }
+
+    /// Whether this broker calls a neighbour of that name, which may do what no entry denies.
+    pub(super) fn is_trusted_neighbour(&self, name: &str) -> bool {
+        self.links.table.values().any(|link| link.is_trusted() && link.neighbour_name() == Some(name))
+    }
+
+    pub(super) fn verdict_for(&self, party: Party<'_>, right: Right, subject: &Subject) -> Verdict {
+        party.judge(self.verdict_of(party.person, right, subject))
+    }
+
+    /// Refuses a definition that another member of the cluster could not read.
+    pub(crate) fn check_members_read(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
+        if self.level >= 2 || !matches!(definition, Definition::Link(link) if link.rights == LinkRights::Granted) {
+            return Ok(());
+        }
+        let text = "a member of this cluster does not know the setting 'rights' of links: upgrade all members first";
+        Err(Refusal::new(Code::NotSupported, name, text))
     }
 
     /// Refuses what a neighbour brings for something to which its user may not send.
     pub(crate) fn check_bringing(&self, conn: ConnId, to: &Subject) -> Result<(), Refusal> {
-        let user = self.links.of_conn(conn).and_then(|link| self.user_of(link));
-        user.map_or(Ok(()), |user| self.check_right(user, Right::Send, to))
+        let Some(party) = self.links.of_conn(conn).and_then(|link| self.party(link)) else { return Ok(()) };
+        refuse_unless(self.verdict_for(party, Right::Send, to), party.person.user, Right::Send, to)
+    }
+
+    /// The refusal of a name that leads nowhere, as a neighbour is told. One without the right for it does not learn whether it exists.
+    pub(crate) fn refusal_for_neighbour(&self, conn: ConnId, name: &str, refusal: Refusal) -> Refusal {
+        let party = self.links.of_conn(conn).and_then(|link| self.party(link));
+        let Some(party) = party.filter(|_| refusal.code != Code::NotAuthorized) else { return refusal };
+        let queue = match is_temporary(name) {
+            true => self.temporary_subject(name, None),
+            false => Subject::Queue(name.to_owned()),
+        };
+        // The queue is gone, and with it the knowledge of who may answer.
+        let may_be_answer = refusal.code == Code::TempGone && self.has_some_right(party.person);
+        if !may_be_answer
+            && !self.verdict_for(party, Right::Send, &Subject::Topic(name.to_owned())).allowed
+            && let Err(lacks) = self.check_bringing(conn, &queue)
+        {
+            return lacks;
+        }
+        Refusal { message: without_suggestion(&refusal.message), ..refusal }
     }
 
     /// As [`Self::check_bringing`], for a store.
@@ -46,9 +122,10 @@ impl State {
         }
         // Whoever sends to another broker is asked there, and of a publication its topic counts.
         let to = self.store(store).filter(|store| !store.is_transmission() && !store.is_hidden);
-        // The name of a temporary queue is its only protection, as for clients.
-        let to = to.filter(|store| store.owner.is_none());
-        to.map_or(Ok(()), |store| self.check_bringing(conn, &store.subject()))
+        to.map_or(Ok(()), |store| match store.owner {
+            Some(_) => self.check_bringing(conn, &self.temporary_subject(&store.name, None)),
+            None => self.check_bringing(conn, &store.subject()),
+        })
     }
 
     /// As [`Self::check_bringing`], for a publication that has no channel of its own.
@@ -91,11 +168,32 @@ impl State {
     }
 
     /// As [`Self::check_bringing`], for a queue at another broker. That broker asks only for the rights of this one.
-    pub(crate) fn check_passing(&self, conn: ConnId, queue: &str) -> Result<(), Refusal> {
-        if !self.knows_users() || queue.starts_with("$tmp.") {
-            return Ok(());
+    pub(crate) fn check_passing(&self, conn: ConnId, queue: &str, broker: &str) -> Result<(), Refusal> {
+        match self.knows_users() {
+            false => Ok(()),
+            true if is_temporary(queue) => self.check_bringing(conn, &self.temporary_subject(queue, Some(broker))),
+            true => self.check_bringing(conn, &Subject::Queue(queue.to_owned())),
         }
-        self.check_bringing(conn, &Subject::Queue(queue.to_owned()))
+    }
+
+    /// Whether an entry denies a neighbour to receive something.
+    fn is_denied(&self, party: Party<'_>, of: &Subject) -> bool {
+        matches!(self.verdict_of(party.person, Right::Receive, of), Verdict { allowed: false, entry: Some(_) })
+    }
+
+    /// Whether an entry keeps a message that is addressed to another broker off a link. Answers to temporary queues pass.
+    pub(crate) fn bars_addressed(&self, conn: ConnId, event: &StoredEvent) -> bool {
+        self.access.entries.has_denials()
+            && event.destination().filter(|to| !is_temporary(&to.store)).is_some_and(|to| {
+                let party = self.links.of_conn(conn).and_then(|link| self.party(link));
+                party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())))
+            })
+    }
+
+    /// Whether an entry keeps the events of an operator's join off a link.
+    pub(crate) fn bars_join(&self, link: &Link, join: &Join) -> bool {
+        let source = self.store(join.source).filter(|_| join.interested.is_none());
+        source.zip(self.party(link)).is_some_and(|(source, party)| self.is_denied(party, &source.subject()))
     }
 
     /// The reports that a neighbour's message may cause. Those that go back over its link need no right.
@@ -108,7 +206,7 @@ impl State {
         if !self.knows_users() || message.reply_to().is_none() {
             return asked;
         }
-        let Some((link, user)) = self.links.of_conn(conn).and_then(|link| Some((link, self.user_of(link)?)))
+        let Some((link, party)) = self.links.of_conn(conn).and_then(|link| Some((link, self.party(link)?)))
         else {
             return asked;
         };
@@ -117,15 +215,19 @@ impl State {
         if matches!(place, Ok(Place::Away { xmitq, .. }) if link.served_queues().contains(&xmitq)) {
             return asked;
         }
-        self.reports_for(user, asked, message).unwrap_or_else(|refusal| {
-            tracing::warn!(link = %link.name, error = %refusal, "a neighbour's message gets no reports");
-            ReportOptions::default().not_returned()
-        })
+        let to = self.subject_of_reply(message);
+        let Some(to) = to.filter(|to| !self.verdict_for(party, Right::Send, to).allowed) else { return asked };
+        if !asked.needs_reply_to() {
+            return asked.not_returned();
+        }
+        let (user, to) = (party.person.user, to.named());
+        tracing::warn!(link = %link.name, user, %to, "a neighbour's message gets no reports: it lacks the right 'send' for its reply-to");
+        ReportOptions::default().not_returned()
     }
 
     /// Whether a neighbour may get messages of a queue, channel or topic.
     pub(crate) fn may_get(&self, link: &Link, of: &Subject) -> bool {
-        self.user_of(link).is_none_or(|user| self.verdict(user, Right::Receive, of).allowed)
+        self.party(link).is_none_or(|party| self.verdict_for(party, Right::Receive, of).allowed)
     }
 
     /// As [`Self::may_get`], for the neighbour of this name and a topic or channel. A link that is down, perhaps for good, has no
@@ -140,7 +242,7 @@ impl State {
             |link: &Link| (link.conn.is_some(), link.user().is_none_or(|user| !self.was_deleted(user)));
         let best = links.clone().map(rank).max();
         let mut limited =
-            links.filter(|link| Some(rank(link)) == best && self.user_of(link).is_some()).peekable();
+            links.filter(|link| Some(rank(link)) == best && self.party(link).is_some()).peekable();
         limited.peek().is_none() || {
             let topic = Subject::Topic(topic.to_owned());
             limited.all(|link| self.may_get(link, &topic))
@@ -175,6 +277,12 @@ impl Broker {
         for (producer, refusal) in open {
             self.stop_flow(producer, refusal);
         }
+        let state = &self.storage.state;
+        let of_joins = state.links.outflows.values().filter(|flow| state.join_of(flow.queue).is_some());
+        for flow in of_joins.map(|flow| flow.key).collect::<Vec<_>>() {
+            self.leave_wrong_link(flow);
+        }
+        self.storage.wake_links();
         self.storage.work.schedule(crate::work::Task::Talk);
     }
 }

@@ -516,8 +516,8 @@ impl State {
         let reader = &self.readers[key];
         let Some(own) = &reader.no_local else { return false };
         let entry = self.store(reader.store).and_then(|s| s.log.get(id));
-        let publisher = entry.and_then(|e| e.event.extra.as_ref()?.publisher.as_ref());
-        publisher == Some(own)
+        let publisher = entry.and_then(|e| e.event.extra.as_ref()?.client_id());
+        publisher == Some(own.as_str())
     }
 
     /// Takes a reader out of the channel's index of readers at the tail.

@@ -116,7 +116,10 @@ impl Broker {
             user.map(|user| Arc::new(Transit { user: Some(user), ..Transit::default() })).or(envelope);
         // The step of a commit is large enough without copies.
         let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
-        let mut extra = self.clients.extra_with(own, transit, store.is_hidden.then(|| name.clone()), report);
+        // A member of level 1 would take a sender beside a client id for another client id.
+        let names_sender = self.storage.state.knows_users() && (!named || self.storage.state.level >= 2);
+        let topic = store.is_hidden.then(|| name.clone());
+        let mut extra = self.clients.extra_with(own, names_sender.then_some(conn), transit, topic, report);
         if let Some(due) = due {
             self.storage.take_for_later(key, due, &facts, extra, sent);
             return Step(0);
@@ -138,21 +141,25 @@ impl Clients {
     fn extra_with(
         &mut self,
         own: Option<Extra>,
+        sender: Option<ConnId>,
         transit: Option<Arc<Transit>>,
         topic: Option<Arc<str>>,
         report: ReportOptions,
     ) -> Option<Arc<Extra>> {
+        let sender = sender.and_then(|conn| Some(self.conns.get(&conn)?.client.user.as_str()));
         if let Some(own) = own {
-            return Some(Arc::new(Extra { transit, topic, report, ..own }));
+            let publisher = Extra::publisher_of(sender, own.client_id());
+            return Some(Arc::new(Extra { transit, topic, report, publisher, ..own }));
         }
-        if transit.is_none() && topic.is_none() && report.is_empty() {
+        if sender.is_none() && transit.is_none() && topic.is_none() && report.is_empty() {
             return None;
         }
         let is_same = |latest: &Arc<Extra>| {
-            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report)
+            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report) && latest.sender() == sender
         };
         if !self.latest_extra.as_ref().is_some_and(is_same) {
-            self.latest_extra = Some(Arc::new(Extra { transit, topic, report, ..Extra::default() }));
+            let publisher = Extra::publisher_of(sender, None);
+            self.latest_extra = Some(Arc::new(Extra { transit, topic, report, publisher, ..Extra::default() }));
         }
         self.latest_extra.clone()
     }

@@ -2,9 +2,11 @@
 //! All of it takes memory, and the stored part takes it again at the next start.
 
 use crate::broker::Broker;
+use crate::client::Conn;
 use crate::command::ConnId;
 use crate::state::State;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::{Limit, TopicReader};
 use postroad_selector::Selector;
 
 /// Bytes that a consumer or producer takes, with its state in the protocol adapter.
@@ -13,6 +15,8 @@ const LINK: u64 = 2 << 10;
 const SUBSCRIPTION: u64 = 3 << 10;
 /// Bytes that an empty queue or channel takes.
 const STORE: u64 = 4 << 10;
+/// One of so many parts of the memory is kept for administrators.
+const KEPT_PART: u64 = 16;
 
 impl Broker {
     /// Whether a connection may have one more link, with this selector.
@@ -21,18 +25,47 @@ impl Broker {
     /// `LIMIT_REACHED`, or that the connection was refused or is gone.
     pub(crate) fn check_budget(&self, conn: ConnId, selector: Option<&Selector>) -> Result<(), Refusal> {
         let conn = self.clients.open(conn)?;
-        let all = self.storage.state.settings.client_memory;
+        let (state, user) = (&self.storage.state, &conn.client.user);
+        let all = state.settings.client_memory;
         let new = LINK + selector.map_or(0, Selector::memory);
         let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
-        if self.storage.state.remembered() + links * LINK + self.clients.addresses + new > all {
+        let wanted = state.remembered() + links * LINK + self.clients.addresses + new;
+        if wanted > all {
             return Err(too_much("all clients", all));
         }
-        let links = (conn.consumers.len() + conn.producers.len()) as u64;
-        let temporaries = conn.temporaries.len() as u64;
-        if links * LINK + temporaries * STORE + conn.selectors.bytes() + conn.addresses + new > all / 4 {
+        if wanted > all - all / KEPT_PART && !state.may_take_last(user) {
+            return Err(too_much("all clients but administrators", all - all / KEPT_PART));
+        }
+        if conn.memory() + new > all / 4 {
             return Err(too_much("one connection", all / 4));
         }
-        Ok(())
+        state.check_limit(user, Limit::Links, || self.clients.conns_of(user).map(Conn::links).sum::<u64>() + 1)?;
+        state.check_limit(user, Limit::ClientMemory, || {
+            let of_user = |topics: &TopicReader| topics.user == *user;
+            let subscriptions = state.objects.values().filter(|object| object.settings.topics.as_deref().is_some_and(of_user));
+            self.clients.conns_of(user).map(Conn::memory).sum::<u64>() + subscriptions.count() as u64 * SUBSCRIPTION + new
+        })
+    }
+
+    /// As [`State::check_first_use`], for a subscription or a session of this connection. An administrator has more room.
+    ///
+    /// # Errors
+    /// `LIMIT_REACHED`
+    pub(crate) fn check_first_use(&self, conn: ConnId) -> Result<(), Refusal> {
+        let state = &self.storage.state;
+        let is_admin = state.knows_users() && state.may_take_last(self.user_of(conn));
+        if is_admin { state.check_lasting(state.settings.client_memory / 10 * 9) } else { state.check_first_use() }
+    }
+}
+
+impl Conn {
+    fn links(&self) -> u64 {
+        (self.consumers.len() + self.producers.len()) as u64
+    }
+
+    /// Bytes of what ends with it.
+    fn memory(&self) -> u64 {
+        self.links() * LINK + self.temporaries.len() as u64 * STORE + self.selectors.bytes() + self.addresses
     }
 }
 

@@ -71,14 +71,15 @@ impl Broker {
                 self.source_at(conn, address, spec)?
             }
         };
-        self.storage.state.check_temporary_owner(store, conn)?;
+        self.storage.state.check_temporary_owner(store, conn, self.user_of(conn))?;
         let place = match topics {
             Some(filter) => Place::Object(self.subscription_to(conn, &filter, spec, selector.as_ref())?),
             None => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
         };
         let consumer = self.attach(conn, link, store, &place, spec, selector);
+        let user = self.storage.state.knows_users().then(|| self.user_of(conn).into());
         if let Some(consumer) = self.clients.consumers.get_mut(consumer) {
-            consumer.asked = asked;
+            (consumer.asked, consumer.user) = (asked, user);
         }
         if address.is_none() {
             self.storage.state.made_by(store, Maker::Consumer(consumer));
@@ -249,7 +250,7 @@ impl Broker {
                 return self.take_over(key).map(|()| key);
             }
         }
-        self.make_way(name, found)?;
+        self.make_way(conn, name, found)?;
         self.storage.create_object(store, owner, name, wanted, MadeBy::FirstUse).ok_or_else(connection_gone)
     }
 
@@ -289,7 +290,7 @@ impl Broker {
             }
         }
         match (persistent, found) {
-            (true, _) => self.make_way(name, found)?,
+            (true, _) => self.make_way(conn, name, found)?,
             (false, Some(key)) => self.redefine(key)?,
             (false, None) => {}
         }
@@ -297,11 +298,11 @@ impl Broker {
     }
 
     /// A new durable subscription, or another one in place of what was found: that goes only if the new one can be stored.
-    fn make_way(&mut self, name: &str, found: Option<ObjectKey>) -> Result<(), Refusal> {
+    fn make_way(&mut self, conn: ConnId, name: &str, found: Option<ObjectKey>) -> Result<(), Refusal> {
         self.storage.state.check_disk(name)?;
         match found {
             Some(key) => self.redefine(key),
-            None => self.storage.state.check_first_use(),
+            None => self.check_first_use(conn),
         }
     }
 

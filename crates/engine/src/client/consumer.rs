@@ -46,6 +46,8 @@ pub(crate) struct Consumer {
     pub filter: Option<Selector>,
     /// The right that it needs, and for what, if its user may not do everything.
     pub asked: Option<(Right, Subject)>,
+    /// Its user, where users log in.
+    pub user: Option<Box<str>>,
     /// The flow to a neighbour that it is; `None`: a client's.
     pub flow: Option<FlowKey>,
     /// What that flow takes, if it is a detour.
@@ -92,6 +94,7 @@ impl Consumer {
             source,
             filter: None,
             asked: None,
+            user: None,
             flow: None,
             detour: None,
             turn: None,

@@ -127,6 +127,9 @@ impl State {
         let marked = if entry.on_disk { marked } else { Step(0) };
         consumer.after = entry.after.max(work.step_under_way()).max(consumer.after).max(marked).max(added);
         consumer.uncounted += (message.len() + Delivery::OVERHEAD) as u64;
+        if let Some(user) = consumer.user.as_deref() {
+            self.note_request(user, &entry.event, &message);
+        }
         let delivery = Box::new(Delivery {
             conn: consumer.conn,
             link: consumer.link,

@@ -36,6 +36,8 @@ pub(crate) struct Clients {
     /// The latest consumers whose links the broker has ended. Their clients may not know yet, and acknowledge in a transaction.
     pub(crate) thrown_out: VecDeque<(ConsumerKey, ConnId, StoreKey)>,
     pub(crate) conns: BTreeMap<ConnId, Box<Conn>>,
+    /// The same by their users.
+    by_user: BTreeMap<String, BTreeSet<ConnId>>,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
     /// The extra facts of the latest message that had none of its own.
@@ -58,6 +60,26 @@ fn connection_gone() -> Refusal {
 }
 
 impl Clients {
+    /// Lets a connection in.
+    pub(crate) fn admit(&mut self, id: ConnId, conn: Conn) {
+        self.by_user.entry(conn.client.user.clone()).or_default().insert(id);
+        self.conns.insert(id, Box::new(conn));
+    }
+
+    /// Forgets a connection whose links are gone.
+    pub(crate) fn forget(&mut self, id: ConnId) {
+        let Some(gone) = self.conns.remove(&id) else { return };
+        self.on_the_way -= gone.on_the_way;
+        if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty()) {
+            self.by_user.remove(&gone.client.user);
+        }
+    }
+
+    /// The connections of a user.
+    pub(crate) fn conns_of(&self, user: &str) -> impl Iterator<Item = &Conn> {
+        self.by_user.get(user).into_iter().flatten().filter_map(|id| self.conns.get(id).map(Box::as_ref))
+    }
+
     /// A connection that the engine has let in. One that it has refused may have sent commands already.
     pub(crate) fn open(&self, conn: ConnId) -> Result<&Conn, Refusal> {
         self.conns.get(&conn).map(Box::as_ref).ok_or_else(connection_gone)

@@ -177,7 +177,8 @@ impl Broker {
         let store = placed.as_ref().map(|placed| placed.store);
         let envelope = placed.as_ref().and_then(|placed| placed.envelope.as_ref());
         let away = envelope.and_then(|envelope| envelope.destination.clone());
-        let placed_by = self.storage.state.definitions_changed;
+        // The right to send to a queue of its own is asked for with the first message: JMS makes temporary queues by a producer.
+        let placed_by = self.storage.state.definitions_changed.wrapping_sub(u64::from(is_own));
         let producer = self.insert_producer(|key| {
             let producer = Producer::new(key, (conn, link), placed, address);
             // A queue of its own stays its own, whatever becomes of the address.
@@ -250,11 +251,15 @@ impl Broker {
     /// Definitions have changed since the producer's address was resolved: it may mean another place now.
     pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
         let now = self.storage.state.definitions_changed;
-        let Some(producer) = self.clients.producers.get(key) else { return Ok(()) };
-        let Some(address) = producer.address.as_ref().filter(|_| producer.placed_by != now).cloned() else {
+        let Some(producer) = self.clients.producers.get(key).filter(|producer| producer.placed_by != now) else {
             return Ok(());
         };
         let (before, conn) = (producer.store(), producer.conn);
+        let Some(address) = producer.address.clone() else {
+            before.map_or(Ok(()), |own| self.storage.state.check_own_temporary(self.user_of(conn), own))?;
+            self.clients.producers[key].placed_by = now;
+            return Ok(());
+        };
         let address = self.storage.state.without_object(address, producer.placed.as_ref());
         self.check_address(conn, &address, Right::Send)?;
         let placed = self.place_for(conn, &address, Intent::Put)?;

@@ -133,6 +133,7 @@ impl Broker {
     ) -> Result<Step, Refusal> {
         let (placed, mut options) = self.place_of_message(conn, placed, options, &message)?;
         self.check_reported(conn, &mut options, &message)?;
+        self.charge(conn, message.message.len())?;
         let key = placed.store;
         let outcome = self.publish_into(conn, placed, &options, message);
         if outcome.is_err() {
@@ -373,7 +374,7 @@ impl Clients {
         if message_id.is_none() && publisher.is_none() {
             return None;
         }
-        let publisher = publisher.map(|conn| conn.client.id.clone());
+        let publisher = Extra::publisher_of(None, publisher.map(|conn| conn.client.id.as_str()));
         Some(Extra { message_id, publisher, ..Extra::default() })
     }
 }

@@ -6,6 +6,7 @@ use crate::effect::{Effect, Step};
 use crate::storage::Storage;
 use crate::work::Task;
 use bytes::Bytes;
+use postroad_model::name::shorten;
 use postroad_model::refusal::Code;
 use postroad_network::Control;
 use postroad_resolver::{Ask, Explanation, Intent, Place};
@@ -87,6 +88,13 @@ impl Storage {
         }
         let word = |name: &str| question.get(name).and_then(Value::as_str);
         let (Some(queue), Some(broker)) = (word("queue"), word("broker")) else { return };
+        if !self.state.may_trace(conn, queue) {
+            let (code, own) = (Code::NotAuthorized.as_str(), &self.state.settings.name);
+            let message = format!("the neighbour has no right for '{}' at broker {own}", shorten(queue));
+            let error = json!({ "reason": code, "object": shorten(queue), "message": message });
+            let station = json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });
+            return self.answer_trace(Asker::Neighbour { conn, number }, vec![station]);
+        }
         let ask =
             Ask { queue, broker: Some(broker), kind: None, named_object: false, intent: Intent::Arrive };
         let explanation = self.state.explain_asked(&ask);
@@ -169,7 +177,8 @@ impl Storage {
         match asker {
             Asker::Operator(reply) => self.work.answer_operator(reply, Ok(Response::Traced { stations })),
             Asker::Neighbour { conn, number } => {
-                self.tell(conn, &Control::Answer { number, text: Value::Array(stations).to_string() });
+                let text = self.state.told_to(conn, Value::Array(stations).to_string());
+                self.tell(conn, &Control::Answer { number, text });
             }
         }
     }

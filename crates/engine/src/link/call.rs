@@ -305,7 +305,7 @@ impl Engine {
 
     /// A neighbour is at the other end of a connection.
     pub(crate) fn link_up(&mut self, conn: ConnId, neighbour: Neighbour) {
-        match self.storage().place_neighbour(&neighbour) {
+        match self.storage().place_neighbour(&neighbour).and_then(|key| self.broker.check_link_limit(key, &neighbour)) {
             Ok(key) => self.connect_link(key, conn, neighbour),
             Err(refusal) => {
                 let is_itself = neighbour.hello.id == BrokerId(self.state().broker_id);
@@ -349,7 +349,7 @@ impl Engine {
             address: neighbour.address.clone(),
             sole: false,
         };
-        self.broker.clients.conns.insert(conn, Box::new(Conn::of_neighbour(client)));
+        self.broker.clients.admit(conn, Conn::of_neighbour(client));
         let hello = self.state().hello(&neighbour.hello.link, direction);
         let clock = self.state().clock_difference(&neighbour);
         self.storage().remember_neighbour(key, &neighbour);

@@ -122,7 +122,7 @@ impl Engine {
                 self.broker.storage.state.links.demand.forget(key);
                 continue;
             };
-            let wanted = self.wanted(key);
+            let wanted = self.wanted(key).filter(|_| !self.state().is_out_of_reach(&name));
             let links = &mut self.broker.storage.state.links;
             if let Some(due) = links.demand.lingers(key, wanted.is_some(), now) {
                 self.broker.storage.work.wake_at(due, Task::Talk);
@@ -164,6 +164,7 @@ impl Engine {
         }
         if std::mem::replace(&mut links.topology, topology) != topology {
             links.demand.plan_all();
+            links.interest.look_at_all();
             self.broker.storage.state.topics.distant.look_at_all();
             self.plan_static();
             self.storage().learn_ways();

@@ -212,13 +212,16 @@ impl State {
         if now.saturating_sub(since) < PATIENCE_MS || self.settings.routing != Routing::Learned {
             return None;
         }
+        // A neighbour with limited rights gets no messages that are for another one.
+        let open = self.links.table.values().filter(|link| self.may_get_all(link));
+        let (open, links): (BTreeSet<_>, _) = (open.map(|link| link.key).collect(), &mut self.links);
         // Queues with other names are for certain links, as their operator wants it.
         let network = links.network.as_mut();
         let network = network.filter(|network| network.name(broker).is_some_and(|known| **known == *name))?;
         let is_usable = |link: &&Link| {
             link.conn.is_some() && link.sends() && !link.is_draining && link.settings.xmitq.is_empty()
         };
-        let ways = links.table.values().filter(is_usable).filter_map(|link| {
+        let ways = links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(|link| {
             let way = network.way(&link.name, broker, &[], None).ok()?;
             Some(((way.cost, way.hops), link.neighbour_name()?))
         });

@@ -15,6 +15,7 @@ use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::store::origins::MAX_STORES;
 use postroad_model::address::Options;
+use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey, StoreUid};
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
@@ -98,7 +99,11 @@ impl Intake<'_> {
         let Arriving { tag, number, stored, message, mut carried } = arriving;
         self.check_claims(number, &carried)?;
         carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
+        let size = message.message.len() as u64;
+        self.broker.storage.state.charge_neighbour(self.conn, size).map_err(Stop::Refused)?;
         let taken = match self.way(&carried) {
+            // A copy that the link's filters stop is no dead letter: its original stays where it was published.
+            _ if self.is_filtered(&carried) => Ok(()),
             Ok(way) if self.state().is_sent_again(way.store, &message, &carried) => {
                 self.broker.storage.state.count(way.store, |c| c.deduplicated_total += 1);
                 Ok(())
@@ -115,6 +120,12 @@ impl Intake<'_> {
             storage.state.note_arrival(target);
         }
         Ok(after)
+    }
+
+    /// Whether it is a publication that `include` and `exclude` keep out.
+    fn is_filtered(&self, carried: &Carried) -> bool {
+        let topic = carried.topic.as_ref().filter(|_| self.target.is_some() && self.target == self.state().topics.log);
+        topic.is_some_and(|topic| !self.state().filters_let_in(self.conn, DestinationKind::Topic, topic))
     }
 
     /// Checks what a message says of its number and of its last broker.
@@ -166,7 +177,7 @@ impl Intake<'_> {
         }
         let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
         let is_expired = message.ttl_ms == Some(0);
-        let event = self.broker.storage.state.arriving_event(store, message, carried, transit);
+        let event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
         if is_expired {
             // Its time was over on the way (ARR-7).
             self.broker.storage.state.count(store, |c| c.expired_total += 1);
@@ -264,10 +275,11 @@ impl Intake<'_> {
     /// A message without a way becomes a dead letter of the broker that found out.
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
+        self.state().check_dead_letters(self.conn, queue, message.message.len() as u64, refusal)?;
         // A retry must not run a command as the user whom the neighbour names.
         let transit =
             carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
-        let event = self.broker.storage.state.arriving_event(queue, message, carried, transit);
+        let event = self.broker.storage.state.arriving_event(self.conn, queue, message, carried, transit);
         let taken = self.dead_letter(&event, queue, refusal);
         self.broker.storage.state.bodies.release(event.body, false);
         taken
@@ -338,9 +350,9 @@ impl Storage {
             named_object: false,
             intent: Intent::Arrive,
         };
-        let placed = self.place_asked(&ask);
+        let placed = self.place_asked(&ask).map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
         let allowed = |placed: Placed| match placed.envelope {
-            Some(_) => self.state.check_passing(conn, &to.store).map(|()| placed),
+            Some(_) => self.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
             None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),
         };
         let placed = placed.and_then(allowed)?;
@@ -399,6 +411,7 @@ impl State {
     /// The event that an arriving message becomes. Its message is among the bodies, held until it is let go.
     fn arriving_event(
         &mut self,
+        conn: ConnId,
         store: StoreKey,
         mut message: Incoming,
         carried: Carried,
@@ -428,6 +441,7 @@ impl State {
             interest_hops: carried.interest_hops,
             report: carried.report,
             message_id,
+            publisher: Extra::publisher_of(self.neighbour_user(conn), None),
             topic: carried.topic.map(|name| self.topics.abroad.inward(&name)),
             transit,
             ..Extra::default()

@@ -16,7 +16,7 @@ use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
-use postroad_network::{Key, Network, Value, Wanted};
+use postroad_network::{Key, Network, NoWay, Value, Wanted};
 use postroad_record::{MadeBy, Record, StoredEvent};
 use postroad_selector::Selector;
 use std::collections::{BTreeMap, BTreeSet};
@@ -376,8 +376,13 @@ impl Links {
         let Some(network) = self.network.as_mut() else { return BTreeMap::new() };
         let demand = network.demand(&Key::Channel(Arc::clone(channel)));
         let demand = demand.into_iter().filter(|demand| demand.wanted.consumers > 0);
-        let demand: Vec<(BrokerId, Wanted)> =
+        let mut demand: Vec<(BrokerId, Wanted)> =
             demand.map(|demand| (demand.broker, demand.wanted.clone())).collect();
+        let topic = Key::Topic(Arc::clone(channel));
+        demand.retain(|(broker, _)| {
+            let mut links = self.table.values().filter(|link| link.sends() && link.peer() == Some(*broker));
+            links.any(|link| link.conn.is_some() && network.way(&link.name, *broker, &[], Some(&topic)) != Err(NoWay::Filtered))
+        });
         let name = |broker| Some(Arc::from(self.sending_link(broker)?.neighbour_name()?));
         let named = demand.into_iter().filter_map(|(broker, wanted)| Some((name(broker)?, wanted)));
         let zone = zone.filter(|zone| zone.has_channel(channel));

@@ -84,6 +84,10 @@ pub(crate) struct Links {
     pub(crate) network: Option<Network>,
     /// Which state of all links the ways and routes are made for.
     pub(crate) topology: u64,
+    /// The state of the definitions for which the borders of links were told.
+    pub(crate) borders_told: Option<u64>,
+    /// Each link has filters, or a neighbour that may not do everything.
+    pub(crate) all_are_limited: bool,
     /// Definitions have changed, or a join has a flow of an earlier way, which has yet to end.
     pub(crate) joins_move: bool,
     /// The transmission queue that leads to each broker further on.

@@ -4,6 +4,7 @@
 //! Each link says what operators behind it may do (`operators`). A request may do no more than every link on its way allows:
 //! else a broker that trusts its neighbour would act for everybody whom that neighbour trusts.
 
+use crate::access::sight::{Cursors, Screen};
 use crate::admin::Response;
 use crate::command::ConnId;
 use crate::effect::{Effect, RemoteRequest};
@@ -48,12 +49,15 @@ struct Open {
     /// The connection on which the answer will come; `None`: from this broker's own HTTP interface.
     conn: Option<ConnId>,
     due: u64,
+    /// What the neighbour that asked may not see of the answer.
+    screen: Option<Screen>,
 }
 
 /// The requests without an answer, by number.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteRequests {
     open: BTreeMap<u64, Open>,
+    pub(crate) cursors: Cursors,
 }
 
 impl Storage {
@@ -61,7 +65,7 @@ impl Storage {
     pub(crate) fn ask_broker(&mut self, reply: u64, broker: String, text: String) -> Option<Response> {
         let errand =
             Errand { to: broker, text, may: Operators::Manage, within_ms: WITHIN_MS, passed: Vec::new() };
-        self.pass_on(Asker::Operator(reply), errand);
+        self.pass_on(Asker::Operator(reply), errand, None);
         None
     }
 
@@ -71,7 +75,7 @@ impl Storage {
         let Ok(mut errand) = Errand::deserialize(errand) else { return };
         let Some(link) = self.state.links.of_conn(conn) else { return };
         let asker = Asker::Neighbour { conn, number };
-        errand.may = errand.may.min(link.settings.operators);
+        errand.may = errand.may.min(self.state.operators_of(link));
         errand.within_ms = errand.within_ms.min(WITHIN_MS);
         if errand.may == Operators::None {
             let (name, own) = (link.name.to_string(), &self.state.settings.name);
@@ -80,10 +84,17 @@ impl Storage {
             );
             return self.answer_request(asker, Err(Refusal::new(Code::NotAuthorized, name, text)));
         }
-        self.pass_on(asker, errand);
+        let screened = match errand.may {
+            Operators::Manage => Ok(None),
+            _ => self.state.screen_request(link, &mut errand.text),
+        };
+        match screened {
+            Ok(screen) => self.pass_on(asker, errand, screen),
+            Err(refusal) => self.answer_request(asker, Err(refusal)),
+        }
     }
 
-    fn pass_on(&mut self, asker: Asker, mut errand: Errand) {
+    fn pass_on(&mut self, asker: Asker, mut errand: Errand, screen: Option<Screen>) {
         let own = self.state.settings.name.clone();
         let is_here = errand.to == own;
         let conn = if is_here { None } else { self.state.next_to(&errand.to) };
@@ -103,7 +114,7 @@ impl Storage {
         }
         let number = self.state.links.questions.number();
         let due = self.state.now.mono.saturating_add(errand.within_ms);
-        self.state.links.remote.open.insert(number, Open { asker, to, conn, due });
+        self.state.links.remote.open.insert(number, Open { asker, to, conn, due, screen });
         self.work.wake_at(due, Task::Talk);
         match conn {
             None => {
@@ -133,7 +144,10 @@ impl Storage {
         }
         let Some(open) = open.remove(&number) else { return };
         let result = if text.len() <= MAX_TEXT {
-            Ok(text)
+            Ok(match (open.asker, open.screen) {
+                (Asker::Neighbour { conn, .. }, Some(screen)) => self.state.screen_answer(conn, screen, text),
+                _ => text,
+            })
         } else {
             let text = format!("the answer of broker {} is too long: ask for fewer items", open.to);
             Err(Refusal::new(Code::LimitReached, open.to, text))

@@ -6,9 +6,12 @@ use crate::client::producer::Producer;
 use crate::command::{ConnId, LinkNo, ProducerKey};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
+use crate::link::JOIN_QUEUE;
+use crate::link::interest::INTEREST_JOIN;
 use crate::storage::Storage;
 use crate::topic::TOPICS;
 use postroad_model::address::Address;
+use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey};
 use postroad_model::name::{check_queue_name, shorten};
 use postroad_model::refusal::{Code, Refusal};
@@ -81,9 +84,8 @@ impl Engine {
     }
 
     fn answer_flow(&mut self, conn: ConnId, link: LinkNo, key: InflowKey, request: &FlowRequest) {
-        let on_demand = request.window.is_some();
         let target = request.target.as_deref();
-        let target = target.map(|target| self.storage().flow_target(conn, target, on_demand)).transpose();
+        let target = target.map(|target| self.storage().flow_target(conn, target, request)).transpose();
         let store = target.as_ref().ok().copied().flatten();
         let peer = self.state().links.inflows.get(&key).map(|inflow| inflow.peer);
         let demand = peer.zip(request.window);
@@ -135,16 +137,27 @@ impl Broker {
 impl Storage {
     /// The store that a flow names. What arrives makes nothing (ARR-5), except that messages on their way to consumers
     /// pass through a queue of the same name.
-    fn flow_target(&mut self, conn: ConnId, target: &str, on_demand: bool) -> Result<StoreKey, Refusal> {
-        let address = Address::parse(target, None)?;
+    fn flow_target(&mut self, conn: ConnId, target: &str, request: &FlowRequest) -> Result<StoreKey, Refusal> {
+        let (address, on_demand) = (Address::parse(target, None)?, request.window.is_some());
+        self.state.check_flows(conn)?;
         if address.name == TOPICS {
             return self.topic_log_for(TOPICS);
         }
+        if on_demand {
+            self.state.check_filters(conn, DestinationKind::Queue, &address.name)?;
+        } else if request.name.strip_prefix(JOIN_QUEUE).is_some_and(|join| join.starts_with(INTEREST_JOIN)) {
+            self.state.check_filters(conn, DestinationKind::Topic, &address.name)?;
+        }
+        let store = self.store_for_flow(conn, target, &address, on_demand);
+        store.map_err(|refusal| self.state.refusal_for_neighbour(conn, &address.name, refusal))
+    }
+
+    fn store_for_flow(&mut self, conn: ConnId, target: &str, address: &Address, on_demand: bool) -> Result<StoreKey, Refusal> {
         if on_demand && self.state.is_name_free(&address.name) && !address.name.starts_with('$') {
             self.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;
             return self.make_queue_in_transit(&address.name);
         }
-        let placed = self.place(&address, Intent::Arrive)?;
+        let placed = self.place(address, Intent::Arrive)?;
         let store = &self.state.stores[placed.store];
         match placed.envelope {
             None if store.is_transmission() || (on_demand && !store.is_queue()) => {

@@ -11,7 +11,7 @@ use crate::storage::Storage;
 use crate::work::Task;
 use bytes::Bytes;
 use postroad_model::id::BrokerId;
-use postroad_network::{Control, Key, LinkState, Network, Value};
+use postroad_network::{Control, Key, Network};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,6 +78,7 @@ impl Engine {
             (is_tick || self.state().links.more_at_dead_ends) && DeadEnds::new(&mut self.broker).send_on();
         self.broker.storage.state.links.more_at_dead_ends = more_ways;
         self.storage().give_up_questions();
+        self.broker.storage.state.tell_borders();
         self.tell_demand();
         self.tell_topics();
         let unplanned = self.follow_demand();
@@ -108,19 +109,14 @@ impl Engine {
 impl Storage {
     /// A link is up: the network is told, and this neighbour what the network knows.
     pub(crate) fn announce_link(&mut self, link: &Arc<str>, peer: BrokerId) {
-        let now = self.state.now.mono;
-        let Some(settings) = self.state.links.named(link).map(|link| Arc::clone(&link.settings)) else {
-            return;
-        };
         if self.state.links.demand.begin_to_tell() {
             self.state.tell_all_demand();
             self.state.tell_all_topics();
         }
         // Of two links to one neighbour only one may send.
         self.state.links.interest.look_at_all();
+        self.state.tell_link(link);
         let Some(network) = self.state.links.network.as_mut() else { return };
-        let state = LinkState::new(peer, &settings);
-        network.set(Key::Link(Arc::clone(link)), Some(Value::Link(Arc::new(state))), now);
         network.attach(peer);
         self.work.schedule(Task::Talk);
     }

@@ -52,7 +52,7 @@ pub(crate) fn give(
     let Some(line) = broker.storage.state.links.outflows.get(&key).and_then(|flow| flow.line) else {
         return 0;
     };
-    if refuse_too_large(broker, queue, choice, key, line) {
+    if refuse_too_large(broker, queue, choice, key, line) || refuse_barred(broker, queue, choice, line) {
         return 0;
     }
     let onward = broker.storage.state.links.onward.take();
@@ -131,6 +131,19 @@ fn refuse_too_large(
     true
 }
 
+/// A message that an authority entry keeps from the neighbour becomes a dead letter here (AU-13). Whether it is one.
+fn refuse_barred(broker: &mut Broker, queue: StoreKey, choice: &Choice, line: Outline) -> bool {
+    let state = &broker.storage.state;
+    if !state.knows_users() || !state.bars_addressed(line.conn, &state.stores[queue].log[choice.event].event) {
+        return false;
+    }
+    let user = state.neighbour_user(line.conn).unwrap_or_default();
+    tracing::warn!(user, "a message is dead-lettered, because an entry denies its neighbour to receive it");
+    let text = format!("an authority entry denies the neighbour '{user}' the right 'receive' for the message's queue");
+    broker.dead_letter_from_queue(queue, choice.event, Code::NotAuthorized, &text);
+    true
+}
+
 /// Makes a dead letter of a message that is larger than a flow's neighbour takes.
 pub(super) fn dead_letter_too_large(broker: &mut Broker, key: FlowKey, event: EventId, limit: u64) {
     let state = &broker.storage.state;
@@ -151,8 +164,9 @@ impl<'a> Giver<'a> {
     fn message_of(&self, entry: &Entry) -> Option<&'a Message> {
         let leaves = self.store.leaves_at(&entry.event);
         let is_expired = leaves != 0 && leaves <= self.state.now.wall;
+        let is_barred = self.state.bars_addressed(self.line.conn, &entry.event);
         let message = self.state.bodies.get(entry.event.body);
-        message.filter(|message| !is_expired && self.line.takes(message.len() as u64))
+        message.filter(|message| !is_expired && !is_barred && self.line.takes(message.len() as u64))
     }
 
     /// The transfer of a message, and the step in which consumers last added annotations to it.
@@ -177,6 +191,9 @@ impl<'a> Giver<'a> {
                 report: extra.report,
             },
         };
+        if let Some(user) = state.neighbour_user(self.line.conn) {
+            state.note_request(user, event, &message);
+        }
         let left = u32::try_from(leaves.saturating_sub(state.now.wall)).unwrap_or(u32::MAX);
         let transfer = Transfer {
             conn: self.line.conn,

@@ -117,7 +117,8 @@ impl Engine {
                 };
                 let transit = event.extra.as_ref().and_then(|extra| extra.transit.clone());
                 let joined = joined.map(way_so_far).unwrap_or_default();
-                let extra = Extra { transit, report: event.report_options(), ..joined };
+                let publisher = Extra::publisher_of(event.sender(), None);
+                let extra = Extra { transit, publisher, report: event.report_options(), ..joined };
                 let facts = Facts { expires: self.state().life_left(event), ..Facts::of(event) };
                 (Sent::Held(event.body), address, facts, extra)
             }

@@ -68,6 +68,7 @@ impl Storage {
         made_by: MadeBy,
     ) -> Result<bool, Refusal> {
         definition.check(name)?;
+        self.state.check_members_read(name, &definition)?;
         let noun = definition.noun();
         if noun.is_queue_like() {
             self.state.check_name_is_free(name, Some(noun))?;
@@ -128,7 +129,7 @@ impl State {
         let warning = unserved.or_else(|| leads_nowhere(self, name, &defined.definition));
         let warnings = warning.map(|refusal| refusal.message).into_iter();
         let warnings = warnings.chain(self.topic_warnings(noun, name));
-        let warnings = warnings.chain(self.user_warning(noun)).collect();
+        let warnings = warnings.chain(self.user_warning(noun, name, created)).collect();
         let differs = self.differences_of(noun, name);
         let view = DefinitionView { created, warnings, differs, ..self.definition_view(name, &defined) };
         Ok(Response::Definition(Box::new(view)))

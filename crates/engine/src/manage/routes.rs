@@ -143,7 +143,7 @@ impl State {
     /// Why a neighbour gets no messages of a queue, if its user may not have them.
     fn withheld(&self, queue: StoreKey, link: &Link) -> Option<String> {
         let subject = Subject::Queue(self.store(queue)?.name.to_string());
-        let user = link.neighbour.as_ref().map(|neighbour| neighbour.user.as_str()).unwrap_or_default();
+        let user = link.acts_as().unwrap_or_default();
         (!self.may_get(link, &subject))
             .then(|| format!("its user '{user}' lacks the right 'receive' for the queue"))
     }

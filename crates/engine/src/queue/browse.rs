@@ -139,6 +139,7 @@ impl State {
             dead: extra.and_then(|e| e.dead.clone()),
             begins_group: matches!(from, DeliveredFrom::Queue { begins_group: true, .. }),
             topic: extra.and_then(|e| e.topic.clone()),
+            sender: event.sender().map(Into::into),
         }
     }
 
@@ -160,6 +161,7 @@ impl State {
         Annotations {
             origin: from.map(|(store, origin)| (self.origin_place(Some(extra)), store, origin.event)),
             topic: extra.topic.clone(),
+            sender: extra.sender().map(Into::into),
             ..Annotations::default()
         }
     }

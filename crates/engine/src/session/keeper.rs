@@ -148,7 +148,7 @@ impl<'a> SessionKeeper<'a> {
         let waiting_will = open.will.as_deref().filter(|will| will.delay > 0).map_or(0, super::bytes_of);
         match session.filter(|session| session.expiry > 0) {
             _ if open.expiry == 0 => {}
-            None => state.check_first_use()?,
+            None => self.broker.check_first_use(conn)?,
             Some(session) if waiting_will > session.will_bytes() => state.check_room_in_session()?,
             Some(_) => {}
         }

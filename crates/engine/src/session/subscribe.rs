@@ -57,7 +57,7 @@ impl SessionKeeper<'_> {
             return Err(Refusal::new(Code::LimitReached, filter.clone(), text));
         }
         if is_new && session.on_disk {
-            self.state().check_first_use()?;
+            self.broker.check_first_use(conn)?;
         }
         if is_new {
             self.broker.check_budget(conn, None)?;
@@ -192,7 +192,7 @@ impl State {
         if !event.durable && (session.conn.is_none() || self.is_too_slow(session, object)) {
             return false;
         }
-        let is_own = extra.publisher.as_ref() == Some(client);
+        let is_own = extra.client_id() == Some(client.as_str());
         let wants = |Filter { options, since }| {
             since <= event.id && !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
         };

@@ -46,6 +46,7 @@ impl Storage {
     #[inline(never)]
     fn push_weighed(&mut self, key: StoreKey, entry: Entry, next: EventId) {
         self.state.topics.note_stored(key, &entry.event);
+        self.state.note_sender(key, &entry.event);
         let store = &mut self.state.stores[key];
         let gap = entry.event.id.checked_sub(next);
         let bytes = store.weigh(&entry.event, gap.unwrap_or(0));
@@ -80,6 +81,14 @@ impl Storage {
 }
 
 impl State {
+    /// Counts a stored event for its sender.
+    fn note_sender(&mut self, key: StoreKey, event: &StoredEvent) {
+        if event.sender().is_some() {
+            let size = self.bodies.size(event.body);
+            self.stores[key].senders.add(event, size);
+        }
+    }
+
     /// A page of events that a checkpoint kept.
     pub(crate) fn apply_event_page(&mut self, key: StoreKey, page: &[u8]) {
         let Some(store) = self.store_mut(key) else { return };
@@ -103,6 +112,7 @@ impl State {
         }
         for PagedEvent { event, .. } in &events {
             self.topics.note_stored(key, event);
+            self.note_sender(key, event);
         }
         let Some(store) = self.store_mut(key) else { return };
         for PagedEvent { event, .. } in &events {
@@ -190,6 +200,7 @@ impl State {
         };
         if let Some(store) = self.store_mut(key) {
             store.bytes = store.bytes.saturating_sub(size);
+            store.senders.remove(&entry.event, size);
             if kept {
                 store.held_bytes += size;
                 store.spool.insert(id, entry);

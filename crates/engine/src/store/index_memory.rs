@@ -78,7 +78,7 @@ impl Store {
             self.weight.extra = self.weight.extra.max(bytes as u64);
             self.weight.has_dead |= extra.dead.is_some();
             self.weight.has_texts |=
-                extra.topic.is_some() || (extra.publisher.is_some() && self.owner.is_some());
+                extra.topic.is_some() || (extra.client_id().is_some() && self.owner.is_some());
         }
         self.weight.extra + SLOT * if gap < PAGE as u64 { gap + 1 } else { 1 }
     }

@@ -113,6 +113,8 @@ pub(crate) struct Store {
     pub retry_from: EventId,
     /// Messages that came from other brokers, by the last one on their way.
     pub came_from: BTreeMap<BrokerId, Arrived>,
+    /// Who has sent how much of what it holds, where users log in.
+    pub senders: crate::access::limits::Senders,
     /// An event came whose sender asked for reports.
     pub asked_for_reports: bool,
     /// Bytes of the messages stored, and of those that wait for their time.
@@ -228,6 +230,7 @@ impl Store {
             schedule: Schedule::default(),
             retry_from: 0,
             came_from: BTreeMap::new(),
+            senders: Default::default(),
             asked_for_reports: false,
             bytes: 0,
             promised: 0,

@@ -352,6 +352,7 @@ impl Storage {
             store.last_after = store.last_after.max(under_way);
         }
         store.remember_id_of(&event, durable);
+        store.senders.add(&event, size);
         let at = look_at(due, &event);
         store.schedule.insert(number, Scheduled { due, event, on_disk: durable, at });
         self.state.scheduled += 1;
@@ -374,6 +375,7 @@ impl Storage {
                 self.state.scheduled = self.state.scheduled.saturating_sub(1);
                 if let Some(store) = self.state.store_mut(key) {
                     store.bytes = store.bytes.saturating_sub(size);
+                    store.senders.remove(&gone.event, size);
                 }
             }
         }
@@ -413,7 +415,7 @@ fn extra_when_due(state: &State, store: &Store, extra: Extra) -> Extra {
         store.channel().is_some_and(|channel| channel.readers.no_local > 0) || state.has_no_local_topics();
     let is_recognised = store.publisher_dedupe() == PublisherDedupe::MessageId;
     Extra {
-        publisher: extra.publisher.filter(|_| is_left_out),
+        publisher: Extra::publisher_of(extra.sender(), extra.client_id().filter(|_| is_left_out)),
         message_id: extra.message_id.filter(|_| is_recognised),
         ..extra
     }

@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey, Lifetime, ProducerKey, TemporaryNode};
 use crate::state::State;
 use crate::storage::Storage;
+use crate::store::Store;
 use crate::work::Task;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
@@ -12,8 +13,10 @@ use postroad_model::settings::{ChannelSettings, QueueSettings, Retention};
 use postroad_record::{MadeBy, StoreDefinition};
 
 /// Properties that only a temporary queue has.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Temporary {
+    /// The user of the connection that made it.
+    user: Box<str>,
     asked: TemporaryNode,
     /// The link that made it, while that is attached.
     maker: Option<Maker>,
@@ -54,14 +57,12 @@ impl Broker {
         asked: TemporaryNode,
         definition: StoreDefinition,
     ) -> Option<StoreKey> {
-        if !self.clients.conns.contains_key(&conn) {
-            return None;
-        }
+        let user = self.clients.conns.get(&conn)?.client.user.as_str().into();
         let name = format!("$tmp.{}", base32(self.storage.work.new_uid().0));
         let store = self.storage.create_store(&name, definition, MadeBy::FirstUse, false);
         if let Some(state) = self.storage.state.store_mut(store) {
             state.owner = Some(conn);
-            state.temporary = Some(Temporary { asked, maker: None });
+            state.temporary = Some(Temporary { user, asked, maker: None });
         }
         if let Some(state) = self.clients.conns.get_mut(&conn) {
             state.temporaries.insert(store);
@@ -84,7 +85,7 @@ impl Broker {
     /// Deletes a temporary queue whose life is over.
     pub(crate) fn reap(&mut self, key: StoreKey) -> bool {
         let store = &self.storage.state.stores[key];
-        let Some(Temporary { asked, maker: None }) = store.temporary else { return false };
+        let Some(Temporary { asked, maker: None, .. }) = store.temporary else { return false };
         let linked =
             || !self.storage.state.consumers_of(key).is_empty() || !self.producers_of(key).is_empty();
         let holds = store.taken() > 0;
@@ -104,24 +105,32 @@ impl Broker {
 impl Storage {
     /// Something left a store that may outlive its maker no longer.
     pub(crate) fn reap_later(&mut self, store: StoreKey) {
-        let orphan = |temporary: Temporary| temporary.maker.is_none();
-        if self.state.store(store).and_then(|s| s.temporary).is_some_and(orphan) {
+        let orphan = |temporary: &Temporary| temporary.maker.is_none();
+        if self.state.store(store).and_then(|s| s.temporary.as_ref()).is_some_and(orphan) {
             self.work.schedule(Task::Reap(store));
         }
     }
 }
 
+impl Store {
+    /// The user who made it, if it is temporary.
+    pub(crate) fn maker_user(&self) -> Option<&str> {
+        self.temporary.as_ref().map(|temporary| &*temporary.user)
+    }
+}
+
 impl State {
-    /// Refuses a consumer of another connection where the queue was asked for as its client's own.
-    pub(crate) fn check_temporary_owner(&self, key: StoreKey, conn: ConnId) -> Result<(), Refusal> {
+    /// Refuses a consumer of another user (AU-16), and one of another connection where the queue was asked for as its client's own.
+    pub(crate) fn check_temporary_owner(&self, key: StoreKey, conn: ConnId, user: &str) -> Result<(), Refusal> {
         let store = &self.stores[key];
-        let is_private = store.temporary.is_some_and(|temporary| temporary.asked.private);
-        if is_private && store.owner != Some(conn) {
-            let name = self.address_of(key);
-            let text = format!("'{name}' is a temporary destination of another connection");
-            return Err(Refusal::new(Code::NotAuthorized, name, text));
-        }
-        Ok(())
+        let whose = match &store.temporary {
+            Some(temporary) if temporary.asked.private && store.owner != Some(conn) => "connection",
+            Some(temporary) if self.knows_users() && *temporary.user != *user => "user",
+            _ => return Ok(()),
+        };
+        let name = self.address_of(key);
+        let text = format!("'{name}' is a temporary destination of another {whose}");
+        Err(Refusal::new(Code::NotAuthorized, name, text))
     }
 
     /// The link that a temporary queue was made for.

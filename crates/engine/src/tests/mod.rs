@@ -8,6 +8,7 @@ mod addresses;
 mod ahead;
 mod annotated;
 mod backlogs;
+mod borders;
 mod channels;
 mod clock;
 mod configured;

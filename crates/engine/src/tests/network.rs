@@ -56,6 +56,8 @@ pub(super) struct Network {
     pub(super) brokers: Vec<Broker>,
     lines: Vec<Line>,
     next_conn: u64,
+    /// Callers log in as the users with their names; else all as `link`.
+    pub(super) own_users: bool,
     /// No call is answered.
     pub(super) apart: bool,
     /// The messages that this broker gives away wait here, as behind a long backlog.
@@ -82,6 +84,7 @@ impl Network {
             brokers,
             lines: Vec::new(),
             next_conn: LINKS_FROM,
+            own_users: false,
             apart: false,
             stalled: None,
             is_mute: false,
@@ -316,8 +319,8 @@ impl Network {
         let command = match frame {
             Frame::Hello(hello) => {
                 let neighbour = Neighbour {
+                    user: if self.own_users { hello.name.clone() } else { "link".into() },
                     hello: *hello,
-                    user: "link".into(),
                     speaks_for: None,
                     address: "10.0.0.9:1".into(),
                     call: (at == 0).then_some(call),

@@ -25,13 +25,13 @@ impl Storage {
         let id = self.number_directly(log);
         let (event, after) =
             (self.state.event(id, body, facts, extra.take()), self.state.stores[log].last_after);
-        let publisher = event.extra.as_ref().and_then(|extra| extra.publisher.as_ref());
+        let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
         // Nobody may want it after all.
         self.state.bodies.hold(body, false);
         for key in readers {
             self.state.clear_reader(key);
             let reader = &self.state.readers[key];
-            let is_own = publisher.is_some() && publisher == reader.no_local.as_ref();
+            let is_own = publisher.is_some() && publisher == reader.no_local.as_deref();
             let Some(queue) =
                 reader.backlog.filter(|_| !is_own && self.state.wants_besides_topic(key, &event))
             else {

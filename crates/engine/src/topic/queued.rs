@@ -102,7 +102,8 @@ impl Broker {
         let outcome = each_topic(asked, |name| {
             let topic = self.storage.state.topic_named(stream, name)?;
             self.storage.state.check_right(user, Right::Send, &Subject::Topic(topic.clone()))?;
-            let extra = Extra { is_local: options.local, report, ..Extra::default() };
+            let publisher = Extra::publisher_of(asked.event.sender(), None);
+            let extra = Extra { is_local: options.local, report, publisher, ..Extra::default() };
             self.publish_to_topic(&topic, body, &facts, extra, options.retain)
         });
         self.storage.state.bodies.release(body, false);
@@ -281,9 +282,9 @@ impl State {
 
     /// Who has publications put into a queue, or no longer, must be allowed to send to it (AU-9).
     fn check_filled(&self, user: &str, queue: &str) -> Result<(), Refusal> {
-        let name = Address::parse(queue, Some(Kind::Queue))?.name;
+        let Address { name, broker, .. } = Address::parse(queue, Some(Kind::Queue))?;
         if name.starts_with("$tmp.") {
-            return Ok(());
+            return self.check_right(user, Right::Send, &self.temporary_subject(&name, broker.as_deref()));
         }
         self.check_right(user, Right::Send, &Subject::Queue(name))
     }

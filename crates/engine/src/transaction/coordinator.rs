@@ -178,6 +178,7 @@ impl<'a> Coordinator<'a> {
         let engine = &mut *self.engine;
         let (placed, mut options) = engine.broker.place_of_message(conn, placed, options, &message)?;
         engine.broker.check_reported(conn, &mut options, &message)?;
+        engine.broker.charge(conn, message.message.len())?;
         let key = placed.store;
         let checked =
             engine.broker.storage.state.admit(placed, &options, &mut message).and_then(|admitted| {

@@ -71,13 +71,17 @@ pub struct AuthoritySettings {
     pub own: bool,
 }
 
+/// Whether a text is `user:NAME`, `group:NAME` or `anyone`.
+#[must_use]
+pub fn names_people(who: &str) -> bool {
+    who == "anyone" || matches!(who.split_once(':'), Some(("user" | "group", name)) if !name.is_empty())
+}
+
 impl Settings for AuthoritySettings {
     const NOUN: Noun = Noun::Authority;
 
     fn conflicts(&self) -> Vec<Fault> {
-        let is_known = self.who == "anyone"
-            || matches!(self.who.split_once(':'), Some(("user" | "group", name)) if !name.is_empty());
-        let who = (!is_known)
+        let who = (!names_people(&self.who))
             .then(|| Fault::new("who", "names nobody", "write \"user:NAME\", \"group:NAME\" or \"anyone\""));
         let both = (!self.topic.is_empty() && !self.queue.is_empty())
             .then(|| Fault::new("queue", "stands beside a topic", "make an entry for each"));

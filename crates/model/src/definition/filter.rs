@@ -126,6 +126,85 @@ impl LinkLimits {
     }
 }
 
+/// A pattern, and whether the destinations pass that it matches.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rule {
+    /// The destinations.
+    pub pattern: DestinationPattern,
+    /// Whether they pass.
+    pub passes: bool,
+}
+
+/// Rules of which the first one that matches decides. A destination that none matches passes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rules(pub Vec<Rule>);
+
+impl Rules {
+    /// Whether messages of a queue pass.
+    #[must_use]
+    pub fn pass_queue(&self, name: &str) -> bool {
+        let rule = self.0.iter().find(|rule| rule.pattern.matches(DestinationKind::Queue, name));
+        rule.is_none_or(|rule| rule.passes)
+    }
+
+    /// Whether some publications may pass that a subscriber's filter matches. In doubt they may.
+    #[must_use]
+    pub fn may_pass_topics(&self, filter: &str) -> bool {
+        let filter = without_stream(filter);
+        let decides = |Rule { pattern, passes }: &&Rule| {
+            let fits = if *passes { may_meet } else { covers };
+            pattern.kind == DestinationKind::Topic && fits(&pattern.pattern, filter)
+        };
+        self.0.iter().find(decides).is_none_or(|rule| rule.passes)
+    }
+}
+
+impl From<&LinkLimits> for Rules {
+    fn from(limits: &LinkLimits) -> Self {
+        let rule = |pattern: &DestinationPattern, passes| Rule { pattern: pattern.clone(), passes };
+        let mut rules: Vec<Rule> = limits.exclude.iter().map(|pattern| rule(pattern, false)).collect();
+        if !limits.include.is_empty() {
+            rules.extend(limits.r#static.iter().chain(&limits.include).map(|pattern| rule(pattern, true)));
+            let rest = [DestinationPattern::queue(">"), DestinationPattern::topic("#")];
+            rules.extend(rest.iter().map(|pattern| rule(pattern, false)));
+        }
+        Self(rules)
+    }
+}
+
+/// The demand that one end of a link lets through. Other brokers know it too: demand behind a border that stops it is no demand.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Border {
+    /// The destinations from which the neighbour has the right to receive.
+    pub receive: Rules,
+    /// Those to which it has the right to send.
+    pub send: Rules,
+    /// Those that `include` and `exclude` let in.
+    pub filters: Rules,
+}
+
+impl LinkLimits {
+    /// The same, with as many of the rules for queues as `include` and `exclude` can say. Brokers that know no [`Border`] read these.
+    /// The result never stops a queue that both let pass.
+    #[must_use]
+    pub fn narrowed_by(&self, rules: &Rules) -> Self {
+        let (mut narrowed, mut passing) = (self.clone(), Vec::<&DestinationPattern>::new());
+        for Rule { pattern, passes } in rules.0.iter().filter(|rule| rule.pattern.kind == DestinationKind::Queue) {
+            let has_exception =
+                || passing.iter().any(|before| queue_pattern_matches(&pattern.pattern, &before.pattern));
+            if *passes {
+                passing.push(pattern);
+            } else if !has_exception() {
+                narrowed.exclude.push(pattern.clone());
+            } else if pattern.pattern == ">" && self.include.is_empty() {
+                narrowed.include.extend(passing.iter().copied().cloned().chain([DestinationPattern::topic("#")]));
+            }
+        }
+        let patterns = narrowed.include.len() + narrowed.r#static.len() + narrowed.exclude.len();
+        if patterns <= MAX_PATTERNS { narrowed } else { self.clone() }
+    }
+}
+
 fn without_stream(topic: &str) -> &str {
     topic.strip_prefix("$stream/").unwrap_or(topic)
 }

@@ -71,11 +71,28 @@ pub enum OnRegress {
 pub enum Operators {
     /// Nothing.
     None,
-    /// Look at everything. At a broker with logins that leaves out the contents of messages.
+    /// Look. At a broker with logins: only at stores on which the neighbour has a right, and not at messages, users or rights.
     #[default]
     View,
     /// Look at everything and change it.
     Manage,
+}
+
+/// Rights of a neighbour that this broker calls. Authority entries name it `user:BROKER`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum LinkRights {
+    /// Everything that no authority entry denies.
+    #[default]
+    UnlessDenied,
+    /// Only what authority entries allow.
+    Granted,
+}
+
+impl LinkRights {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// How this broker logs in at the neighbour. The password itself is in no definition.
@@ -195,11 +212,16 @@ pub struct LinkSettings {
     pub balance: Balance,
     /// Rights that operators of brokers behind this link have here.
     pub operators: Operators,
-    /// Destinations that cross on demand. None: all.
+    /// Rights of the neighbour when this broker calls it. A neighbour that calls has those of its user.
+    // Cluster members of level 1 refuse a definition with this member.
+    #[serde(skip_serializing_if = "LinkRights::is_default")]
+    #[schemars(extend("default" = "unless-denied"))]
+    pub rights: LinkRights,
+    /// Destinations that cross on demand, in both directions. None: all.
     pub include: Vec<DestinationPattern>,
     /// Destinations that always cross.
     pub r#static: Vec<DestinationPattern>,
-    /// Destinations that never cross.
+    /// Destinations that never cross on demand, in either direction.
     pub exclude: Vec<DestinationPattern>,
     /// The file with the authorities that count on the neighbour's certificate. Blank: those of [tls].
     pub ca: String,
@@ -229,6 +251,7 @@ impl Default for LinkSettings {
             credit_mode: CreditMode::default(),
             balance: Balance::default(),
             operators: Operators::default(),
+            rights: LinkRights::default(),
             include: Vec::new(),
             r#static: Vec::new(),
             exclude: Vec::new(),

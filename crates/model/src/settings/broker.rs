@@ -1,6 +1,6 @@
 //! Settings of the broker as a whole.
 
-use super::{ChannelSettings, DeadLetterRule, NamedObjectSettings, QueueSettings};
+use super::{ChannelSettings, DeadLetterRule, NamedObjectSettings, QueueSettings, UserLimits};
 use crate::name::topic_pattern_matches;
 use serde::{Deserialize, Serialize};
 
@@ -157,6 +157,10 @@ pub struct BrokerSettings {
     pub memory: u64,
     /// Bytes for the state that clients make the broker keep: links, subscriptions, sessions, retained publications.
     pub client_memory: u64,
+    /// `max_connections` of `[limits]`, of which the last ones are kept for administrators.
+    pub max_connections: u32,
+    /// Limits for each user and neighbour.
+    pub user_limits: Vec<UserLimits>,
     /// Events that one piece of a purge or of a deletion removes at most.
     pub job_batch: u32,
     /// Bytes of messages on disk that are kept in memory too; the others are read when they are needed.
@@ -174,6 +178,7 @@ impl BrokerSettings {
         let mut followed = self.clone();
         followed.dead_letter_rules.clone_from(&new.dead_letter_rules);
         followed.default_xmitq.clone_from(&new.default_xmitq);
+        followed.user_limits.clone_from(&new.user_limits);
         followed.routing = new.routing;
         followed.arrival_rename = new.arrival_rename;
         followed.max_hops = new.max_hops;
@@ -215,6 +220,8 @@ impl Default for BrokerSettings {
             keep_deleted: 0,
             memory: 2 * 1024 * 1024 * 1024,
             client_memory: 192 * 1024 * 1024,
+            max_connections: 10_000,
+            user_limits: Vec::new(),
             job_batch: 256,
             cache: 32 * 1024 * 1024,
             max_topic_bytes: 10_240,

@@ -13,6 +13,7 @@ mod queue;
 mod redelivery;
 mod start;
 mod store;
+mod users;
 
 pub use broker::{
     ArrivalRename, BrokerSettings, Changes, Defaults, InterestRule, Routing, UnknownKind, Zone,
@@ -29,5 +30,6 @@ pub use queue::QueueSettings;
 pub use redelivery::RedeliverySettings;
 pub use start::Start;
 pub use store::{DedupeSettings, LateCopies, PublisherDedupe, Scope, StoreType};
+pub use users::{Limit, UserLimits};
 
 crate::described!(ChannelSettings, QueueSettings, NamedObjectSettings, JoinSettings);

@@ -18,7 +18,9 @@ fn link() -> impl Strategy<Value = Value> {
     (ends, any::<[Option<u8>; 2]>(), patterns(), patterns(), patterns()).prop_map(
         |((to, sends, cost, hop_priority), [message_ttl, consumer_ttl], include, r#static, exclude)| {
             let limits = LinkLimits { message_ttl, consumer_ttl, include, r#static, exclude };
-            Value::Link(Arc::new(LinkState { to: id(to), sends, cost, hop_priority, limits }))
+            let rules = postroad_model::definition::Rules::from(&limits);
+            let border = postroad_model::definition::Border { send: rules.clone(), filters: rules, ..Default::default() };
+            Value::Link(Arc::new(LinkState { to: id(to), sends, cost, hop_priority, limits, border }))
         },
     )
 }

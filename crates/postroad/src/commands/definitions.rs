@@ -18,7 +18,7 @@ use serde_json::{Map, Value};
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  postroad link invite munich                                prints a line to be pasted at munich
+  postroad link invite munich --allow send,receive           prints a line to be pasted at munich
   postroad link create munich --to munich --address amqp://munich:5672
   postroad link create munich --address ws://munich:8161 --set 'auth={\"user\":\"hamburg\",\"password_env\":\"MUNICH\"}'
   postroad link list
@@ -42,6 +42,8 @@ enum LinkVerb {
         /// Where the other broker reaches this one: amqps://HOST:PORT. Repeatable; without it the listeners are named
         #[arg(long, value_name = "URL")]
         address: Vec<String>,
+        #[command(flatten)]
+        allowed: invitations::Allowed,
     },
     /// Link this broker to the one that printed the line
     Accept {
@@ -51,6 +53,8 @@ enum LinkVerb {
         /// Give an existing link of that name the address and the authority of this invitation
         #[arg(long)]
         replace: bool,
+        #[command(flatten)]
+        allowed: invitations::Allowed,
     },
     /// Connect again
     Start(Name),
@@ -270,8 +274,8 @@ impl LinkCommand {
         let api = self.api.connect()?;
         match self.verb {
             LinkVerb::Plain(verb) => verb.run(&api, &LINK),
-            LinkVerb::Invite { broker, address } => invitations::invite(&api, &broker, address),
-            LinkVerb::Accept { invitation, replace } => invitations::accept(&api, &invitation, replace),
+            LinkVerb::Invite { broker, address, allowed } => invitations::invite(&api, &broker, address, allowed),
+            LinkVerb::Accept { invitation, replace, allowed } => invitations::accept(&api, &invitation, replace, allowed),
             LinkVerb::Start(name) => switch(&api, &name, "start", "started"),
             LinkVerb::Stop(name) => switch(&api, &name, "stop", "stopped"),
             LinkVerb::Drain(name) => switch(&api, &name, "drain", "draining"),

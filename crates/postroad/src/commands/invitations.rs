@@ -9,9 +9,41 @@ use std::time::{Duration, Instant};
 /// How long an accepted link may take to run before its state is told as it is.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// The rights of the other broker at this one.
+#[derive(Debug, clap::Args)]
+pub(super) struct Allowed {
+    /// What the other broker may do here, and nothing else: send, receive, browse, view; or none
+    #[arg(long, value_name = "RIGHT,...", value_delimiter = ',', value_parser = ["send", "receive", "browse", "view", "none"], hide_possible_values = true)]
+    allow: Vec<String>,
+    /// Allow it only for this queue, or for all that begin so: ORDERS.>
+    #[arg(long, value_name = "QUEUE", requires = "allow")]
+    queue: Option<String>,
+    /// Allow it only for this topic object or channel
+    #[arg(long, value_name = "TOPIC", requires = "allow")]
+    topic: Option<String>,
+}
+
+impl Allowed {
+    fn add_to(self, body: &mut Map<String, Value>) {
+        if !self.allow.is_empty() {
+            body.insert("allow".to_owned(), self.allow.into_iter().filter(|right| right != "none").collect());
+        }
+        let narrowed = [("queue", self.queue), ("topic", self.topic)];
+        body.extend(narrowed.into_iter().filter_map(|(key, name)| Some((key.to_owned(), name?.into()))));
+    }
+}
+
+/// Says what the other broker may do here.
+fn tell_rights(answer: &Value) {
+    if let Some(may) = answer.get("may").and_then(Value::as_str) {
+        print::note(&format!("{}.", print::harmless(may)));
+    }
+}
+
 /// Prints the line for the other operator. Only that goes to standard output.
-pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>) -> Outcome {
+pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: Allowed) -> Outcome {
     let mut body = Map::from_iter([("broker".to_owned(), Value::from(broker))]);
+    allowed.add_to(&mut body);
     if !address.is_empty() {
         body.insert("address".to_owned(), address.into());
     }
@@ -25,26 +57,27 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>) -> Outcome {
         "Paste this line at {broker} within an hour. That broker must reach {address}. The line is secret: whoever has it can \
          connect as {broker}."
     ));
-    print::note(&format!(
-        "If this broker has logins, {broker} needs rights here: 'postroad authority create {broker} --who user:{broker} \
-         --allow send,receive'."
-    ));
+    tell_rights(&answer);
     print::line(&format!("postroad link accept {}", member(&answer, "invitation")))
 }
 
 /// Makes the link, and waits until it runs.
-pub(super) fn accept(api: &Api, invitation: &[String], replace: bool) -> Outcome {
-    let body = Map::from_iter([
+pub(super) fn accept(api: &Api, invitation: &[String], replace: bool, allowed: Allowed) -> Outcome {
+    let mut body = Map::from_iter([
         ("invitation".to_owned(), Value::from(invitation.concat())),
         ("replace".to_owned(), replace.into()),
     ]);
+    allowed.add_to(&mut body);
     let made = api
         .post(&Path::of("invitations").word("accept"), body)
         .map_err(|failure| match failure.code() {
-            "NAME_TAKEN" => failure.with_advice("add --replace if the line comes from that broker"),
+            "NAME_TAKEN" if failure.what().starts_with("link") => failure.with_advice("add --replace if the line comes from that broker"),
             _ => failure,
         })?
         .body;
+    if !api.json {
+        tell_rights(&made);
+    }
     let name = member(&made, "name");
     let path = Path::of("links").name(&name);
     let began = Instant::now();

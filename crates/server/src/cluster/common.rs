@@ -129,8 +129,8 @@ impl Settings {
     }
 }
 
-/// Each machine has its own amount of memory.
+/// Each machine has its own amount of memory, and of connections.
 fn with_memory(settings: &BrokerSettings, machine: &BrokerSettings) -> BrokerSettings {
-    let &BrokerSettings { memory, client_memory, cache, .. } = machine;
-    BrokerSettings { memory, client_memory, cache, ..settings.clone() }
+    let &BrokerSettings { memory, client_memory, cache, max_connections, .. } = machine;
+    BrokerSettings { memory, client_memory, cache, max_connections, ..settings.clone() }
 }

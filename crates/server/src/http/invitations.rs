@@ -5,14 +5,16 @@
 
 use super::App;
 use super::body::{JsonBody, NoParams, Params};
-use super::definitions::{changed, shown};
+use super::definitions::shown;
+use super::shapes;
 use super::errors::{ApiError, ApiResult};
+use super::grants::Grant;
 use super::handle::{AdminError, Change};
 use super::users::{check_not_in_file, follow};
 use crate::cluster::Amendment;
 use crate::link_files::LinkFiles;
 use crate::login::since_1970;
-use crate::passwords::{keep, random};
+use crate::passwords::make;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
@@ -20,7 +22,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use postroad_api::Request;
 use postroad_config::{Config, Protocol, TlsSettings, host_name};
-use postroad_model::definition::{Endpoint, Initiate, LinkAuth, LinkSettings, Noun, Plain, UserSettings};
+use postroad_model::definition::{Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::name::check_broker_name;
 use postroad_model::refusal::Code;
 use postroad_tls::Vouching;
@@ -124,7 +126,7 @@ impl Invitation {
     }
 }
 
-/// `{"broker": NAME, "address": [URL, …]}`: makes a user for that broker, and the line.
+/// `{"broker": NAME, "address": [URL, …], "allow": [RIGHT, …]}`: makes a user for that broker, and the line.
 pub(super) async fn invite(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
@@ -138,6 +140,7 @@ pub(super) async fn invite(
         return Err(ApiError::bad_value(&to, "broker", "a broker can't be linked to itself"));
     }
     check_not_in_file(&app.info.logins, &to)?;
+    let grant = Grant::take(&mut body, &to)?;
     let (members, is_whole) = members(&app);
     let known = if members.is_empty() { &app.info.reach.addresses } else { &members };
     let address = addresses(known, body.remove("address"))?;
@@ -154,14 +157,21 @@ pub(super) async fn invite(
             "the AMQP address of a member is not known: name those of all members with --address".to_owned(),
         );
     }
-    let (from, password, until) = (app.info.name.clone(), random(), since_1970() + VALID_MS);
-    let clear = password.clone();
-    let kept = tokio::task::spawn_blocking(move || keep(&clear)).await.map_err(|_| ApiError::odd_answer())?;
+    let (from, (password, kept), until) = (app.info.name.clone(), make(), since_1970() + VALID_MS);
     let change = app.admin.change().await;
-    let user = UserSettings { password: kept, invited_until: until, ..user_of(&change, &to).await? };
+    let user = user_of(&change, &to).await?.ok_or_else(|| {
+        let text = format!("the user '{to}' exists and is no broker's: an invitation would replace its password");
+        ApiError::coded(Code::NameTaken, &to, text)
+    })?;
+    let user = UserSettings { password: kept, invited_until: until, ..user };
     let request = Request::PutDefinition { name: to.clone(), definition: user.wrap() };
     let view = shown(change.request(request).await?)?;
     follow(&app.admin, &app.info.logins).await?;
+    if let Some(grant) = &grant {
+        grant.apply(&app).await?;
+    }
+    let without = "may do here only what authority entries allow it: give it rights with --allow send,receive, or with 'postroad authority create'";
+    let rights = Grant::told(grant.as_ref(), &app, &to, without);
     if !view.created {
         warnings.push(format!("user '{to}' has a new password: an earlier invitation of that broker ends"));
     }
@@ -170,11 +180,12 @@ pub(super) async fn invite(
     let (broker, address) = (&invitation.to, &invitation.address);
     Ok(Json(json!({
         "broker": broker, "address": address, "until": until, "warnings": warnings, "invitation": invitation.line(),
+        "may": rights,
     })))
 }
 
-/// The user as whom a broker logs in: the one of an earlier invitation, or a new one.
-async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<UserSettings> {
+/// The user as whom a broker logs in: the one of an earlier invitation, or a new one. `None`: a client has that name.
+async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<Option<UserSettings>> {
     let held = match change.read(Request::ShowDefinition { noun: Noun::User, name: broker.to_owned() }).await
     {
         Ok(response) => UserSettings::unwrap(&shown(response)?.definition).cloned(),
@@ -183,12 +194,7 @@ async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<UserSettings> {
         }
         Err(error) => return Err(error.into()),
     };
-    held.filter(|user| user.brokers.iter().any(|name| name == broker)).ok_or_else(|| {
-        let text = format!(
-            "the user '{broker}' exists and is no broker's: an invitation would replace its password"
-        );
-        ApiError::coded(Code::NameTaken, broker, text)
-    })
+    Ok(held.filter(|user| user.brokers.iter().any(|name| name == broker)))
 }
 
 /// The known AMQP addresses of a cluster's members, this one's first, and whether these are all.
@@ -250,7 +256,7 @@ async fn vouching(tls: &TlsSettings, address: &[String]) -> ApiResult<(Vec<Strin
     checked.map(|ca| (ca, warnings)).map_err(|why| ApiError::coded(Code::LinkBadAddress, "invitation", why))
 }
 
-/// `{"invitation": LINE, "replace": false}`: makes the link.
+/// `{"invitation": LINE, "replace": false, "allow": [RIGHT, …]}`: makes the link.
 pub(super) async fn accept(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
@@ -272,6 +278,10 @@ pub(super) async fn accept(
     }
     check_broker_name(&invitation.from)?;
     let name = invitation.from.clone();
+    let grant = Grant::take(&mut body, &name)?;
+    if grant.is_some() {
+        check_no_other_user(&app, &name).await?;
+    }
     let change = app.admin.change().await;
     let held = match change.read(Request::ShowDefinition { noun: Noun::Link, name: name.clone() }).await {
         Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned(),
@@ -281,8 +291,34 @@ pub(super) async fn accept(
     if let Some(held) = held.as_ref().filter(|_| body.get("replace") != Some(&Value::Bool(true))) {
         check_same_broker(held, &invitation).await?;
     }
-    let settings = kept(&app, held.unwrap_or_default(), invitation).await?;
-    changed(change, Request::PutDefinition { name, definition: settings.wrap() }).await
+    let mut settings = kept(&app, held.unwrap_or_default(), invitation).await?;
+    drop(change);
+    if let Some(grant) = &grant {
+        // First, so that the first messages of the link find them.
+        grant.apply(&app).await?;
+        settings.rights = LinkRights::Granted;
+    }
+    let without = match settings.rights {
+        LinkRights::Granted => "may do here only what authority entries allow it",
+        LinkRights::UnlessDenied => "may do here everything that no authority entry denies: limit it with --allow",
+    };
+    let rights = Grant::told(grant.as_ref(), &app, &name, without);
+    let request = Request::PutDefinition { name, definition: settings.wrap() };
+    let view = shown(app.admin.change().await.request(request).await?)?;
+    let mut answer = shapes::definition(&view);
+    answer["may"] = rights.into();
+    Ok(shapes::defined(view.created, answer))
+}
+
+/// The inviter chooses the name in the line, and must not get the rights of a user here by that.
+async fn check_no_other_user(app: &App, broker: &str) -> ApiResult<()> {
+    let in_file = app.info.logins.in_file().into_iter().find(|(name, ..)| name == broker);
+    let is_its = match in_file {
+        Some((.., brokers)) => brokers.iter().any(|name| name == broker),
+        None => user_of(&app.admin.change().await, broker).await?.is_some(),
+    };
+    let text = format!("the user '{broker}' exists and is no broker's: the link would have its rights. Rename one of them");
+    if is_its { Ok(()) } else { Err(ApiError::coded(Code::NameTaken, broker, text)) }
 }
 
 /// The inviter chooses the name in the line, and must not get the rights of another broker's link by that (LNK-23).

@@ -20,6 +20,7 @@ mod deleted;
 mod drain;
 mod errors;
 mod events;
+mod grants;
 mod guard;
 mod handle;
 mod interest;

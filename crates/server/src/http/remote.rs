@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Json, Router};
 use postroad_api::{ConsoleRequest, Request, Response, RightOn};
 use postroad_engine::RemoteRequest;
+use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -106,32 +107,6 @@ async fn asked(admin: &AdminHandle, broker: String, text: String) -> ApiResult<A
     }
 }
 
-/// A name in a path.
-pub(super) fn percent_decoded(name: &str) -> String {
-    let (mut bytes, mut rest) = (Vec::new(), name.as_bytes());
-    while let Some((&byte, behind)) = rest.split_first() {
-        let digits = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.filter(|_| byte == b'%').and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(decoded) => {
-                bytes.push(decoded);
-                rest = &behind[2..];
-            }
-            None => {
-                bytes.push(byte);
-                rest = behind;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// A text for the query of a path.
-pub(super) fn percent_encoded(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    let encode = |byte: u8| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    text.bytes().map(encode).collect()
-}
-
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
 pub(crate) async fn answer_remote(
     mut requests: mpsc::UnboundedReceiver<RemoteRequest>,
@@ -188,17 +163,4 @@ async fn answer(mut routes: Router, request: &RemoteRequest) -> Answer {
 fn refused(status: StatusCode, code: &str, message: &str) -> Answer {
     let body = json!({ "code": code, "message": message, "object": "request", "detail": null });
     Answer { status: status.as_u16(), body }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_in_paths_are_decoded_whatever_they_hold() {
-        assert_eq!(percent_decoded("a%2Fb%25"), "a/b%");
-        assert_eq!(percent_decoded("%zz%4"), "%zz%4");
-        assert_eq!(percent_decoded("%C3%A9"), "é");
-        assert_eq!(percent_decoded(&percent_encoded("ID:a/b é&%")), "ID:a/b é&%");
-    }
 }

@@ -3,7 +3,6 @@
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
-use super::remote::percent_decoded;
 use crate::login::Caller;
 use axum::Json;
 use axum::body::{Body, to_bytes};
@@ -14,6 +13,8 @@ use postroad_api::{Request, Response, RightOn, RightView};
 use postroad_model::definition::Right;
 use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::percent::percent_decoded;
+use postroad_model::suggest::without_suggestion;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -142,15 +143,6 @@ pub(super) async fn without_names(
     }
     parts.headers.remove(header::CONTENT_LENGTH);
     HttpResponse::from_parts(parts, Body::from(refusal.to_string()))
-}
-
-/// "there is no queue 'a' (did you mean 'b'?): create it first" without the name.
-fn without_suggestion(text: &str) -> String {
-    let (begin, end) = (" (did you mean '", "'?)");
-    match text.split_once(begin).and_then(|(before, rest)| Some((before, rest.split_once(end)?.1))) {
-        Some((before, after)) => format!("{before}{after}"),
-        None => text.to_owned(),
-    }
 }
 
 /// `?user=&on=&right=`.

@@ -7,7 +7,8 @@
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
-use super::remote::{self, percent_encoded};
+use super::remote;
+use postroad_model::percent::percent_encoded;
 use crate::observe::{Operation, Passage, Past};
 use crate::stats;
 use axum::Json;

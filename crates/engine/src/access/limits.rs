@@ -1,0 +1,197 @@
+//! Limits for each user and neighbour (AU-18), and the part of shared limits that is kept for administrators (AU-19).
+
+use crate::broker::Broker;
+use crate::command::{ConnId, Neighbour};
+use crate::link::LinkKey;
+use crate::state::State;
+use crate::store::Store;
+use postroad_access::Person;
+use postroad_model::id::StoreKey;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::Limit;
+use postroad_record::StoredEvent;
+use std::collections::BTreeMap;
+
+/// Connections at most that only administrators get.
+const KEPT_CONNECTIONS: u32 = 16;
+/// Milliseconds after which the stored bytes of a user are counted again, and the same for a user who seems to be at the limit.
+const RECOUNT_MS: (u64, u64) = (1_000, 10);
+
+/// What each user with a limit has used up.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    /// Stored bytes with what was sent since they were counted, and when that was.
+    stored: BTreeMap<String, (u64, u64)>,
+    /// Thousandths of messages that count against the rate, and when they did.
+    sent: BTreeMap<String, (u64, u64)>,
+}
+
+/// Number and bytes of the messages in a store, by their sender.
+#[derive(Debug, Default)]
+pub(crate) struct Senders(BTreeMap<Box<str>, (u64, u64)>);
+
+impl Senders {
+    /// An event of so many bytes is stored.
+    pub(crate) fn add(&mut self, event: &StoredEvent, size: u64) {
+        let Some(sender) = event.sender() else { return };
+        match self.0.get_mut(sender) {
+            Some((count, bytes)) => (*count, *bytes) = (*count + 1, *bytes + size),
+            None => drop(self.0.insert(sender.into(), (1, size))),
+        }
+    }
+
+    /// It is gone.
+    #[inline]
+    pub(crate) fn remove(&mut self, event: &StoredEvent, size: u64) {
+        let Some(sender) = event.sender() else { return };
+        match self.0.get_mut(sender) {
+            Some((count @ 2.., bytes)) => (*count, *bytes) = (*count - 1, bytes.saturating_sub(size)),
+            _ => drop(self.0.remove(sender)),
+        }
+    }
+
+    fn of(&self, user: &str) -> (u64, u64) {
+        self.0.get(user).copied().unwrap_or_default()
+    }
+}
+
+impl State {
+    /// A limit of a user: its own, else the lowest of its groups, else that of anyone who is no administrator.
+    fn limit_of(&self, user: &str, limit: Limit) -> Option<u64> {
+        let person = Person { user, groups: self.groups_of(user)? };
+        let written = self.settings.user_limits.iter().filter_map(|limits| {
+            let value = *limits.values.get(&limit).filter(|_| person.is(&limits.who))?;
+            let rank = ["user:", "group:"].iter().position(|kind| limits.who.starts_with(kind));
+            Some((rank.or((!person.is_admin()).then_some(2))?, value))
+        });
+        written.min().map(|(_, value)| value).or(limit.default_value())
+    }
+
+    /// Refuses what would bring a user above a limit. `wanted` is asked only if there is one.
+    pub(crate) fn check_limit(&self, user: &str, limit: Limit, wanted: impl FnOnce() -> u64) -> Result<(), Refusal> {
+        match self.limit_of(user, limit) {
+            Some(most) if wanted() > most => Err(reached(user, limit, most)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a user may take what is kept for administrators.
+    pub(crate) fn may_take_last(&self, user: &str) -> bool {
+        self.person(user).is_none()
+    }
+
+    /// The user of the neighbour on this connection, where users log in.
+    #[inline]
+    pub(crate) fn neighbour_user(&self, conn: ConnId) -> Option<&str> {
+        self.knows_users().then(|| self.links.of_conn(conn)?.acts_as())?
+    }
+
+    /// Counts a message against the rate and the stored bytes of its user, or refuses it.
+    pub(crate) fn charge(&mut self, user: &str, size: u64) -> Result<(), Refusal> {
+        let now = self.now.mono;
+        let mut stored = None;
+        if let Some(most) = self.limit_of(user, Limit::StoredBytes) {
+            let is_good = |&(bytes, at): &(u64, u64)| now - at < if bytes + size > most { RECOUNT_MS.1 } else { RECOUNT_MS.0 };
+            let (bytes, at) = self.access.usage.stored.get(user).copied().filter(is_good).unwrap_or_else(|| {
+                (self.stores.awake().map(|store| store.senders.of(user).1).sum(), now)
+            });
+            if bytes + size > most {
+                self.access.usage.stored.insert(user.to_owned(), (bytes, at));
+                return Err(reached(user, Limit::StoredBytes, most));
+            }
+            stored = Some((bytes + size, at));
+        }
+        if let Some(rate) = self.limit_of(user, Limit::MessagesPerSecond) {
+            // A leaky bucket that holds the messages of one second.
+            let (level, at) = self.access.usage.sent.get(user).copied().unwrap_or_default();
+            let level = level.saturating_sub((now - at).saturating_mul(rate)) + 1_000;
+            if level > rate.saturating_mul(1_000) {
+                return Err(reached(user, Limit::MessagesPerSecond, rate));
+            }
+            self.access.usage.sent.insert(user.to_owned(), (level, now));
+        }
+        self.access.usage.stored.extend(stored.map(|stored| (user.to_owned(), stored)));
+        Ok(())
+    }
+
+    /// The same for a message of a neighbour.
+    #[inline]
+    pub(crate) fn charge_neighbour(&mut self, conn: ConnId, size: u64) -> Result<(), Refusal> {
+        if self.settings.user_limits.is_empty() {
+            return Ok(());
+        }
+        self.neighbour_user(conn).map(str::to_owned).map_or(Ok(()), |user| self.charge(&user, size))
+    }
+
+    /// Refuses one more flow of a neighbour.
+    pub(crate) fn check_flows(&self, conn: ConnId) -> Result<(), Refusal> {
+        let Some(user) = self.neighbour_user(conn) else { return Ok(()) };
+        let peer = self.links.of_conn(conn).and_then(|link| link.peer());
+        let open = self.links.inflows.values().filter(|flow| Some(flow.peer) == peer && flow.producer.is_some());
+        self.check_limit(user, Limit::Links, || open.count() as u64 + 1)
+    }
+
+    /// Refuses to make one more dead letter of a message that a neighbour had no right to bring. The message waits there.
+    pub(crate) fn check_dead_letters(&self, conn: ConnId, queue: StoreKey, size: u64, why: &Refusal) -> Result<(), Refusal> {
+        // The others are refused before the right is looked at.
+        let needs_no_right = matches!(
+            why.code,
+            Code::NotAuthorized | Code::BadAddress | Code::ForgedOrigin | Code::RouteLoop | Code::HopLimit
+        );
+        let Some(user) = self.neighbour_user(conn).filter(|_| needs_no_right) else { return Ok(()) };
+        let (count, bytes) = self.store(queue).map(|queue: &Store| queue.senders.of(user)).unwrap_or_default();
+        let checked = self.check_limit(user, Limit::DeadLetters, || count + 1);
+        let checked = checked.and_then(|()| self.check_limit(user, Limit::DeadLetterBytes, || bytes + size));
+        checked.map_err(|full| Refusal { message: format!("{}. And {}", why.message, full.message), ..full })
+    }
+}
+
+impl Broker {
+    /// Refuses one more connection of a client.
+    pub(crate) fn check_connections(&self, user: &str) -> Result<(), Refusal> {
+        let state = &self.storage.state;
+        state.check_limit(user, Limit::Connections, || self.clients.conns_of(user).count() as u64 + 1)?;
+        let all = state.settings.max_connections;
+        let kept = (all / 4).max(u32::from(all > 1)).min(KEPT_CONNECTIONS);
+        if state.may_take_last(user) || self.clients.conns.len() < (all - kept) as usize {
+            return Ok(());
+        }
+        let text = format!(
+            "the last {kept} of {all} connections are kept for administrators: close some, or raise max_connections under [limits]"
+        );
+        Err(Refusal::new(Code::LimitReached, "connections", text))
+    }
+
+    /// The same for a neighbour that calls. A connection that replaces its last one is not one more.
+    pub(crate) fn check_link_limit(&self, key: LinkKey, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+        let replaces = self.storage.state.links.table.get(&key).is_some_and(|link| link.conn.is_some());
+        if neighbour.call.is_none() && !replaces {
+            self.check_connections(&neighbour.user)?;
+        }
+        Ok(key)
+    }
+
+    /// Counts a message of a client against the limits of its user, or refuses it.
+    #[inline]
+    pub(crate) fn charge(&mut self, conn: ConnId, size: usize) -> Result<(), Refusal> {
+        if self.storage.state.settings.user_limits.is_empty() {
+            return Ok(());
+        }
+        self.storage.state.charge(&self.clients.open(conn)?.client.user, size as u64)
+    }
+}
+
+fn reached(user: &str, limit: Limit, most: u64) -> Refusal {
+    let (what, advice) = match limit {
+        Limit::Connections => ("connections", "close some"),
+        Limit::Links => ("links", "close some"),
+        Limit::ClientMemory => ("bytes of memory for links, selectors and subscriptions", "close or delete some"),
+        Limit::StoredBytes => ("bytes of stored messages", "wait for consumers"),
+        Limit::MessagesPerSecond => ("messages a second", "send more slowly"),
+        Limit::DeadLetters => ("dead letters", "remove them"),
+        Limit::DeadLetterBytes => ("bytes of dead letters", "remove them"),
+    };
+    let key = limit.key();
+    let text = format!("the user '{user}' has reached its limit of {most} {what}: {advice}, or raise {key} under [[user_limits]]");
+    Refusal::new(Code::LimitReached, key, text)
+}
