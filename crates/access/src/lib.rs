@@ -127,8 +127,14 @@ impl Entries {
     }
 
     /// The entries for a person, each with its name and its place.
-    pub fn of<'a>(&'a self, person: Person<'a>) -> impl Iterator<Item = (&'a On, &'a str, &'a AuthoritySettings)> {
-        let all = self.0.iter().flat_map(|(on, entries)| entries.iter().map(move |(name, entry)| (on, &**name, entry)));
+    pub fn of<'a>(
+        &'a self,
+        person: Person<'a>,
+    ) -> impl Iterator<Item = (&'a On, &'a str, &'a AuthoritySettings)> {
+        let all = self
+            .0
+            .iter()
+            .flat_map(|(on, entries)| entries.iter().map(move |(name, entry)| (on, &**name, entry)));
         all.filter(move |(.., entry)| person.is(&entry.who))
     }
 

@@ -67,6 +67,8 @@ pub struct Adapter {
     pub(crate) stage: Stage,
     pub(crate) peer_address: String,
     pub(crate) user: String,
+    /// Messages with the `user-id` of somebody else are refused.
+    pub(crate) checks_user_ids: bool,
     /// The client id, once it has opened.
     pub(crate) client: String,
     sole: bool,
@@ -114,6 +116,7 @@ impl Adapter {
             stage: Stage::Fresh,
             peer_address,
             user: String::from(ANONYMOUS),
+            checks_user_ids: false,
             client: String::new(),
             sole: false,
             members: Box::default(),
@@ -210,6 +213,11 @@ impl Adapter {
             Effect::Tell { conn, words } if conn == self.conn => self.tell(words, commands),
             _ => {}
         }
+    }
+
+    /// Says whether messages are refused whose `user-id` is not that of the login (AU-17).
+    pub const fn check_user_ids(&mut self, checks: bool) {
+        self.checks_user_ids = checks;
     }
 
     /// The client's certificate names this user: it may log in with SASL EXTERNAL. Call it before the first input.

@@ -63,7 +63,10 @@ impl LatestSection {
     fn write(&mut self, added: &Annotations, sent: Option<&[u8]>, out: &mut Vec<u8>) -> bool {
         let ids =
             [added.origin.as_ref().map(|origin| origin.2), added.channel.as_ref().map(|channel| channel.1)];
-        if (ids == [None; 2] && added.sender.is_none()) || has_rare_notes(added) || sent.is_some_and(|sent| sent.len() > Self::MAX_SENT) {
+        if (ids == [None; 2] && added.sender.is_none())
+            || has_rare_notes(added)
+            || sent.is_some_and(|sent| sent.len() > Self::MAX_SENT)
+        {
             return false;
         }
         let is_same = names(added) == names(&self.added)
@@ -191,7 +194,10 @@ fn write_annotations(
     out: &mut Vec<u8>,
 ) -> bool {
     let Some(dead) = added.dead.as_deref() else {
-        let has_notes = added.channel.is_some() || added.origin.is_some() || added.sender.is_some() || has_rare_notes(added);
+        let has_notes = added.channel.is_some()
+            || added.origin.is_some()
+            || added.sender.is_some()
+            || has_rare_notes(added);
         return has_notes && write_section(sent, usual(added).into_iter().flatten(), out);
     };
     let queue = dead.named_object.as_ref().map(|object| format!("{}::{object}", dead.dest));

@@ -229,6 +229,18 @@ impl Adapter {
         };
         let (tag, settled) = (piece.delivery, piece.settled);
         match parsed {
+            Ok(message) if self.checks_user_ids && self.is_of_other_user(&message) => {
+                let text = format!(
+                    "the user-id of the message is not '{}': leave it out, or write the user of the login",
+                    self.user
+                );
+                let refusal = postroad_model::refusal::Refusal::new(
+                    postroad_model::refusal::Code::NotAuthorized,
+                    "user-id",
+                    text,
+                );
+                self.refuse_message(no, piece, txn, amqp_error(&refusal), commands);
+            }
             Ok(message) => {
                 if came_large || message.message.len() >= LARGE {
                     self.large_message(no, tag, settled);
@@ -237,6 +249,11 @@ impl Adapter {
             }
             Err(refusal) => self.refuse_message(no, piece, txn, amqp_error(&refusal), commands),
         }
+    }
+
+    /// Whether a message says that another user has made it. Some clients write an empty `user-id` for none.
+    fn is_of_other_user(&self, message: &Incoming) -> bool {
+        message.message.user_id().is_some_and(|id| !id.is_empty() && id != self.user.as_bytes())
     }
 
     /// A message is not taken. A sender that has forgotten it can be told by the end of the link only.

@@ -286,6 +286,18 @@ pub struct Listener {
     pub port: u16,
     /// Whether connections are encrypted, with the certificate of `[tls]`.
     pub tls: bool,
+    /// What it asks of its clients.
+    #[serde(flatten)]
+    pub options: ListenerOptions,
+}
+
+/// Switches of a listener.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ListenerOptions {
+    /// Each connection begins with a header of the PROXY protocol, which names the client behind a load balancer.
+    pub proxy_protocol: bool,
+    /// Messages whose `user-id` is not the user of their login are refused.
+    pub check_user_id: bool,
 }
 
 impl Listener {
@@ -297,6 +309,7 @@ impl Listener {
             host: String::from("127.0.0.1"),
             port: protocol.default_port(false),
             tls: false,
+            options: ListenerOptions::default(),
         };
         [Protocol::Amqp, Protocol::Mqtt, Protocol::Http].map(on_loopback).into()
     }
@@ -316,7 +329,7 @@ impl Listener {
         if !is_ip && (host.is_empty() || host.len() > 253 || !host.chars().all(name_like)) {
             return Err(String::from("the host is an IP address or a host name"));
         }
-        Ok(Self { protocol, host: host.to_owned(), port, tls })
+        Ok(Self { protocol, host: host.to_owned(), port, tls, options: ListenerOptions::default() })
     }
 
     /// Reads `amqp://HOST:PORT`, `mqtt://`, `stomp://` or `http://`, with TLS `amqps://` and so on.

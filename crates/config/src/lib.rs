@@ -30,7 +30,7 @@ mod value;
 pub use cluster::{ClusterSettings, member_url};
 pub use config::{
     Config, DEFAULT_DATA_DIR, DeadLetterCompat, DeadLetterSettings, Definition, LimitSettings, Listener,
-    Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,
+    ListenerOptions, Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,
 };
 pub use diagnostic::{Diagnostic, Report, Severity};
 pub use example::example;

@@ -375,7 +375,11 @@ impl Engine {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }
-        if let Err(refusal) = self.state().check_connect(&client.user).and_then(|()| self.broker.check_connections(&client.user)) {
+        if let Err(refusal) = self
+            .state()
+            .check_connect(&client.user)
+            .and_then(|()| self.broker.check_connections(&client.user))
+        {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }

@@ -2,8 +2,8 @@
 
 use crate::entries::Entries;
 use crate::entry::Key;
-use crate::graph::{Edge, Graph, Rank, Tree};
 use crate::gate::Gate;
+use crate::graph::{Edge, Graph, Rank, Tree};
 use postroad_model::definition::LinkLimits;
 use postroad_model::id::BrokerId;
 use smallvec::SmallVec;
@@ -153,12 +153,7 @@ impl Ways {
 }
 
 /// Whether a way keeps the hop limits of all its links. The edges come from the last to the first.
-fn is_within<'e>(
-    limits: &[Gate],
-    edges: impl Iterator<Item = &'e Edge>,
-    hops: u32,
-    passed: usize,
-) -> bool {
+fn is_within<'e>(limits: &[Gate], edges: impl Iterator<Item = &'e Edge>, hops: u32, passed: usize) -> bool {
     let passed = u32::try_from(passed).unwrap_or(u32::MAX);
     edges.zip(1..).all(|(edge, left)| {
         let LinkLimits { message_ttl, consumer_ttl, .. } = &limits[edge.limits as usize].limits;

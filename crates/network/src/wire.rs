@@ -7,7 +7,9 @@ use postroad_amqp_codec::composite::{FieldReader, FieldWriter, encode_fields};
 use postroad_amqp_codec::decode_error::DecodeErrorKind;
 use postroad_amqp_codec::writer::Compound;
 use postroad_amqp_codec::{Buffer, Decode, DecodeError, Encode, Reader};
-use postroad_model::definition::{Border, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules};
+use postroad_model::definition::{
+    Border, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules,
+};
 use postroad_model::id::BrokerId;
 use std::sync::Arc;
 
@@ -351,7 +353,11 @@ fn link(fields: &mut FieldReader<'_>) -> Result<LinkState, DecodeError> {
 fn rules(fields: &mut FieldReader<'_>) -> Result<Rules, DecodeError> {
     let rules = fields.optional::<List<Rule>>()?.unwrap_or_default().0;
     if rules.len() > MAX_RULES {
-        let kind = DecodeErrorKind::TooLong { expected: "the rules of a link", limit: MAX_RULES, found: rules.len() };
+        let kind = DecodeErrorKind::TooLong {
+            expected: "the rules of a link",
+            limit: MAX_RULES,
+            found: rules.len(),
+        };
         return Err(DecodeError { offset: fields.offset(), kind });
     }
     Ok(Rules(rules))

@@ -128,6 +128,9 @@ struct ServeCommand {
     /// Let other machines connect without a login; for closed networks only
     #[arg(long)]
     allow_open_remote: bool,
+    /// Open data that last ran with logins without its configuration file, to everybody on this machine
+    #[arg(long)]
+    without_logins: bool,
     /// Write each line of the log as a JSON object; overrides the configuration
     #[arg(long)]
     log_json: bool,
@@ -190,6 +193,7 @@ impl ServeCommand {
             name: self.name,
             listeners: self.listen,
             allow_open_remote: self.allow_open_remote,
+            without_logins: self.without_logins,
             engine_thread: self.engine_thread.unwrap_or_default(),
             join: self.join,
         };

@@ -82,6 +82,13 @@ impl Adapter {
         }
     }
 
+    /// Says whether messages are refused whose `user-id` is not that of the login. Only AMQP has one.
+    pub(crate) fn check_user_ids(&mut self, checks: bool) {
+        if let Self::Amqp(adapter) = self {
+            adapter.check_user_ids(checks);
+        }
+    }
+
     pub(crate) fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
         each!(self, adapter => adapter.input(now_ms, bytes, commands));
     }

@@ -10,6 +10,7 @@ use crate::connection::{Shared, Turns};
 use crate::define::{define, exchange_users, localise_links, redefine};
 use crate::dial::answer_dials;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
+use crate::entrance::Entrance;
 use crate::http::{
     AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Origin, Places, Reach, ReloadCall,
     ServerInfo,
@@ -47,6 +48,7 @@ pub(crate) struct Bound {
     /// Only programs on this machine can connect, as far as the configuration says.
     pub(crate) loopback: bool,
     pub(crate) tls: bool,
+    pub(crate) options: postroad_config::ListenerOptions,
     pub(crate) socket: std::net::TcpListener,
 }
 
@@ -159,6 +161,7 @@ impl Broker {
         admin.read_file(config, &applied);
         let logins = Logins::new(config.security.mode, users);
         logins.know(made);
+        certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
         let shared = Shared {
             adapters: Adapters::new(config),
@@ -353,7 +356,7 @@ pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {
     let socket = bind(address).map_err(refused)?;
     let address = socket.local_addr().map_err(refused)?;
     let (loopback, tls) = (listener.is_loopback(), listener.tls);
-    Ok(Bound { protocol: listener.protocol, address, loopback, tls, socket })
+    Ok(Bound { protocol: listener.protocol, address, loopback, tls, options: listener.options, socket })
 }
 
 fn spawn_threads(
@@ -421,8 +424,8 @@ fn spawn<F: Future<Output = ()> + 'static>(
 
 async fn serve_clients(bound: Vec<Bound>, connections: Arc<Connections>, shared: Shared) {
     let mut loops = Vec::new();
-    for Bound { protocol, address, tls, socket, .. } in bound {
-        match tokio::net::TcpListener::from_std(socket) {
+    for Bound { protocol, address, tls, options, socket, .. } in bound {
+        match tokio::net::TcpListener::from_std(socket).map(|socket| Entrance::new(socket, options)) {
             Ok(listener) => {
                 let name = match protocol {
                     Protocol::Mqtt => "MQTT",
@@ -470,7 +473,7 @@ async fn serve_http(
     tokio::task::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));
     let mut servers = Vec::new();
     let places = Places::new(Limits::default());
-    for Bound { address, loopback, tls, socket, .. } in bound {
+    for Bound { address, loopback, tls, options, socket, .. } in bound {
         // An operator who let others in without logins has said that everybody may, by whatever name.
         let info = ServerInfo { any_host: !loopback, ..info.clone() };
         let router = crate::http::router(handle.clone(), info.clone());
@@ -484,7 +487,7 @@ async fn serve_http(
                 )),
             None => router,
         };
-        match tokio::net::TcpListener::from_std(socket) {
+        match tokio::net::TcpListener::from_std(socket).map(|socket| Entrance::new(socket, options)) {
             Ok(listener) => {
                 tracing::info!(tls, %address, "serving HTTP");
                 let certificates = tls.then(|| certificates.clone());

@@ -1,8 +1,9 @@
 //! The files of `[tls]` in a running broker: read at the start, and again whenever their content changes (TLS-2).
 
+use crate::login::Logins;
 use postroad_config::TlsSettings;
 use postroad_model::id::WallMs;
-use postroad_tls::{ClientAuthorities, Facts, FileError, Identity, ServerConfig, Trust};
+use postroad_tls::{ClientAuthorities, Facts, FileError, Identity, Revocations, ServerConfig, Trust};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 /// The time between two looks at the files. A file watcher would miss the symbolic links that Kubernetes and certbot swap.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// The certificates that `[tls]` names, as they were read last. New connections use them; open ones keep theirs.
+/// The certificates that `[tls]` names, as they were read last. New connections use them; open ones keep theirs, unless that is revoked.
 #[derive(Clone, Debug)]
 pub(crate) struct Certificates {
     current: Arc<Mutex<Current>>,
@@ -19,7 +20,7 @@ pub(crate) struct Certificates {
 /// The state of the certificates, for alarms and metrics.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Health {
-    /// The expiry of the broker's certificate.
+    /// The earliest expiry in the broker's chain of certificates.
     pub(crate) expires: Option<WallMs>,
     /// The files have changed, and can't be used.
     pub(crate) fault: Option<FileError>,
@@ -34,6 +35,9 @@ struct Current {
     /// Without one those count that the system trusts.
     trust: Option<Trust>,
     health: Health,
+    revocations: Arc<Revocations>,
+    /// Those whose logins end with their certificates.
+    logins: Option<Logins>,
 }
 
 impl Current {
@@ -42,13 +46,14 @@ impl Current {
         let content = content(settings);
         let clients = |file| ClientAuthorities::read(file, settings.client_crl.as_deref());
         let clients = settings.client_ca.as_deref().map(clients).transpose()?;
+        let revocations = clients.as_ref().map(ClientAuthorities::revocations).unwrap_or_default();
         let (mut own, mut health) = (None, Health::default());
         if let (Some(certificate), Some(key)) = (&settings.certificate, &settings.key) {
             own = Some(Identity::read(certificate, key)?.listener(clients));
-            health.expires = Some(Facts::of_file(certificate)?.expires);
+            health.expires = Some(Facts::end_of_chain(certificate)?);
         }
         let trust = settings.ca.as_deref().map(Trust::of_file).transpose()?;
-        Ok(Self { settings: settings.clone(), content, own, trust, health })
+        Ok(Self { settings: settings.clone(), content, own, trust, health, revocations, logins: None })
     }
 
     fn replace(&mut self, mut later: Self) {
@@ -56,7 +61,15 @@ impl Current {
         if later.own.is_none() {
             (later.own, later.health.expires) = (self.own.take(), self.health.expires);
         }
+        later.logins = self.logins.take();
         *self = later;
+        self.tell_logins();
+    }
+
+    fn tell_logins(&self) {
+        if let Some(logins) = &self.logins {
+            logins.revoke(Arc::clone(&self.revocations));
+        }
     }
 }
 
@@ -129,6 +142,17 @@ impl Certificates {
     pub(crate) fn replace(&self, later: &Self) {
         let later = later.current().clone();
         self.current().replace(later);
+    }
+
+    /// From now on these logins end when their certificates are revoked.
+    pub(crate) fn guard(&self, logins: Logins) {
+        let mut current = self.current();
+        current.logins = Some(logins);
+        current.tell_logins();
+    }
+
+    pub(crate) fn revocations(&self) -> Arc<Revocations> {
+        Arc::clone(&self.current().revocations)
     }
 
     /// The settings of listeners.

@@ -5,7 +5,7 @@ use crate::adapter::{Adapter, Adapters};
 use crate::buffer;
 use crate::clock::Clock;
 use crate::engine_loop::Input;
-use crate::login::{Caller, LoginError, Logins, Users, Via};
+use crate::login::{Caller, Certified, LoginError, Logins, Users, Via};
 use crate::mailbox::{Inbox, mailbox};
 use crate::newcomers::{GiveWay, Newcomer};
 use crate::pace::{self, Pace};
@@ -104,16 +104,16 @@ pub(crate) struct Arrival {
     /// Tells it to leave.
     pub give_way: GiveWay,
     /// The user that its certificate names.
-    pub certified: Option<String>,
+    pub certified: Option<Certified>,
 }
 
 impl Arrival {
     /// The client has shown a certificate with this name. If that is a user's, the client needs no password.
-    pub(crate) fn certify(&mut self, name: Option<String>, adapter: &mut Adapter, logins: &Logins) {
-        let Some(name) = name else { return };
-        if logins.by_certificate(&name, Via { protocol: adapter.protocol(), peer: self.peer }).is_some() {
-            adapter.certify(&name);
-            self.certified = Some(name);
+    pub(crate) fn certify(&mut self, certified: Option<Certified>, adapter: &mut Adapter, logins: &Logins) {
+        let via = Via { protocol: adapter.protocol(), peer: self.peer };
+        self.certified = certified.filter(|certified| logins.by_certificate(certified, via).is_some());
+        if let Some(certified) = &self.certified {
+            adapter.certify(&certified.name);
         }
     }
 }
@@ -152,8 +152,11 @@ pub(crate) struct Connection<S> {
     /// The login that is being looked at. Nothing is read meanwhile.
     login: Option<PendingLogin>,
     /// Ends when the user who has logged in is removed.
-    removal: Option<Pin<Box<dyn Future<Output = Caller>>>>,
+    removal: Option<Pin<Box<dyn Future<Output = Box<Removed>>>>>,
 }
+
+/// Somebody whose login has ended, and why.
+type Removed = (Caller, &'static str);
 
 type PendingLogin = Pin<Box<dyn Future<Output = Result<Caller, LoginError>>>>;
 
@@ -165,7 +168,7 @@ enum Woken {
     Deadline,
     Impatience,
     Login(Box<Result<Caller, LoginError>>),
-    Removed(Box<Caller>),
+    Removed(Box<Removed>),
     GiveWay,
     Stop,
 }
@@ -186,12 +189,12 @@ fn poll_stream(
     Poll::Pending
 }
 
-/// Ends when a user is removed, or may not link any more.
-async fn removal(caller: Caller, mut users: watch::Receiver<Users>) -> Caller {
+/// Ends when a login counts no more.
+async fn removal(caller: Caller, mut users: watch::Receiver<Users>) -> Box<Removed> {
     // Its other end is among what every connection has, so this never fails.
     while users.changed().await.is_ok() {
-        if !users.borrow_and_update().has(&caller) {
-            return caller;
+        if let Some(why) = users.borrow_and_update().why_out(&caller) {
+            return Box::new((caller, why));
         }
     }
     pending().await
@@ -357,7 +360,7 @@ impl<S: Stream> Connection<S> {
             return Poll::Ready(Woken::Login(Box::new(result)));
         }
         if let Some(Poll::Ready(caller)) = self.removal.as_mut().map(|user| user.as_mut().poll(context)) {
-            return Poll::Ready(Woken::Removed(Box::new(caller)));
+            return Poll::Ready(Woken::Removed(caller));
         }
         if self.arrival.as_mut().is_some_and(|arrival| arrival.give_way.poll_told(context).is_ready()) {
             return Poll::Ready(Woken::GiveWay);
@@ -501,10 +504,10 @@ impl<S: Stream> Connection<S> {
         let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &self.arrival) else { return };
         let (logins, via) =
             (self.shared.logins.clone(), Via { protocol: self.adapter.protocol(), peer: arrival.peer });
-        let is_certified = arrival.certified.as_ref() == Some(&request.user);
+        let certified = arrival.certified.clone().filter(|certified| certified.name == request.user);
         self.login = Some(Box::pin(async move {
-            if is_certified {
-                return logins.by_certificate(&request.user, via).ok_or(LoginError::Refused);
+            if let Some(certified) = certified {
+                return logins.by_certificate(&certified, via).ok_or(LoginError::Refused);
             }
             logins.log_in(&request.user, request.password.as_str(), via).await
         }));
@@ -528,11 +531,10 @@ impl<S: Stream> Connection<S> {
         self.adapter.input(self.shared.clock.mono(), &mut self.input, &mut self.commands);
     }
 
-    /// Closes the connection of a user who was removed, or may not link any more.
-    fn leave_as_removed(&mut self, caller: &Caller) {
-        let Caller { user, via, .. } = caller;
-        tracing::info!(%user, peer = %via.peer, "a user who was removed, or may no longer connect as a broker, is disconnected");
-        let text = format!("the user '{user}' was removed, or may no longer connect as a broker");
+    /// Closes a connection whose login counts no more.
+    fn leave_as_removed(&mut self, (Caller { user, via, .. }, why): &Removed) {
+        tracing::info!(%user, peer = %via.peer, "a user who {why} is disconnected");
+        let text = format!("the user '{user}' {why}");
         self.adapter.shut_down(Farewell::Removed(&text), &mut self.commands);
         self.removal = None;
     }

@@ -22,6 +22,7 @@ mod connection;
 mod define;
 mod dial;
 mod engine_loop;
+mod entrance;
 mod files;
 mod guesses;
 pub mod http;
@@ -38,6 +39,7 @@ mod offline;
 mod pace;
 mod passwords;
 mod pieces;
+mod secured;
 mod starting;
 mod stats;
 mod storage;
@@ -89,6 +91,8 @@ pub struct ServeOptions {
     pub listeners: Vec<Listener>,
     /// Listeners beyond loopback are allowed in open mode.
     pub allow_open_remote: bool,
+    /// Data that has run with logins may be opened without a configuration file.
+    pub without_logins: bool,
     /// Where the engine runs.
     pub engine_thread: EngineThread,
     /// Members of the cluster that this broker is to join: `HOST`, `HOST:PORT` or a URL. Of no account once it is a member.
@@ -150,6 +154,17 @@ pub enum ServeError {
     /// A member of a cluster can't join, or go on.
     #[error(transparent)]
     Member(#[from] MemberError),
+    /// The data has run with logins, and no configuration file is named.
+    #[error(
+        "the data in {} last ran with logins: start it with --config {}, or open it to everybody on this machine with --without-logins",
+        folder.display(), file.display()
+    )]
+    Secured {
+        /// The data folder.
+        folder: PathBuf,
+        /// The configuration file with which it ran.
+        file: PathBuf,
+    },
     /// Signals can't be listened for.
     #[error("signals can't be received: {0}")]
     Signal(#[source] std::io::Error),
@@ -161,7 +176,9 @@ pub enum ServeError {
 /// [`ServeError`] says why it could not start or had to end.
 pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let mut config = configuration(options)?;
+    secured::check(&config, options)?;
     config.limits.max_connections = files::raise_limit(config.limits.max_connections);
+    config.broker.max_connections = config.limits.max_connections;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Thread)?;
     // Before anything is served: a signal that comes right after the start must not end the process unheard.
@@ -189,6 +206,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         bound = Some(sockets);
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     }
+    secured::note(&config)?;
     if !reading.is_member() {
         match serve_alone(&config, options, &runtime, &mut signals, (reading, clock))? {
             End::Stop => return Ok(()),

@@ -2,6 +2,7 @@
 
 use crate::adapter::Adapter;
 use crate::connection::{Arrival, Connection, Shared};
+use crate::entrance::Entrance;
 use crate::newcomers::Newcomers;
 use crate::tls::{self, Tls};
 use postroad_config::Protocol;
@@ -11,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 /// Connections that wait to be accepted.
 const BACKLOG: u32 = 1_024;
@@ -21,7 +22,7 @@ const NEWCOMERS_PART: usize = 4;
 /// How long each has for that in any case.
 const GRACE: Duration = Duration::from_secs(2);
 /// How long accepting rests after an error such as too many open files.
-const REST: Duration = Duration::from_millis(100);
+pub(crate) const REST: Duration = Duration::from_millis(100);
 
 /// Numbers and counts connections over all listeners.
 #[derive(Debug)]
@@ -111,7 +112,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener
 
 /// Accepts connections of clients that speak AMQP, MQTT or STOMP, with TLS or without, until the broker stops. Runs within a `LocalSet`.
 pub(crate) async fn accept(
-    listener: TcpListener,
+    mut listener: Entrance,
     (protocol, tls): (Protocol, bool),
     connections: Arc<Connections>,
     shared: Shared,
@@ -146,6 +147,7 @@ pub(crate) async fn accept(
         // The time for the login runs from here, and a handshake takes part of it.
         let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
         shared.offer_members(&mut adapter, tls);
+        adapter.check_user_ids(listener.options.check_user_id);
         let shared = Arc::clone(&shared);
         // Two kinds of task: connections without TLS take no memory for it.
         if tls {
@@ -194,6 +196,6 @@ async fn shake_hands(
         _ = stop.wait_for(|stop| *stop) => return None,
     };
     let stream = accepted.inspect_err(|error| tls::report(arrival.peer, error)).ok()?;
-    arrival.certify(tls::certified(&stream), &mut adapter, &shared.logins);
+    arrival.certify(shared.certificates.certified(&stream), &mut adapter, &shared.logins);
     Some(Box::new(Connection::new(*stream, adapter, conn, Some(arrival), shared)))
 }

@@ -5,6 +5,7 @@ use crate::guesses::Guesses;
 use crate::passwords::{Code, Password};
 use postroad_config::{Config, Protocol, SecurityMode};
 use postroad_model::definition::UserSettings;
+use postroad_tls::Revocations;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
@@ -13,8 +14,11 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// Every refusal takes this long. Comparing a password takes far less, so the time does not show whether a user exists.
+/// Every refusal takes at least this long, and as long as the latest slow comparison of a password did. So the time does not show whether
+/// a user exists.
 const REFUSAL: Duration = Duration::from_millis(100);
+/// On an overloaded machine a comparison can take longer still.
+const LONGEST_REFUSAL: Duration = Duration::from_secs(1);
 
 /// Somebody who was let in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +29,26 @@ pub struct Caller {
     pub brokers: Arc<[String]>,
     /// Where the request came from.
     pub via: Via,
+    /// The login ends when this counts no more.
+    pub(crate) proof: Proof,
+}
+
+/// How somebody has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// With the password that has this mark.
+    Password(u64),
+    /// With a certificate: its id, and those of its authorities.
+    Certificate(Arc<[String]>),
+}
+
+/// A client certificate that a handshake has verified.
+#[derive(Clone, Debug)]
+pub(crate) struct Certified {
+    /// Its common name.
+    pub(crate) name: String,
+    /// Its id and those of its authorities, by which lists revoke them.
+    pub(crate) path: Vec<String>,
 }
 
 /// The way on which a request reaches the broker.
@@ -53,6 +77,7 @@ pub enum LoginError {
 #[derive(Clone, Debug, Default)]
 pub struct Users {
     known: BTreeMap<String, User>,
+    revoked: Arc<Revocations>,
 }
 
 #[derive(Clone)]
@@ -93,7 +118,10 @@ impl Users {
             let certificate = user.certificate;
             Ok((user.name.clone(), User { password, certificate, groups, brokers, invited_until: 0 }))
         };
-        Ok(Self { known: config.users.iter().map(read).collect::<Result<_, ServeError>>()? })
+        Ok(Self {
+            known: config.users.iter().map(read).collect::<Result<_, ServeError>>()?,
+            ..Self::default()
+        })
     }
 
     /// Users whose passwords are kept as codes: those whom operators made, and all of a cluster.
@@ -106,14 +134,29 @@ impl Users {
                 User { password, certificate, groups: groups.into(), brokers: brokers.into(), invited_until },
             )
         };
-        Self { known: users.into_iter().map(user).collect() }
+        Self { known: users.into_iter().map(user).collect(), ..Self::default() }
     }
 
-    /// Whether somebody who was let in is still a user, with the rights that he had then.
-    pub(crate) fn has(&self, caller: &Caller) -> bool {
-        self.known
-            .get(&caller.user)
-            .is_some_and(|user| caller.brokers.iter().all(|broker| user.brokers.contains(broker)))
+    /// Why somebody who was let in is out; `None` while the login counts.
+    pub(crate) fn why_out(&self, caller: &Caller) -> Option<&'static str> {
+        let user = self.known.get(&caller.user);
+        let Some(user) =
+            user.filter(|user| caller.brokers.iter().all(|broker| user.brokers.contains(broker)))
+        else {
+            return Some("was removed, or may no longer connect as a broker");
+        };
+        match &caller.proof {
+            Proof::Password(mark) if *mark != user.password.mark() => Some("has a new password"),
+            Proof::Certificate(_) if !user.certificate => Some("may no longer log in with a certificate"),
+            Proof::Certificate(path) if self.revoked.has_any(path) => {
+                Some("has logged in with a certificate that is revoked")
+            }
+            _ => None,
+        }
+    }
+
+    fn has(&self, caller: &Caller) -> bool {
+        self.why_out(caller).is_none()
     }
 }
 
@@ -133,7 +176,7 @@ impl FromIterator<(String, String)> for Users {
                 },
             )
         };
-        Self { known: users.into_iter().map(user).collect() }
+        Self { known: users.into_iter().map(user).collect(), ..Self::default() }
     }
 }
 
@@ -156,6 +199,8 @@ pub struct Logins {
     sources: Arc<Mutex<Sources>>,
     guesses: Arc<Mutex<Guesses>>,
     accepted: Arc<Accepted>,
+    /// How long the latest slow comparison of a password took.
+    comparing: Arc<Mutex<Duration>>,
 }
 
 /// Users whose invitation was accepted, until that is kept.
@@ -173,7 +218,14 @@ impl Logins {
         let sources = Sources { file: users.clone(), made: Users::default() };
         let users = Arc::new(watch::Sender::new(users));
         let sources = Arc::new(Mutex::new(sources));
-        Self { open, users, sources, guesses: Arc::default(), accepted: Arc::default() }
+        Self {
+            open,
+            users,
+            sources,
+            guesses: Arc::default(),
+            accepted: Arc::default(),
+            comparing: Arc::default(),
+        }
     }
 
     /// Whether everybody is let in.
@@ -220,6 +272,14 @@ impl Logins {
         tracing::info!(user = name, change, "the users have changed");
     }
 
+    /// These certificates are revoked from now on. Their logins end.
+    pub(crate) fn revoke(&self, revoked: Arc<Revocations>) {
+        // The order of the two locks is that of all other changes.
+        let _sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        self.users
+            .send_if_modified(|users| std::mem::replace(&mut users.revoked, Arc::clone(&revoked)) != revoked);
+    }
+
     /// The users of the configuration file.
     pub(crate) fn in_file(&self) -> Vec<Listed> {
         let sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
@@ -242,11 +302,12 @@ impl Logins {
         }
     }
 
-    /// Other users from now on: those that were removed are disconnected. A new password counts from the next login on.
+    /// Other users from now on: those that were removed, or have a new password, are disconnected.
     fn follow(&self, sources: &Sources) {
         let mut known = sources.made.known.clone();
         known.extend(sources.file.known.clone());
-        let old = self.users.send_replace(Users { known });
+        let revoked = Arc::clone(&self.users.borrow().revoked);
+        let old = self.users.send_replace(Users { known, revoked });
         let new = self.users.borrow();
         let names = |users: &Users, is_one: &dyn Fn(&str, &User) -> bool| -> String {
             let users = users.known.iter().filter(|(name, user)| is_one(name, user));
@@ -276,10 +337,18 @@ impl Logins {
     }
 
     /// Logs in the user that a verified certificate names (TLS-8).
-    pub(crate) fn by_certificate(&self, user: &str, via: Via) -> Option<Caller> {
-        let reason = match self.users.borrow().known.get(user) {
+    pub(crate) fn by_certificate(&self, certified: &Certified, via: Via) -> Option<Caller> {
+        let (users, user) = (self.users.borrow(), certified.name.as_str());
+        let reason = match users.known.get(user) {
+            _ if users.revoked.has_any(&certified.path) => "the certificate is revoked",
             Some(known) if known.certificate => {
-                return Some(Caller { user: user.to_owned(), brokers: Arc::clone(&known.brokers), via });
+                let proof = Proof::Certificate(certified.path.as_slice().into());
+                return Some(Caller {
+                    user: user.to_owned(),
+                    brokers: Arc::clone(&known.brokers),
+                    via,
+                    proof,
+                });
             }
             Some(_) => "the user lacks the setting 'certificate'",
             None => "unknown user",
@@ -287,11 +356,6 @@ impl Logins {
         let Via { protocol, peer } = via;
         tracing::warn!(user, %peer, protocol = protocol.as_str(), reason, "a client certificate logs nobody in");
         None
-    }
-
-    /// A user's password as it is kept, to find out later whether it has changed.
-    pub(crate) fn password_of(&self, user: &str) -> Password {
-        self.users.borrow().known.get(user).map_or(Password::Absent, |user| user.password.clone())
     }
 
     /// Looks at a login. Where others of the same user from the same address have failed lately, that takes its time. One that
@@ -315,6 +379,7 @@ impl Logins {
         }
         let began = Instant::now();
         let known = self.users.borrow().known.get(user).cloned();
+        let proof = Proof::Password(known.as_ref().map_or(0, |known| known.password.mark()));
         let (reason, brokers) = match known {
             Some(known) if !known.password.is(password).await => (Some("wrong password"), Arc::default()),
             Some(known) if known.invited_until != 0 && known.invited_until < since_1970() => {
@@ -334,16 +399,26 @@ impl Logins {
             None if self.open => (None, Arc::default()),
             None => (Some("unknown user"), Arc::default()),
         };
+        let refusal = self.time_of_refusal(began.elapsed());
         let Some(reason) = reason else {
             self.guesses(|guesses| guesses.succeeded(address, user));
-            return Ok(Caller { user: user.to_owned(), brokers, via });
+            return Ok(Caller { user: user.to_owned(), brokers, via, proof });
         };
         let unchecked = self.guesses(|guesses| guesses.failed(began.into_std(), address, user));
         let Via { protocol, peer } = via;
         tracing::warn!(user, %peer, protocol = protocol.as_str(), reason, unchecked, "login refused");
         drop(turn);
-        tokio::time::sleep_until(began + REFUSAL).await;
+        tokio::time::sleep_until(began + refusal).await;
         Err(LoginError::Refused)
+    }
+
+    /// Notes how long a comparison took, and says how long a refusal takes.
+    fn time_of_refusal(&self, took: Duration) -> Duration {
+        let mut comparing = self.comparing.lock().unwrap_or_else(PoisonError::into_inner);
+        if took > REFUSAL / 4 {
+            *comparing = took;
+        }
+        (*comparing).clamp(REFUSAL, LONGEST_REFUSAL)
     }
 
     fn guesses<T>(&self, with: impl FnOnce(&mut Guesses) -> T) -> T {
@@ -376,7 +451,13 @@ mod tests {
             let settings = UserSettings { brokers: brokers(names), ..UserSettings::default() };
             Users::made([("jo".to_owned(), settings)])
         };
-        let caller = |names| Caller { user: "jo".into(), brokers: brokers(names).into(), via: via(1) };
+        let proof = Proof::Password(Password::kept(String::new()).mark());
+        let caller = |names| Caller {
+            user: "jo".into(),
+            brokers: brokers(names).into(),
+            via: via(1),
+            proof: proof.clone(),
+        };
         assert!(users(&["a", "b"]).has(&caller(&["b"])) && users(&["a"]).has(&caller(&[])));
         assert!(!users(&["a"]).has(&caller(&["a", "b"])) && !users(&[]).has(&caller(&["a"])));
         assert!(!Users::default().has(&caller(&[])));
@@ -385,7 +466,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_configured_user_needs_the_password_in_open_mode_too() {
         let (open, secure) = (logins(SecurityMode::Open), logins(SecurityMode::Secure));
-        let caller = Caller { user: "jo".into(), brokers: Arc::default(), via: via(1) };
+        let proof = Proof::Password(Password::Written(Code::of("right")).mark());
+        let caller = Caller { user: "jo".into(), brokers: Arc::default(), via: via(1), proof };
         assert_eq!(secure.log_in("jo", "right", via(1)).await, Ok(caller));
         assert!(open.log_in("anybody", "", via(1)).await.is_ok());
         assert!(secure.log_in("anybody", "", via(1)).await.is_err());

@@ -6,8 +6,10 @@ use aws_lc_rs::{hmac, pbkdf2};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_model::definition::UserSettings;
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 
 /// A code under a key of this start, from which nobody reads the password.
 #[derive(Clone, Copy)]
@@ -41,7 +43,7 @@ pub(crate) enum Password {
     Absent,
 }
 
-/// A salted code. Who compares it with a password works for some milliseconds, so the right one is remembered.
+/// A salted code. Who compares it with a password works for a tenth of a second or more, so the right one is remembered.
 pub(crate) struct Kept {
     text: String,
     proven: OnceLock<Code>,
@@ -80,6 +82,17 @@ impl Password {
         compared.await.unwrap_or(false)
     }
 
+    /// A number that changes with the password, and tells nothing of it.
+    pub(crate) fn mark(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        match self {
+            Self::Written(code) => code.0.as_ref().hash(&mut hasher),
+            Self::Kept(kept) => kept.text.hash(&mut hasher),
+            Self::Absent => {}
+        }
+        hasher.finish()
+    }
+
     /// Whether both are kept alike.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
@@ -91,8 +104,8 @@ impl Password {
     }
 }
 
-/// Rounds of the salted code. More of them would make logins of many clients slow; guesses are slowed down in another way.
-const ROUNDS: NonZeroU32 = NonZeroU32::new(20_000).expect("it is not 0");
+/// Rounds of the salted code, as OWASP's Password Storage Cheat Sheet has them. A code says its own rounds, so older ones still work.
+const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
 const BYTES: usize = 32;
 
 /// A password as the journal is to have it.
@@ -121,9 +134,15 @@ fn keep_with(rounds: NonZeroU32, password: &str) -> String {
     format!("{}{rounds}:{}:{}", UserSettings::KEPT, STANDARD.encode(salt), STANDARD.encode(code))
 }
 
-/// Whether this is the code of that password.
+/// Whether this is the code of a password of the configuration file. A cluster asks that for each user at each reload, so the answer
+/// is remembered.
 pub(crate) fn is_kept_as(kept: &str, password: &str) -> bool {
-    compare(kept, password).is_some()
+    static PROVEN: Mutex<BTreeMap<String, Code>> = Mutex::new(BTreeMap::new());
+    let proven = || PROVEN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(code) = proven().get(kept) {
+        return code.is(password);
+    }
+    compare(kept, password).map(|()| proven().insert(kept.to_owned(), Code::of(password))).is_some()
 }
 
 /// `None` if the password is another one, or the text is none of ours.

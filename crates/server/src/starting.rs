@@ -43,7 +43,12 @@ async fn answer(config: &Config, mut over: watch::Receiver<bool>) -> Result<(), 
         let socket = TcpListener::from_std(bind_one(listener)?.socket)
             .map_err(|source| ServeError::Bind { address: listener.address(), source })?;
         let certificates = listener.tls.then(|| certificates.clone());
-        tokio::task::spawn_local(places.clone().serve(socket, certificates, routes(), over.clone()));
+        tokio::task::spawn_local(places.clone().serve(
+            crate::entrance::Entrance::new(socket, listener.options),
+            certificates,
+            routes(),
+            over.clone(),
+        ));
     }
     while over.changed().await.is_ok() {}
     Ok(())

@@ -1,6 +1,7 @@
 //! TLS of the running broker: handshakes at both ends, and the encrypted connection as a stream.
 
 pub(crate) use crate::certificates::Certificates;
+use crate::login::Certified;
 use crate::stream::Stream;
 use bytes::BytesMut;
 use postroad_model::definition::LinkAuth;
@@ -60,9 +61,15 @@ impl Certificates {
     }
 }
 
-/// The common name in the certificate that a client has shown, and that the handshake has verified.
-pub(crate) fn certified(stream: &Tls) -> Option<String> {
-    Facts::of_der(stream.get_ref().1.peer_certificates()?.first()?)?.name
+impl Certificates {
+    /// The certificate that a client has shown, and that the handshake has verified.
+    pub(crate) fn certified(&self, stream: &Tls) -> Option<Certified> {
+        let shown = stream.get_ref().1.peer_certificates()?;
+        Some(Certified {
+            name: Facts::of_der(shown.first()?)?.name?,
+            path: self.revocations().path_of(shown),
+        })
+    }
 }
 
 /// Why a handshake failed.

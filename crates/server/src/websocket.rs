@@ -72,7 +72,8 @@ pub(crate) async fn accept(
             let Some((seat, mut arrival)) = connections.arrive(peer).await else { return };
             let conn = seat.conn;
             let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-            arrival.certify(origin.certified, &mut adapter, &shared.logins);
+            adapter.check_user_ids(origin.checks_user_id);
+            arrival.certify(origin.certificate(), &mut adapter, &shared.logins);
             if relayed {
                 shared.offer_members(&mut adapter, origin.tls);
                 match stream {

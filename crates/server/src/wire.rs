@@ -23,9 +23,9 @@ impl Wire {
         }
     }
 
-    /// The name in the client's certificate.
-    pub(crate) fn certified(&self) -> Option<String> {
-        if let Self::Tls(stream) = self { crate::tls::certified(stream) } else { None }
+    /// The client's certificate.
+    pub(crate) fn certified(&self, certificates: Option<&Certificates>) -> Option<crate::login::Certified> {
+        if let Self::Tls(stream) = self { certificates?.certified(stream) } else { None }
     }
 
     /// Its socket.

@@ -2,13 +2,17 @@
 
 use crate::{Facts, FileError, Identity};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
+    IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
 };
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// How long an authority lasts, and the first certificate of a broker.
+/// Days that the certificate of a broker lasts by default. Apple's systems refuse one of more than 825.
+pub const SERVER_DAYS: u64 = 820;
+/// How long an authority lasts.
 const LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 /// The clocks of others may be behind.
 const BEFORE: Duration = Duration::from_secs(24 * 3_600);
@@ -76,6 +80,55 @@ impl Authority {
         self.sign(lasting(user, life))
     }
 
+    /// A revocation list, as PEM, with the certificate in `file` and all that the list in `earlier` has, if that exists. `own` is the
+    /// file of this authority's certificate.
+    ///
+    /// # Errors
+    /// [`FileError`] if a file can't be read, or is of another authority.
+    pub fn revoke(&self, own: &Path, file: &Path, earlier: &Path) -> Result<String, FileError> {
+        let (own_der, der) = (crate::certificates(own)?.remove(0), crate::certificates(file)?.remove(0));
+        let read = |der, file| {
+            X509Certificate::from_der(der).map_err(|_| FileError::new(file, "the certificate is damaged"))
+        };
+        let ((_, authority), (_, certificate)) = (read(&own_der, own)?, read(&der, file)?);
+        let (issuer, now) = (authority.subject().as_raw(), SystemTime::now());
+        if certificate.issuer().as_raw() != issuer || certificate.subject().as_raw() == issuer {
+            return Err(FileError::new(
+                file,
+                format!("the authority in {} has not issued it", own.display()),
+            ));
+        }
+        let before = if earlier.exists() { crate::revocation::entries(earlier)? } else { Vec::new() };
+        if before.iter().any(|entry| entry.issuer != issuer) {
+            return Err(FileError::new(
+                earlier,
+                "it holds the list of another authority, which would be lost",
+            ));
+        }
+        let mut revoked: BTreeMap<Vec<u8>, SystemTime> = before
+            .into_iter()
+            .map(|entry| (entry.serial, SystemTime::UNIX_EPOCH + Duration::from_secs(entry.since)))
+            .collect();
+        revoked.entry(certificate.raw_serial().to_vec()).or_insert(now);
+        let entry = |(serial, since): (&Vec<u8>, &SystemTime)| RevokedCertParams {
+            serial_number: SerialNumber::from_slice(serial),
+            revocation_time: (*since).into(),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: now.into(),
+            next_update: (now + LIFE).into(),
+            crl_number: SerialNumber::from(revoked.len() as u64),
+            issuing_distribution_point: None,
+            revoked_certs: revoked.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.0)
+            .and_then(|list| list.pem())
+            .map_err(|error| FileError::new(earlier, error.to_string()))
+    }
+
     fn sign(&self, mut params: CertificateParams) -> Result<Issued, IssueError> {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
@@ -99,7 +152,7 @@ pub struct Made {
 /// [`IssueError`].
 pub fn make(hosts: &[String]) -> Result<Made, IssueError> {
     let (signer, authority) = Authority::create(first(hosts))?;
-    Ok(Made { authority, broker: signer.for_broker(hosts, LIFE)? })
+    Ok(Made { authority, broker: signer.for_broker(hosts, Duration::from_hours(24 * SERVER_DAYS))? })
 }
 
 fn first(hosts: &[String]) -> &str {

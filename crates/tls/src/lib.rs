@@ -8,13 +8,15 @@ mod authority;
 mod error;
 mod facts;
 mod identity;
+mod revocation;
 mod trust;
 mod vouching;
 
-pub use authority::{Authority, IssueError, Issued, Made, make};
+pub use authority::{Authority, IssueError, Issued, Made, SERVER_DAYS, make};
 pub use error::{FileError, reason};
 pub use facts::Facts;
 pub use identity::Identity;
+pub use revocation::Revocations;
 pub use rustls::crypto::CryptoProvider;
 pub use rustls::pki_types::ServerName;
 pub use rustls::{ClientConfig, ServerConfig};

@@ -1,8 +1,8 @@
 //! The authorities whose signature counts on the certificate of a broker or of a client.
 
+use crate::revocation::{Revocations, Verifier};
 use crate::{FileError, Identity, certificates, provider};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
@@ -79,7 +79,7 @@ impl Trust {
 
 /// The authorities that sign the certificates of clients. A client may come without one.
 #[derive(Clone, Debug)]
-pub struct ClientAuthorities(pub(crate) Arc<dyn ClientCertVerifier>);
+pub struct ClientAuthorities(pub(crate) Arc<dyn ClientCertVerifier>, Arc<Revocations>);
 
 impl ClientAuthorities {
     /// The authorities in a PEM file, and their lists of revoked certificates in another one.
@@ -87,25 +87,20 @@ impl ClientAuthorities {
     /// # Errors
     /// [`FileError`] names the file that can't be used.
     pub fn read(file: &Path, revoked: Option<&Path>) -> Result<Self, FileError> {
-        let roots = Arc::new(roots(file, &certificates(file)?)?);
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider())
-            .allow_unauthenticated()
-            .with_crls(revoked.map(revocation_lists).transpose()?.unwrap_or_default())
-            // An authority without a list has revoked nothing.
-            .allow_unknown_revocation_status()
-            .build();
-        verifier.map(Self).map_err(|error| FileError::new(revoked.unwrap_or(file), error.to_string()))
+        let authorities = certificates(file)?;
+        let roots = Arc::new(roots(file, &authorities)?);
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(roots, provider()).allow_unauthenticated().build();
+        let verifier = verifier.map_err(|error| FileError::new(file, error.to_string()))?;
+        let revocations = Arc::new(Revocations::read(authorities, revoked)?);
+        Ok(Self(Arc::new(Verifier(verifier, Arc::clone(&revocations))), revocations))
     }
-}
 
-fn revocation_lists(file: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
-    let read =
-        CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let lists = read.map_err(|error| FileError::pem(file, "revocation list", &error))?;
-    if lists.is_empty() {
-        return Err(FileError::new(file, "it holds no revocation list (-----BEGIN X509 CRL-----)"));
+    /// The certificates that these authorities have revoked.
+    #[must_use]
+    pub fn revocations(&self) -> Arc<Revocations> {
+        Arc::clone(&self.1)
     }
-    Ok(lists)
 }
 
 fn roots(file: &Path, authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, FileError> {

@@ -13,7 +13,9 @@ use postroad_model::address::Address;
 use postroad_model::definition::names_people;
 use postroad_model::name;
 use postroad_model::refusal::Code;
-use postroad_model::settings::{BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, Zone};
+use postroad_model::settings::{
+    BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, Zone,
+};
 use std::path::PathBuf;
 
 /// Keys of `[broker]` that belong to clusters and topics.
@@ -155,7 +157,12 @@ pub(super) fn user_limits(mut table: Table<'_>) -> Option<UserLimits> {
     let who = table.text("who");
     match &who {
         Some(who) if !names_people(&who.value) => {
-            table.bad_value("who", who.span, "names nobody", "write \"user:NAME\", \"group:NAME\" or \"anyone\"");
+            table.bad_value(
+                "who",
+                who.span,
+                "names nobody",
+                "write \"user:NAME\", \"group:NAME\" or \"anyone\"",
+            );
         }
         None if !table.has("who") => table.missing(Code::MissingKey, "who", "\"user:shop\""),
         _ => {}

@@ -1,7 +1,7 @@
 //! `[[listener]]`.
 
 use super::Defined;
-use crate::config::{Listener, Protocol};
+use crate::config::{Listener, ListenerOptions, Protocol};
 use crate::source::Located;
 use crate::table::Table;
 use crate::value::{quote, word};
@@ -23,6 +23,10 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
     };
     let address = table.text("address");
     let tls = table.boolean("tls").unwrap_or_default();
+    let options = ListenerOptions {
+        proxy_protocol: table.boolean("proxy_protocol").unwrap_or_default(),
+        check_user_id: table.boolean("check_user_id").unwrap_or_default(),
+    };
     table.unsupported(&["address_style", "allow_anonymous"]);
     let value = protocol.and_then(|protocol| {
         let text = address.as_ref().map_or("127.0.0.1", |written| written.value.as_str());
@@ -33,7 +37,7 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
             let message = format!("can't be {}", quote(&written.value));
             table.bad_value("address", written.span, &message, &advice);
         }
-        parsed.ok()
+        parsed.ok().map(|listener| Listener { options, ..listener })
     });
     let places = table.finish();
     Some(Defined { value: value?, places })

@@ -143,7 +143,13 @@ fn users_and_listeners_arrive() {
     );
     assert_eq!(
         config.listeners,
-        [Listener { protocol: Protocol::Http, host: "::1".into(), port: 8161, tls: false }]
+        [Listener {
+            protocol: Protocol::Http,
+            host: "::1".into(),
+            port: 8161,
+            tls: false,
+            options: Default::default()
+        }]
     );
 }
 

@@ -22,16 +22,23 @@ const MAX_BYTES: usize = 64 << 10;
 impl State {
     fn border_of(&self, link: &Link) -> Border {
         let rules = |right| {
-            let both = self.party(link).map(|party| [self.queue_rules(party, right), self.topic_rules(party, right)]);
+            let both = self
+                .party(link)
+                .map(|party| [self.queue_rules(party, right), self.topic_rules(party, right)]);
             Rules(both.into_iter().flatten().flat_map(|rules| worth_telling(link, rules)).collect())
         };
-        Border { receive: rules(Right::Receive), send: rules(Right::Send), filters: Rules::from(&link.limits) }
+        Border {
+            receive: rules(Right::Receive),
+            send: rules(Right::Send),
+            filters: Rules::from(&link.limits),
+        }
     }
 
     /// The places where an entry says something about a right of a neighbour.
     fn places<'a>(&'a self, party: Party<'a>, right: Right) -> BTreeSet<&'a On> {
         let entries = self.access.entries.of(party.person);
-        let entries = entries.filter(|(.., entry)| entry.allow.contains(&right) || entry.deny.contains(&right));
+        let entries =
+            entries.filter(|(.., entry)| entry.allow.contains(&right) || entry.deny.contains(&right));
         entries.map(|(on, ..)| on).collect()
     }
 
@@ -72,8 +79,9 @@ impl State {
         branches.sort_by_key(|(topic, _)| Reverse(topic.len()));
         let patterns = branches.into_iter().map(|(topic, passes)| (format!("{topic}/#"), passes));
         let patterns = patterns.chain([("#".to_owned(), may(""))]);
-        let rules: Vec<Rule> =
-            patterns.map(|(pattern, passes)| Rule { pattern: DestinationPattern::topic(&pattern), passes }).collect();
+        let rules: Vec<Rule> = patterns
+            .map(|(pattern, passes)| Rule { pattern: DestinationPattern::topic(&pattern), passes })
+            .collect();
         // Streams give topics other names in the network, which the patterns don't cover.
         let renames = || self.streams().any(|(name, string)| name != string);
         if rules.iter().any(|rule| rule.passes) && renames() { Vec::new() } else { rules }
@@ -110,7 +118,8 @@ impl State {
     /// Whether no link would let messages in for a queue. Then no neighbour learns of its consumers.
     pub(crate) fn is_out_of_reach(&self, queue: &str) -> bool {
         let lets_in = |link: &Link| {
-            let may_send = |party| self.verdict_for(party, Right::Send, &Subject::Queue(queue.to_owned())).allowed;
+            let may_send =
+                |party| self.verdict_for(party, Right::Send, &Subject::Queue(queue.to_owned())).allowed;
             crosses(link, DestinationKind::Queue, queue) && self.party(link).is_none_or(may_send)
         };
         self.links.all_are_limited && !self.links.table.values().any(lets_in)
@@ -119,24 +128,35 @@ impl State {
     /// Whether `include` and `exclude` let a destination come from the neighbour on this connection. The neighbour does not know which
     /// of several links has which filters, so one of them is enough.
     pub(crate) fn filters_let_in(&self, conn: ConnId, kind: DestinationKind, name: &str) -> bool {
-        let Some(link) = self.links.of_conn(conn).filter(|link| !crosses(link, kind, name)) else { return true };
-        let mut others = self.links.table.values().filter(|other| other.neighbour_name() == link.neighbour_name());
+        let Some(link) = self.links.of_conn(conn).filter(|link| !crosses(link, kind, name)) else {
+            return true;
+        };
+        let mut others =
+            self.links.table.values().filter(|other| other.neighbour_name() == link.neighbour_name());
         others.any(|other| other.conn.is_some() && crosses(other, kind, name))
     }
 
     /// Refuses a flow on demand that `include` and `exclude` don't let in.
-    pub(crate) fn check_filters(&self, conn: ConnId, kind: DestinationKind, name: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_filters(
+        &self,
+        conn: ConnId,
+        kind: DestinationKind,
+        name: &str,
+    ) -> Result<(), Refusal> {
         if self.filters_let_in(conn, kind, name) {
             return Ok(());
         }
         let (name, broker) = (shorten(name), &self.settings.name);
-        let text = format!("the filters of the link at broker '{broker}' stop '{name}': see its include and exclude");
+        let text = format!(
+            "the filters of the link at broker '{broker}' stop '{name}': see its include and exclude"
+        );
         Err(Refusal::new(Code::NotAuthorized, name, text))
     }
 
     /// Whether a neighbour may get the messages of every queue.
     pub(crate) fn may_get_all(&self, link: &Link) -> bool {
-        self.party(link).is_none_or(|party| self.queue_rules(party, Right::Receive).iter().all(|rule| rule.passes))
+        self.party(link)
+            .is_none_or(|party| self.queue_rules(party, Right::Receive).iter().all(|rule| rule.passes))
     }
 }
 

@@ -17,6 +17,9 @@ const KEPT_CONNECTIONS: u32 = 16;
 /// Milliseconds after which the stored bytes of a user are counted again, and the same for a user who seems to be at the limit.
 const RECOUNT_MS: (u64, u64) = (1_000, 10);
 
+/// Milliseconds for which a neighbour gets no dead letters after it had too many. Else a consumer of them would let it go on for ever.
+const PAUSE_MS: u64 = 10_000;
+
 /// What each user with a limit has used up.
 #[derive(Debug, Default)]
 pub(super) struct Usage {
@@ -24,6 +27,8 @@ pub(super) struct Usage {
     stored: BTreeMap<String, (u64, u64)>,
     /// Thousandths of messages that count against the rate, and when they did.
     sent: BTreeMap<String, (u64, u64)>,
+    /// Neighbours that had too many dead letters: until when they get no more, and why.
+    paused: BTreeMap<String, (u64, Refusal)>,
 }
 
 /// Number and bytes of the messages in a store, by their sender.
@@ -68,7 +73,12 @@ impl State {
     }
 
     /// Refuses what would bring a user above a limit. `wanted` is asked only if there is one.
-    pub(crate) fn check_limit(&self, user: &str, limit: Limit, wanted: impl FnOnce() -> u64) -> Result<(), Refusal> {
+    pub(crate) fn check_limit(
+        &self,
+        user: &str,
+        limit: Limit,
+        wanted: impl FnOnce() -> u64,
+    ) -> Result<(), Refusal> {
         match self.limit_of(user, limit) {
             Some(most) if wanted() > most => Err(reached(user, limit, most)),
             _ => Ok(()),
@@ -91,10 +101,13 @@ impl State {
         let now = self.now.mono;
         let mut stored = None;
         if let Some(most) = self.limit_of(user, Limit::StoredBytes) {
-            let is_good = |&(bytes, at): &(u64, u64)| now - at < if bytes + size > most { RECOUNT_MS.1 } else { RECOUNT_MS.0 };
-            let (bytes, at) = self.access.usage.stored.get(user).copied().filter(is_good).unwrap_or_else(|| {
-                (self.stores.awake().map(|store| store.senders.of(user).1).sum(), now)
-            });
+            let is_good = |&(bytes, at): &(u64, u64)| {
+                now - at < if bytes + size > most { RECOUNT_MS.1 } else { RECOUNT_MS.0 }
+            };
+            let (bytes, at) =
+                self.access.usage.stored.get(user).copied().filter(is_good).unwrap_or_else(|| {
+                    (self.stores.awake().map(|store| store.senders.of(user).1).sum(), now)
+                });
             if bytes + size > most {
                 self.access.usage.stored.insert(user.to_owned(), (bytes, at));
                 return Err(reached(user, Limit::StoredBytes, most));
@@ -127,22 +140,40 @@ impl State {
     pub(crate) fn check_flows(&self, conn: ConnId) -> Result<(), Refusal> {
         let Some(user) = self.neighbour_user(conn) else { return Ok(()) };
         let peer = self.links.of_conn(conn).and_then(|link| link.peer());
-        let open = self.links.inflows.values().filter(|flow| Some(flow.peer) == peer && flow.producer.is_some());
+        let open =
+            self.links.inflows.values().filter(|flow| Some(flow.peer) == peer && flow.producer.is_some());
         self.check_limit(user, Limit::Links, || open.count() as u64 + 1)
     }
 
     /// Refuses to make one more dead letter of a message that a neighbour had no right to bring. The message waits there.
-    pub(crate) fn check_dead_letters(&self, conn: ConnId, queue: StoreKey, size: u64, why: &Refusal) -> Result<(), Refusal> {
+    pub(crate) fn check_dead_letters(
+        &mut self,
+        conn: ConnId,
+        queue: StoreKey,
+        size: u64,
+        why: &Refusal,
+    ) -> Result<(), Refusal> {
         // The others are refused before the right is looked at.
         let needs_no_right = matches!(
             why.code,
             Code::NotAuthorized | Code::BadAddress | Code::ForgedOrigin | Code::RouteLoop | Code::HopLimit
         );
         let Some(user) = self.neighbour_user(conn).filter(|_| needs_no_right) else { return Ok(()) };
-        let (count, bytes) = self.store(queue).map(|queue: &Store| queue.senders.of(user)).unwrap_or_default();
+        let (count, bytes) =
+            self.store(queue).map(|queue: &Store| queue.senders.of(user)).unwrap_or_default();
         let checked = self.check_limit(user, Limit::DeadLetters, || count + 1);
         let checked = checked.and_then(|()| self.check_limit(user, Limit::DeadLetterBytes, || bytes + size));
-        checked.map_err(|full| Refusal { message: format!("{}. And {}", why.message, full.message), ..full })
+        let (user, now) = (user.to_owned(), self.now.mono);
+        let paused = &mut self.access.usage.paused;
+        if let Err(full) = checked {
+            paused.insert(user.clone(), (now + PAUSE_MS, full));
+        }
+        match paused.get(&user).filter(|(until, _)| now < *until) {
+            Some((_, full)) => {
+                Err(Refusal { message: format!("{}. And {}", why.message, full.message), ..full.clone() })
+            }
+            None => Ok(()),
+        }
     }
 }
 
@@ -185,13 +216,17 @@ fn reached(user: &str, limit: Limit, most: u64) -> Refusal {
     let (what, advice) = match limit {
         Limit::Connections => ("connections", "close some"),
         Limit::Links => ("links", "close some"),
-        Limit::ClientMemory => ("bytes of memory for links, selectors and subscriptions", "close or delete some"),
+        Limit::ClientMemory => {
+            ("bytes of memory for links, selectors and subscriptions", "close or delete some")
+        }
         Limit::StoredBytes => ("bytes of stored messages", "wait for consumers"),
         Limit::MessagesPerSecond => ("messages a second", "send more slowly"),
         Limit::DeadLetters => ("dead letters", "remove them"),
         Limit::DeadLetterBytes => ("bytes of dead letters", "remove them"),
     };
     let key = limit.key();
-    let text = format!("the user '{user}' has reached its limit of {most} {what}: {advice}, or raise {key} under [[user_limits]]");
+    let text = format!(
+        "the user '{user}' has reached its limit of {most} {what}: {advice}, or raise {key} under [[user_limits]]"
+    );
     Refusal::new(Code::LimitReached, key, text)
 }

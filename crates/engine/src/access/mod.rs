@@ -92,8 +92,9 @@ fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) 
         return Ok(());
     }
     let (word, what) = (right.as_str(), subject.named());
-    let decided =
-        verdict.entry.map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
+    let decided = verdict
+        .entry
+        .map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
     tracing::warn!(%user, right = word, on = %what, %decided, "refused for lack of a right");
     let advice = match subject {
         Subject::Temporary(_) => "it takes a request that names it as reply-to, or the right for all queues",
@@ -350,10 +351,12 @@ impl State {
     /// The thing that a sender needs a right for, also if its address leads nowhere yet.
     pub(crate) fn subject_written(&self, text: &str, kind: Option<Kind>) -> Subject {
         let Ok(address) = Address::parse(text, kind) else { return Subject::Queue(text.to_owned()) };
-        self.subject_of(&address, Intent::Put).filter(|_| !replies::is_temporary(&address.name)).unwrap_or(match address.kind {
-            Some(Kind::Topic | Kind::Channel) => Subject::Topic(address.name),
-            _ => Subject::Queue(address.name),
-        })
+        self.subject_of(&address, Intent::Put).filter(|_| !replies::is_temporary(&address.name)).unwrap_or(
+            match address.kind {
+                Some(Kind::Topic | Kind::Channel) => Subject::Topic(address.name),
+                _ => Subject::Queue(address.name),
+            },
+        )
     }
 
     /// Refuses a message whose reports would go where its sender may not send: the broker would copy it there for him. One that

@@ -83,10 +83,13 @@ impl State {
 
     /// Refuses a definition that another member of the cluster could not read.
     pub(crate) fn check_members_read(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
-        if self.level >= 2 || !matches!(definition, Definition::Link(link) if link.rights == LinkRights::Granted) {
+        if self.level >= 2
+            || !matches!(definition, Definition::Link(link) if link.rights == LinkRights::Granted)
+        {
             return Ok(());
         }
-        let text = "a member of this cluster does not know the setting 'rights' of links: upgrade all members first";
+        let text =
+            "a member of this cluster does not know the setting 'rights' of links: upgrade all members first";
         Err(Refusal::new(Code::NotSupported, name, text))
     }
 
@@ -171,14 +174,19 @@ impl State {
     pub(crate) fn check_passing(&self, conn: ConnId, queue: &str, broker: &str) -> Result<(), Refusal> {
         match self.knows_users() {
             false => Ok(()),
-            true if is_temporary(queue) => self.check_bringing(conn, &self.temporary_subject(queue, Some(broker))),
+            true if is_temporary(queue) => {
+                self.check_bringing(conn, &self.temporary_subject(queue, Some(broker)))
+            }
             true => self.check_bringing(conn, &Subject::Queue(queue.to_owned())),
         }
     }
 
     /// Whether an entry denies a neighbour to receive something.
     fn is_denied(&self, party: Party<'_>, of: &Subject) -> bool {
-        matches!(self.verdict_of(party.person, Right::Receive, of), Verdict { allowed: false, entry: Some(_) })
+        matches!(
+            self.verdict_of(party.person, Right::Receive, of),
+            Verdict { allowed: false, entry: Some(_) }
+        )
     }
 
     /// Whether an entry keeps a message that is addressed to another broker off a link. Answers to temporary queues pass.
@@ -216,7 +224,9 @@ impl State {
             return asked;
         }
         let to = self.subject_of_reply(message);
-        let Some(to) = to.filter(|to| !self.verdict_for(party, Right::Send, to).allowed) else { return asked };
+        let Some(to) = to.filter(|to| !self.verdict_for(party, Right::Send, to).allowed) else {
+            return asked;
+        };
         if !asked.needs_reply_to() {
             return asked.not_returned();
         }

@@ -87,7 +87,9 @@ impl State {
             }
             Some(broker) => {
                 let mut links = self.links.table.values();
-                links.any(|link| link.acts_as() == Some(person.user) && self.leads_over(link, &to.name, broker))
+                links.any(|link| {
+                    link.acts_as() == Some(person.user) && self.leads_over(link, &to.name, broker)
+                })
             }
         };
         self.access.requests.recall(to.key_for(person.user)) || is_own()
@@ -108,7 +110,9 @@ impl State {
     /// Refuses a user who may not send to the temporary destination that was made for its producer.
     pub(crate) fn check_own_temporary(&self, user: &str, store: StoreKey) -> Result<(), Refusal> {
         let store = self.store(store).filter(|store| store.owner.is_some() && self.knows_users());
-        store.map_or(Ok(()), |store| self.check_right(user, Right::Send, &self.temporary_subject(&store.name, None)))
+        store.map_or(Ok(()), |store| {
+            self.check_right(user, Right::Send, &self.temporary_subject(&store.name, None))
+        })
     }
 
     /// A user or a neighbour is given a message: it may answer.

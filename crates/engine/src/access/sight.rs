@@ -63,7 +63,10 @@ impl State {
     /// What operators behind a link may do: what its setting says, and no entry denies.
     pub(crate) fn operators_of(&self, link: &Link) -> Operators {
         let is_denied = |party: Party<'_>| {
-            matches!(self.verdict_of(party.person, Right::Manage, &Subject::Broker), Verdict { allowed: false, entry: Some(_) })
+            matches!(
+                self.verdict_of(party.person, Right::Manage, &Subject::Broker),
+                Verdict { allowed: false, entry: Some(_) }
+            )
         };
         let most = if self.party(link).is_some_and(is_denied) { Operators::View } else { Operators::Manage };
         link.settings.operators.min(most)
@@ -74,7 +77,8 @@ impl State {
         let view = self.verdict_for(party, Right::View, subject);
         let others = [Right::Send, Right::Receive, Right::Browse, Right::Manage];
         view.allowed
-            || (view.entry.is_none() && others.into_iter().any(|right| self.verdict_for(party, right, subject).allowed))
+            || (view.entry.is_none()
+                && others.into_iter().any(|right| self.verdict_for(party, right, subject).allowed))
     }
 
     /// The neighbour of a link, if there can be stores that it may not know of.
@@ -88,7 +92,8 @@ impl State {
             On::Own(name) => Subject::Topic(format!("{}/{}", topic(name), party.person.user)),
             On::Broker => Subject::Queue("*".to_owned()),
         });
-        let mut all = [Subject::Queue("*".to_owned()), Subject::Topic(String::new())].into_iter().chain(places);
+        let mut all =
+            [Subject::Queue("*".to_owned()), Subject::Topic(String::new())].into_iter().chain(places);
         all.any(|subject| !self.sees(party, &subject)).then_some(party)
     }
 
@@ -118,10 +123,12 @@ impl State {
         let whole = request["path"].as_str().unwrap_or_default().split('#').next().unwrap_or_default();
         let (path, query) = whole.split_once('?').unwrap_or((whole, ""));
         let parts: Vec<&str> = path.split('/').skip(1).collect();
-        let mut asked = query.split('&').filter_map(|part| part.split_once('=')).filter(|(_, value)| !value.is_empty());
+        let mut asked =
+            query.split('&').filter_map(|part| part.split_once('=')).filter(|(_, value)| !value.is_empty());
         let searches = asked.clone().any(|(key, _)| !matches!(key, "after" | "limit" | "sort" | "store"));
         let refused = |why: &str| {
-            let text = format!("operators behind link '{}' of broker {} {why}", link.name, self.settings.name);
+            let text =
+                format!("operators behind link '{}' of broker {} {why}", link.name, self.settings.name);
             Refusal::new(Code::NotAuthorized, &*link.name, text)
         };
         if matches!(parts[..], ["users" | "authorities" | "config", ..] | ["explain", "right"])
@@ -132,17 +139,27 @@ impl State {
         let Some(party) = self.half_blind(link) else { return Ok(Some(Screen::Users)) };
         let sees = |is_queue, name: &str| self.sees(party, &store(is_queue, &percent_decoded(name)));
         let screen = match parts[..] {
-            ["queues", name] | ["stores", "queue", name] if sees(true, name) => return Ok(Some(Screen::Users)),
-            ["channels", name] | ["stores", "channel", name] if sees(false, name) => return Ok(Some(Screen::Users)),
+            ["queues", name] | ["stores", "queue", name] if sees(true, name) => {
+                return Ok(Some(Screen::Users));
+            }
+            ["channels", name] | ["stores", "channel", name] if sees(false, name) => {
+                return Ok(Some(Screen::Users));
+            }
             ["overview"] => return Ok(Some(Screen::Overview)),
             ["streams"] => Screen::Streams,
             ["stores"] if !searches => Screen::Stores { are_queues: None },
             [kind @ ("queues" | "channels")] => Screen::Stores { are_queues: Some(kind == "queues") },
-            _ => return Err(refused("see only queues and channels on which the neighbour has a right: give it 'view'")),
+            _ => {
+                return Err(refused(
+                    "see only queues and channels on which the neighbour has a right: give it 'view'",
+                ));
+            }
         };
         let after = asked.find(|(key, _)| *key == "after").map(|(_, hidden)| {
             let cursor = self.links.remote.cursors.reveal(&percent_decoded(hidden));
-            let cursor = cursor.ok_or_else(|| refused("must go on with the 'next' of the last page: begin the list again"))?;
+            let cursor = cursor.ok_or_else(|| {
+                refused("must go on with the 'next' of the last page: begin the list again")
+            })?;
             Ok(format!("&after={}", percent_encoded(cursor)))
         });
         request["path"] = format!("{path}?limit={PAGE}{}", after.transpose()?.unwrap_or_default()).into();
@@ -162,7 +179,9 @@ impl State {
         let is_seen = |item: &Value| {
             let text = |member: &str| item[member].as_str().unwrap_or_default();
             let subject = match screen {
-                Screen::Stores { are_queues } => store(are_queues.unwrap_or(text("kind") == "queue"), text("name")),
+                Screen::Stores { are_queues } => {
+                    store(are_queues.unwrap_or(text("kind") == "queue"), text("name"))
+                }
                 _ if text("topic_string").is_empty() => Subject::Topic(text("name").to_owned()),
                 _ => Subject::Topic(text("topic_string").to_owned()),
             };
@@ -175,7 +194,8 @@ impl State {
                 *body = json!({ "name": body["name"], "version": body["version"], "headline": headline });
             }
             Screen::Stores { .. } | Screen::Streams => {
-                let items: Vec<&Value> = body["items"].as_array().into_iter().flatten().filter(|item| is_seen(item)).collect();
+                let items: Vec<&Value> =
+                    body["items"].as_array().into_iter().flatten().filter(|item| is_seen(item)).collect();
                 let next = body["next"].as_str().map(|next| self.links.remote.cursors.hide(next));
                 *body = json!({ "items": items, "next": next });
             }

@@ -155,11 +155,13 @@ impl Clients {
             return None;
         }
         let is_same = |latest: &Arc<Extra>| {
-            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report) && latest.sender() == sender
+            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report)
+                && latest.sender() == sender
         };
         if !self.latest_extra.as_ref().is_some_and(is_same) {
             let publisher = Extra::publisher_of(sender, None);
-            self.latest_extra = Some(Arc::new(Extra { transit, topic, report, publisher, ..Extra::default() }));
+            self.latest_extra =
+                Some(Arc::new(Extra { transit, topic, report, publisher, ..Extra::default() }));
         }
         self.latest_extra.clone()
     }

@@ -39,11 +39,18 @@ impl Broker {
         if conn.memory() + new > all / 4 {
             return Err(too_much("one connection", all / 4));
         }
-        state.check_limit(user, Limit::Links, || self.clients.conns_of(user).map(Conn::links).sum::<u64>() + 1)?;
+        state.check_limit(user, Limit::Links, || {
+            self.clients.conns_of(user).map(Conn::links).sum::<u64>() + 1
+        })?;
         state.check_limit(user, Limit::ClientMemory, || {
             let of_user = |topics: &TopicReader| topics.user == *user;
-            let subscriptions = state.objects.values().filter(|object| object.settings.topics.as_deref().is_some_and(of_user));
-            self.clients.conns_of(user).map(Conn::memory).sum::<u64>() + subscriptions.count() as u64 * SUBSCRIPTION + new
+            let subscriptions = state
+                .objects
+                .values()
+                .filter(|object| object.settings.topics.as_deref().is_some_and(of_user));
+            self.clients.conns_of(user).map(Conn::memory).sum::<u64>()
+                + subscriptions.count() as u64 * SUBSCRIPTION
+                + new
         })
     }
 
@@ -54,7 +61,11 @@ impl Broker {
     pub(crate) fn check_first_use(&self, conn: ConnId) -> Result<(), Refusal> {
         let state = &self.storage.state;
         let is_admin = state.knows_users() && state.may_take_last(self.user_of(conn));
-        if is_admin { state.check_lasting(state.settings.client_memory / 10 * 9) } else { state.check_first_use() }
+        if is_admin {
+            state.check_lasting(state.settings.client_memory / 10 * 9)
+        } else {
+            state.check_first_use()
+        }
     }
 }
 

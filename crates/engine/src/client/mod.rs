@@ -70,7 +70,8 @@ impl Clients {
     pub(crate) fn forget(&mut self, id: ConnId) {
         let Some(gone) = self.conns.remove(&id) else { return };
         self.on_the_way -= gone.on_the_way;
-        if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty()) {
+        if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty())
+        {
             self.by_user.remove(&gone.client.user);
         }
     }

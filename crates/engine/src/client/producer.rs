@@ -251,7 +251,8 @@ impl Broker {
     /// Definitions have changed since the producer's address was resolved: it may mean another place now.
     pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
         let now = self.storage.state.definitions_changed;
-        let Some(producer) = self.clients.producers.get(key).filter(|producer| producer.placed_by != now) else {
+        let Some(producer) = self.clients.producers.get(key).filter(|producer| producer.placed_by != now)
+        else {
             return Ok(());
         };
         let (before, conn) = (producer.store(), producer.conn);

@@ -92,7 +92,8 @@ impl Storage {
             let (code, own) = (Code::NotAuthorized.as_str(), &self.state.settings.name);
             let message = format!("the neighbour has no right for '{}' at broker {own}", shorten(queue));
             let error = json!({ "reason": code, "object": shorten(queue), "message": message });
-            let station = json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });
+            let station =
+                json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });
             return self.answer_trace(Asker::Neighbour { conn, number }, vec![station]);
         }
         let ask =

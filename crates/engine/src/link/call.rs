@@ -305,7 +305,11 @@ impl Engine {
 
     /// A neighbour is at the other end of a connection.
     pub(crate) fn link_up(&mut self, conn: ConnId, neighbour: Neighbour) {
-        match self.storage().place_neighbour(&neighbour).and_then(|key| self.broker.check_link_limit(key, &neighbour)) {
+        match self
+            .storage()
+            .place_neighbour(&neighbour)
+            .and_then(|key| self.broker.check_link_limit(key, &neighbour))
+        {
             Ok(key) => self.connect_link(key, conn, neighbour),
             Err(refusal) => {
                 let is_itself = neighbour.hello.id == BrokerId(self.state().broker_id);

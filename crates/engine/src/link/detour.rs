@@ -221,10 +221,12 @@ impl State {
         let is_usable = |link: &&Link| {
             link.conn.is_some() && link.sends() && !link.is_draining && link.settings.xmitq.is_empty()
         };
-        let ways = links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(|link| {
-            let way = network.way(&link.name, broker, &[], None).ok()?;
-            Some(((way.cost, way.hops), link.neighbour_name()?))
-        });
+        let ways = links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(
+            |link| {
+                let way = network.way(&link.name, broker, &[], None).ok()?;
+                Some(((way.cost, way.hops), link.neighbour_name()?))
+            },
+        );
         ways.min().map(|(_, neighbour)| Arc::from(neighbour))
     }
 }

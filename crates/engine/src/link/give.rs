@@ -430,7 +430,8 @@ impl State {
             return false;
         }
         if let Some(join) = self.join_of(flow.queue).and_then(|join| self.joins.get(&join)) {
-            return (join.settings.via == "auto" || *join.settings.via == *link.name) && !self.bars_join(link, join);
+            return (join.settings.via == "auto" || *join.settings.via == *link.name)
+                && !self.bars_join(link, join);
         }
         let Some(store) = self.store(flow.queue) else { return false };
         if !store.is_transmission() {

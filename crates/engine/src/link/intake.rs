@@ -124,7 +124,10 @@ impl Intake<'_> {
 
     /// Whether it is a publication that `include` and `exclude` keep out.
     fn is_filtered(&self, carried: &Carried) -> bool {
-        let topic = carried.topic.as_ref().filter(|_| self.target.is_some() && self.target == self.state().topics.log);
+        let topic = carried
+            .topic
+            .as_ref()
+            .filter(|_| self.target.is_some() && self.target == self.state().topics.log);
         topic.is_some_and(|topic| !self.state().filters_let_in(self.conn, DestinationKind::Topic, topic))
     }
 
@@ -275,7 +278,12 @@ impl Intake<'_> {
     /// A message without a way becomes a dead letter of the broker that found out.
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
-        self.state().check_dead_letters(self.conn, queue, message.message.len() as u64, refusal)?;
+        self.broker.storage.state.check_dead_letters(
+            self.conn,
+            queue,
+            message.message.len() as u64,
+            refusal,
+        )?;
         // A retry must not run a command as the user whom the neighbour names.
         let transit =
             carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
@@ -350,7 +358,9 @@ impl Storage {
             named_object: false,
             intent: Intent::Arrive,
         };
-        let placed = self.place_asked(&ask).map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
+        let placed = self
+            .place_asked(&ask)
+            .map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
         let allowed = |placed: Placed| match placed.envelope {
             Some(_) => self.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
             None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),

@@ -381,7 +381,10 @@ impl Links {
         let topic = Key::Topic(Arc::clone(channel));
         demand.retain(|(broker, _)| {
             let mut links = self.table.values().filter(|link| link.sends() && link.peer() == Some(*broker));
-            links.any(|link| link.conn.is_some() && network.way(&link.name, *broker, &[], Some(&topic)) != Err(NoWay::Filtered))
+            links.any(|link| {
+                link.conn.is_some()
+                    && network.way(&link.name, *broker, &[], Some(&topic)) != Err(NoWay::Filtered)
+            })
         });
         let name = |broker| Some(Arc::from(self.sending_link(broker)?.neighbour_name()?));
         let named = demand.into_iter().filter_map(|(broker, wanted)| Some((name(broker)?, wanted)));

@@ -119,8 +119,12 @@ impl State {
         let mut flows = self.links.outflows.of_queue(self.queue_of(join)?);
         let mut ways = self.links.outflows.of_queue(self.queue_of(join)?).filter(|flow| flow.line.is_none());
         let join = self.joins.get(&join)?;
-        if ways.any(|flow| self.links.table.values().any(|link| link.leads_to(&flow.to) && self.bars_join(link, join))) {
-            return Some("an authority entry here denies the neighbour the right 'receive' for the join's source");
+        if ways.any(|flow| {
+            self.links.table.values().any(|link| link.leads_to(&flow.to) && self.bars_join(link, join))
+        }) {
+            return Some(
+                "an authority entry here denies the neighbour the right 'receive' for the join's source",
+            );
         }
         let flow = flows.find(|flow| flow.refused.is_some() && self.links.is_connected(&flow.to))?;
         Some(&flow.refused.as_ref()?.reason)

@@ -129,7 +129,8 @@ impl Engine {
             let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_deref());
             let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
             let publisher = Extra::publisher_of(event.sender(), None);
-            let extra = Extra { transit: fresh, publisher, report: event.report_options(), ..Extra::default() };
+            let extra =
+                Extra { transit: fresh, publisher, report: event.report_options(), ..Extra::default() };
             self.storage().prove_identity(key);
             self.broker.store_event(key, event.body, &Facts::of(&event), Some(Arc::new(extra)));
             self.broker.take_out(key, &[event.id], Removal::Forwarded);

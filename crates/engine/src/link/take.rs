@@ -137,7 +137,12 @@ impl Broker {
 impl Storage {
     /// The store that a flow names. What arrives makes nothing (ARR-5), except that messages on their way to consumers
     /// pass through a queue of the same name.
-    fn flow_target(&mut self, conn: ConnId, target: &str, request: &FlowRequest) -> Result<StoreKey, Refusal> {
+    fn flow_target(
+        &mut self,
+        conn: ConnId,
+        target: &str,
+        request: &FlowRequest,
+    ) -> Result<StoreKey, Refusal> {
         let (address, on_demand) = (Address::parse(target, None)?, request.window.is_some());
         self.state.check_flows(conn)?;
         if address.name == TOPICS {
@@ -152,7 +157,13 @@ impl Storage {
         store.map_err(|refusal| self.state.refusal_for_neighbour(conn, &address.name, refusal))
     }
 
-    fn store_for_flow(&mut self, conn: ConnId, target: &str, address: &Address, on_demand: bool) -> Result<StoreKey, Refusal> {
+    fn store_for_flow(
+        &mut self,
+        conn: ConnId,
+        target: &str,
+        address: &Address,
+        on_demand: bool,
+    ) -> Result<StoreKey, Refusal> {
         if on_demand && self.state.is_name_free(&address.name) && !address.name.starts_with('$') {
             self.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;
             return self.make_queue_in_transit(&address.name);

@@ -134,12 +134,15 @@ fn refuse_too_large(
 /// A message that an authority entry keeps from the neighbour becomes a dead letter here (AU-13). Whether it is one.
 fn refuse_barred(broker: &mut Broker, queue: StoreKey, choice: &Choice, line: Outline) -> bool {
     let state = &broker.storage.state;
-    if !state.knows_users() || !state.bars_addressed(line.conn, &state.stores[queue].log[choice.event].event) {
+    if !state.knows_users() || !state.bars_addressed(line.conn, &state.stores[queue].log[choice.event].event)
+    {
         return false;
     }
     let user = state.neighbour_user(line.conn).unwrap_or_default();
     tracing::warn!(user, "a message is dead-lettered, because an entry denies its neighbour to receive it");
-    let text = format!("an authority entry denies the neighbour '{user}' the right 'receive' for the message's queue");
+    let text = format!(
+        "an authority entry denies the neighbour '{user}' the right 'receive' for the message's queue"
+    );
     broker.dead_letter_from_queue(queue, choice.event, Code::NotAuthorized, &text);
     true
 }

@@ -121,7 +121,12 @@ impl Store {
 
 impl State {
     /// Refuses a consumer of another user (AU-16), and one of another connection where the queue was asked for as its client's own.
-    pub(crate) fn check_temporary_owner(&self, key: StoreKey, conn: ConnId, user: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_temporary_owner(
+        &self,
+        key: StoreKey,
+        conn: ConnId,
+        user: &str,
+    ) -> Result<(), Refusal> {
         let store = &self.stores[key];
         let whose = match &store.temporary {
             Some(temporary) if temporary.asked.private && store.owner != Some(conn) => "connection",

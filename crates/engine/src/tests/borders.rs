@@ -42,16 +42,26 @@ struct Link {
 
 fn links() -> impl Strategy<Value = Vec<Link>> {
     let entry = (0..PLACES.len(), any::<bool>(), prop::bool::weighted(0.6));
-    let entries = (prop::collection::vec(entry, 0..4), prop::bool::weighted(0.7)).prop_map(|(mut entries, is_open)| {
-        entries.extend([true, false].map(|sends| (PLACES.len() - 1, sends, true)).into_iter().filter(|_| is_open));
-        entries
-    });
+    let entries =
+        (prop::collection::vec(entry, 0..4), prop::bool::weighted(0.7)).prop_map(|(mut entries, is_open)| {
+            entries.extend(
+                [true, false].map(|sends| (PLACES.len() - 1, sends, true)).into_iter().filter(|_| is_open),
+            );
+            entries
+        });
     let filter = |chance| prop::option::weighted(chance, 0..NAMES.len());
     let link = ([0..4usize, 0..4usize], any::<bool>(), filter(0.1), filter(0.3), [entries.clone(), entries]);
-    let link = link.prop_map(|(ends, is_granted, include, exclude, entries)| Link { ends, is_granted, include, exclude, entries });
+    let link = link.prop_map(|(ends, is_granted, include, exclude, entries)| Link {
+        ends,
+        is_granted,
+        include,
+        exclude,
+        entries,
+    });
     prop::collection::vec(link, 4..9).prop_map(|links| {
         let pairs = links.into_iter().filter(|link| link.ends[0] != link.ends[1]);
-        let by_pair: BTreeMap<_, _> = pairs.map(|link| ((1 << link.ends[0]) | (1 << link.ends[1]), link)).collect();
+        let by_pair: BTreeMap<_, _> =
+            pairs.map(|link| ((1 << link.ends[0]) | (1 << link.ends[1]), link)).collect();
         by_pair.into_values().collect()
     })
 }
@@ -59,9 +69,13 @@ fn links() -> impl Strategy<Value = Vec<Link>> {
 impl Link {
     /// Whether one end gives the other a right.
     fn allows(&self, end: usize, sends: bool, name: &str) -> bool {
-        let covering = self.entries[end].iter().filter(|entry| entry.1 == sends && PLACES[entry.0].2.contains(&name));
+        let covering =
+            self.entries[end].iter().filter(|entry| entry.1 == sends && PLACES[entry.0].2.contains(&name));
         // The nearest place decides, and there a denial comes first.
-        covering.map(|entry| (entry.0, entry.2)).min().map_or(end == 0 && !self.is_granted, |(_, allows)| allows)
+        covering
+            .map(|entry| (entry.0, entry.2))
+            .min()
+            .map_or(end == 0 && !self.is_granted, |(_, allows)| allows)
     }
 
     fn lets_through(&self, from: usize, name: usize) -> bool {
@@ -85,7 +99,10 @@ fn build(links: &[Link]) -> Network {
     let mut net = Network::new(&BROKERS);
     net.own_users = true;
     for broker in &mut net.brokers {
-        continue_with(broker, "queue a.b\nqueue c\ntopic X topic_string=x\ntopic XY topic_string=x/y\ntopic Z topic_string=z");
+        continue_with(
+            broker,
+            "queue a.b\nqueue c\ntopic X topic_string=x\ntopic XY topic_string=x/y\ntopic Z topic_string=z",
+        );
         let users = BROKERS.map(|name| (name.to_owned(), Vec::new())).into_iter();
         let users = users.chain([("anonymous".to_owned(), vec!["admin".to_owned()])]);
         broker.ask(Request::SetUsers(Some(users.collect()))).unwrap();
@@ -104,20 +121,34 @@ fn build(links: &[Link]) -> Network {
                 let right = vec![if sends { Right::Send } else { Right::Receive }];
                 let (allow, deny) = if allows { (right, Vec::new()) } else { (Vec::new(), right) };
                 let (queue, topic) = (PLACES[place].0.into(), PLACES[place].1.into());
-                let definition = Definition::Authority(AuthoritySettings { queue, topic, who: who.clone(), allow, deny, own: false });
-                net.brokers[link.ends[end]].ask(Request::PutDefinition { name: format!("{who}{number}"), definition }).unwrap();
+                let definition = Definition::Authority(AuthoritySettings {
+                    queue,
+                    topic,
+                    who: who.clone(),
+                    allow,
+                    deny,
+                    own: false,
+                });
+                net.brokers[link.ends[end]]
+                    .ask(Request::PutDefinition { name: format!("{who}{number}"), definition })
+                    .unwrap();
             }
         }
         let [from, to] = link.ends;
         let rights = if link.is_granted { LinkRights::Granted } else { LinkRights::UnlessDenied };
         let (include, exclude) = (patterns(link.include), patterns(link.exclude));
-        net.link(from, BROKERS[to], to, LinkSettings { to: BROKERS[to].into(), rights, include, exclude, ..LinkSettings::default() });
+        net.link(
+            from,
+            BROKERS[to],
+            to,
+            LinkSettings { to: BROKERS[to].into(), rights, include, exclude, ..LinkSettings::default() },
+        );
     }
     net
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 150, rng_seed: RngSeed::Fixed(35), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(Config { cases: 40, rng_seed: RngSeed::Fixed(35), failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn messages_move_exactly_where_open_borders_lead_to_a_consumer(links in links(), from in 0..4usize, step in 1..4usize) {

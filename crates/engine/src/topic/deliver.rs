@@ -235,8 +235,10 @@ impl Broker {
         path.drain(..path.len().saturating_sub(PATH_LENGTH));
         let body = self.storage.state.form_of(topics, event)?;
         self.storage.state.bodies.hold(body, false);
-        let (publisher, report) = (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
-        let extra = Extra { topic, dead, path, publisher, report, transit: placed.envelope, ..Extra::default() };
+        let (publisher, report) =
+            (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
+        let extra =
+            Extra { topic, dead, path, publisher, report, transit: placed.envelope, ..Extra::default() };
         let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
         let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
         let expires = queue

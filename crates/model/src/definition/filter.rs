@@ -189,7 +189,9 @@ impl LinkLimits {
     #[must_use]
     pub fn narrowed_by(&self, rules: &Rules) -> Self {
         let (mut narrowed, mut passing) = (self.clone(), Vec::<&DestinationPattern>::new());
-        for Rule { pattern, passes } in rules.0.iter().filter(|rule| rule.pattern.kind == DestinationKind::Queue) {
+        for Rule { pattern, passes } in
+            rules.0.iter().filter(|rule| rule.pattern.kind == DestinationKind::Queue)
+        {
             let has_exception =
                 || passing.iter().any(|before| queue_pattern_matches(&pattern.pattern, &before.pattern));
             if *passes {
@@ -197,7 +199,9 @@ impl LinkLimits {
             } else if !has_exception() {
                 narrowed.exclude.push(pattern.clone());
             } else if pattern.pattern == ">" && self.include.is_empty() {
-                narrowed.include.extend(passing.iter().copied().cloned().chain([DestinationPattern::topic("#")]));
+                narrowed
+                    .include
+                    .extend(passing.iter().copied().cloned().chain([DestinationPattern::topic("#")]));
             }
         }
         let patterns = narrowed.include.len() + narrowed.r#static.len() + narrowed.exclude.len();

@@ -17,9 +17,12 @@ mod user;
 pub use addressing::{AliasSettings, BrokerAliasSettings, RemoteSettings, TemplateSettings};
 pub use authority::{AuthoritySettings, Right, names_people};
 pub use endpoint::{Endpoint, Transport};
-pub use filter::{Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules};
+pub use filter::{
+    Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules,
+};
 pub use link::{
-    Backoff, Balance, CreditMode, Direction, Initiate, LinkAuth, LinkRights, LinkSettings, OnRegress, Operators,
+    Backoff, Balance, CreditMode, Direction, Initiate, LinkAuth, LinkRights, LinkSettings, OnRegress,
+    Operators,
 };
 pub use topics::{
     BASE_TOPIC, CONTROL_QUEUE, DEFAULT_STREAM, DEFAULT_SUBPOINT, Form, Reach, SYSTEM_PREFIX, StreamSettings,

@@ -19,7 +19,11 @@ fn link() -> impl Strategy<Value = Value> {
         |((to, sends, cost, hop_priority), [message_ttl, consumer_ttl], include, r#static, exclude)| {
             let limits = LinkLimits { message_ttl, consumer_ttl, include, r#static, exclude };
             let rules = postroad_model::definition::Rules::from(&limits);
-            let border = postroad_model::definition::Border { send: rules.clone(), filters: rules, ..Default::default() };
+            let border = postroad_model::definition::Border {
+                send: rules.clone(),
+                filters: rules,
+                ..Default::default()
+            };
             Value::Link(Arc::new(LinkState { to: id(to), sends, cost, hop_priority, limits, border }))
         },
     )

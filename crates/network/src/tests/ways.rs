@@ -28,7 +28,8 @@ fn known_at_first(links: &Links) -> Network {
         for (&(from, to), &(cost, sends, admits)) in links.iter().filter(|((from, _), _)| *from == number) {
             let exclude = if admits { Vec::new() } else { vec![DestinationPattern::queue("q")] };
             let limits = LinkLimits { exclude, ..LinkLimits::default() };
-            let state = LinkState { to: id(to), sends, cost, hop_priority: true, limits, border: Default::default() };
+            let state =
+                LinkState { to: id(to), sends, cost, hop_priority: true, limits, border: Default::default() };
             let network = if from == 0 { &mut first } else { &mut other };
             network.set(Key::Link(to.to_string().into()), Some(Value::Link(Arc::new(state))), 0);
         }

@@ -4,6 +4,7 @@ use super::failure::{Failure, Outcome, UNTRUSTED};
 use super::target::{Resolved, Target};
 use clap::Args;
 use postroad_client::{Url, UrlError};
+use postroad_model::percent::percent_encoded;
 use postroad_tls::Trust;
 use serde_json::{Map, Value};
 use std::io::{BufRead, BufReader};
@@ -83,7 +84,7 @@ impl ApiArgs {
             .timeout_connect(Some(CONNECT_WITHIN))
             .timeout_global(Some(ANSWER_WITHIN))
             .build();
-        let at = self.at.map(|broker| format!("/at/{}", percent_encode(&broker)));
+        let at = self.at.map(|broker| format!("/at/{}", percent_encoded(&broker)));
         let prefix = format!("/api/v1{}", at.unwrap_or_default());
         Ok(Api { agent: config.new_agent(), root: place.root, prefix, login, login_advice, json: self.json })
     }
@@ -391,7 +392,7 @@ impl Path {
     /// Appends a name to the path.
     pub(crate) fn name(mut self, name: &str) -> Self {
         self.0.push('/');
-        self.0.push_str(&percent_encode(name));
+        self.0.push_str(&percent_encoded(name));
         self
     }
 
@@ -406,7 +407,7 @@ impl Path {
     pub(crate) fn query(mut self, name: &str, value: &str) -> Self {
         let separator = if self.0.contains('?') { '&' } else { '?' };
         self.0.push(separator);
-        self.0.push_str(&format!("{name}={}", percent_encode(value)));
+        self.0.push_str(&format!("{name}={}", percent_encoded(value)));
         self
     }
 
@@ -414,19 +415,6 @@ impl Path {
     pub(crate) fn flag(self, name: &str, set: bool) -> Self {
         if set { self.query(name, "true") } else { self }
     }
-}
-
-/// Everything but unreserved characters (RFC 3986, 2.3) as `%XX`.
-fn percent_encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
 }
 
 /// The header of HTTP Basic (RFC 7617).

@@ -5,9 +5,12 @@ use super::init::{replace, write};
 use super::print;
 use clap::{Args, Subcommand};
 use postroad_model::name::check_object_name;
-use postroad_tls::{Authority, Facts};
+use postroad_tls::{Authority, Facts, SERVER_DAYS};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// Days that the certificate of a client lasts by default.
+const CLIENT_DAYS: u64 = 825;
 
 /// Renew the certificate that 'postroad init' made, and make certificates for clients
 #[derive(Debug, Args)]
@@ -15,7 +18,8 @@ use std::time::Duration;
 Examples:
   postroad certificate show tls/broker.pem
   postroad certificate renew --host broker.example.org
-  postroad certificate issue shop-1 --days 365")]
+  postroad certificate issue shop-1 --days 365
+  postroad certificate revoke shop-1.pem")]
 pub(crate) struct CertificateCommand {
     #[command(subcommand)]
     verb: Verb,
@@ -46,6 +50,14 @@ enum Verb {
         #[command(flatten)]
         signing: Signing,
     },
+    /// Put a client's certificate on the revocation list; a running broker ends its logins within seconds
+    Revoke {
+        /// The certificate: a PEM file, or the user whose USER.pem lies here
+        certificate: String,
+        /// The folder that 'postroad init' made
+        #[arg(long, value_name = "DIR", default_value = "tls")]
+        dir: PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -53,9 +65,9 @@ struct Signing {
     /// The folder that 'postroad init' made
     #[arg(long, value_name = "DIR", default_value = "tls")]
     dir: PathBuf,
-    /// Days until the certificate expires
-    #[arg(long, default_value_t = 825, value_parser = clap::value_parser!(u64).range(1..=3_650))]
-    days: u64,
+    /// Days until the certificate expires [default: 820 for the broker, 825 for a client]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3_650))]
+    days: Option<u64>,
 }
 
 impl CertificateCommand {
@@ -65,13 +77,19 @@ impl CertificateCommand {
             Verb::Show { file, dir } => show(&file.unwrap_or_else(|| dir.join("broker.pem"))),
             Verb::Renew { host, signing } => signing.renew(host),
             Verb::Issue { user, signing } => signing.issue(&user),
+            Verb::Revoke { certificate, dir } => revoke(&certificate, &dir),
         }
     }
 }
 
 impl Signing {
     fn renew(&self, more: Vec<String>) -> Outcome {
-        let (authority, life) = self.authority("ca")?;
+        let (authority, life) = self.authority("ca", SERVER_DAYS)?;
+        if self.days.is_some_and(|days| days > SERVER_DAYS) {
+            print::note(&format!(
+                "warning: more than {SERVER_DAYS} days. Apple's systems refuse a server certificate that lasts over 825"
+            ));
+        }
         let file = self.dir.join("broker.pem");
         let mut hosts = match Facts::of_file(&file) {
             Ok(old) => old.hosts,
@@ -90,7 +108,7 @@ impl Signing {
 
     fn issue(&self, user: &str) -> Outcome {
         check_object_name(user).map_err(|refusal| Failure::usage(refusal.message))?;
-        let [file, key] = ["pem", "key"].map(|ending| PathBuf::from(format!("{user}.{ending}")));
+        let [file, key] = ["pem", "key"].map(|ending| file_of(user, ending));
         if let Some(there) = [&file, &key].into_iter().find(|file| file.exists()) {
             return Err(
                 Failure::failed(format!("{} exists", there.display())).with_advice("move it away first")
@@ -105,7 +123,7 @@ impl Signing {
             write(&ca, &own.certificate, false, 0o644)?;
             print::line(&format!("{} written: name it as client_ca under [tls]", ca.display()))?;
         }
-        let (authority, life) = self.authority("client-ca")?;
+        let (authority, life) = self.authority("client-ca", CLIENT_DAYS)?;
         let issued = authority.for_user(user, life).map_err(failed)?;
         write(&key, &issued.key, false, 0o600)?;
         write(&file, &issued.certificate, false, 0o644)?;
@@ -114,7 +132,7 @@ impl Signing {
     }
 
     /// An authority of the folder, and how long its next certificate lasts: not longer than the authority does.
-    fn authority(&self, name: &str) -> Outcome<(Authority, Duration)> {
+    fn authority(&self, name: &str, usual_days: u64) -> Outcome<(Authority, Duration)> {
         let file = self.dir.join(name).with_extension("pem");
         let authority = Authority::read(&file, &file.with_extension("key")).map_err(failed)?;
         let expires = Duration::from_millis(Facts::of_file(&file).map_err(failed)?.expires);
@@ -122,8 +140,27 @@ impl Signing {
             return Err(Failure::failed(format!("the authority in {} has expired", file.display()))
                 .with_advice("make a new one in an empty folder with 'postroad init'"));
         };
-        Ok((authority, left.min(Duration::from_hours(24 * self.days))))
+        Ok((authority, left.min(Duration::from_hours(24 * self.days.unwrap_or(usual_days)))))
     }
+}
+
+/// A file of a user in the present folder. A slash in the name leads to no other folder.
+fn file_of(user: &str, ending: &str) -> PathBuf {
+    PathBuf::from(format!("{}.{ending}", user.replace('/', "%2F")))
+}
+
+fn revoke(certificate: &str, dir: &Path) -> Outcome {
+    let file = Some(PathBuf::from(certificate))
+        .filter(|file| file.is_file())
+        .unwrap_or_else(|| file_of(certificate, "pem"));
+    let (own, list) = (dir.join("client-ca.pem"), dir.join("client-crl.pem"));
+    let authority = Authority::read(&own, &own.with_extension("key")).map_err(failed)?;
+    replace(&list, &authority.revoke(&own, &file, &list).map_err(failed)?, 0o644)?;
+    print::line(&format!(
+        "{} is on the list {}. That counts if client_crl under [tls] names the list: if it does not, write that and reload",
+        file.display(),
+        list.display()
+    ))
 }
 
 fn show(file: &Path) -> Outcome {

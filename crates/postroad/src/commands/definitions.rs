@@ -274,8 +274,12 @@ impl LinkCommand {
         let api = self.api.connect()?;
         match self.verb {
             LinkVerb::Plain(verb) => verb.run(&api, &LINK),
-            LinkVerb::Invite { broker, address, allowed } => invitations::invite(&api, &broker, address, allowed),
-            LinkVerb::Accept { invitation, replace, allowed } => invitations::accept(&api, &invitation, replace, allowed),
+            LinkVerb::Invite { broker, address, allowed } => {
+                invitations::invite(&api, &broker, address, allowed)
+            }
+            LinkVerb::Accept { invitation, replace, allowed } => {
+                invitations::accept(&api, &invitation, replace, allowed)
+            }
             LinkVerb::Start(name) => switch(&api, &name, "start", "started"),
             LinkVerb::Stop(name) => switch(&api, &name, "stop", "stopped"),
             LinkVerb::Drain(name) => switch(&api, &name, "drain", "draining"),

@@ -13,6 +13,9 @@ use std::marker::PhantomData;
 /// Settings that are given in another way than by a flag: the ends of a join are its arguments.
 const ARGUMENTS: &[&str] = &["source", "destination"];
 
+/// Settings with the name of a global flag, and the name of their own flag.
+const RENAMED: &[(&str, &str)] = &[("ca", "neighbour_ca")];
+
 /// Settings of `S` on the command line, as the members of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Flags<S> {
@@ -40,7 +43,7 @@ impl<S: Settings> Said for Flags<S> {
 impl<S: Settings> FromArgMatches for Flags<S> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let said = flagged::<S>().filter_map(|field| {
-            let text = matches.get_one::<String>(&field.name)?;
+            let text = matches.get_one::<String>(id_of(field))?;
             Some((field.name.clone(), field.kind.written(text)))
         });
         Ok(Self { said: said.collect(), settings: PhantomData })
@@ -66,8 +69,12 @@ fn flagged<S: Settings>() -> impl Iterator<Item = &'static Field> {
     S::fields().iter().filter(|field| !ARGUMENTS.contains(&field.name.as_str()))
 }
 
+fn id_of(field: &'static Field) -> &'static str {
+    RENAMED.iter().find(|(name, _)| *name == field.name).map_or(&field.name, |(_, id)| id)
+}
+
 fn flag(field: &'static Field) -> Arg {
-    let arg = Arg::new(field.name.as_str()).long(field.name.replace('_', "-")).help(field.help.as_str());
+    let arg = Arg::new(id_of(field)).long(id_of(field).replace('_', "-")).help(field.help.as_str());
     match &field.kind {
         Kind::Boolean => arg
             .value_name("BOOL")

@@ -71,7 +71,9 @@ pub(super) fn accept(api: &Api, invitation: &[String], replace: bool, allowed: A
     let made = api
         .post(&Path::of("invitations").word("accept"), body)
         .map_err(|failure| match failure.code() {
-            "NAME_TAKEN" if failure.what().starts_with("link") => failure.with_advice("add --replace if the line comes from that broker"),
+            "NAME_TAKEN" if failure.what().starts_with("link") => {
+                failure.with_advice("add --replace if the line comes from that broker")
+            }
             _ => failure,
         })?
         .body;

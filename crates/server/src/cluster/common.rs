@@ -89,7 +89,7 @@ impl Settings {
         Ok(Self { broker, dead_letters: config.dead_letters, mode: config.security.mode, users })
     }
 
-    /// The settings that a file proposes in place of these. Takes some milliseconds for each password.
+    /// The settings that a file proposes in place of these. Takes a tenth of a second or more for each new password.
     pub(crate) fn proposed_by(&self, file: &Config) -> Result<Self, ServeError> {
         // The mode changes with a start only.
         Ok(Self { mode: self.mode, ..Self::read(file, &self.broker.name, &self.users)? })

@@ -5,6 +5,7 @@ use crate::broker::Bound;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
 use crate::connection::Arrival;
+use crate::entrance::Entrance;
 use crate::http::{Limits, MemberGate, Origin, Places, Visitor, member_routes};
 use crate::listener::Connections;
 use crate::tls::{self, Certificates};
@@ -49,9 +50,9 @@ pub(crate) struct Relay {
 impl Relay {
     /// Serves a socket until it is dropped. Runs within a `LocalSet`.
     pub(crate) async fn serve(self, bound: Bound, gate: MemberGate) {
-        let Bound { protocol, address, tls, socket, .. } = bound;
+        let Bound { protocol, address, tls, options, socket, .. } = bound;
         let listener = match TcpListener::from_std(socket) {
-            Ok(listener) => listener,
+            Ok(listener) => Entrance::new(listener, options),
             Err(error) => return tracing::error!(%address, %error, "the listener can't be served"),
         };
         match protocol {
@@ -68,32 +69,38 @@ impl Relay {
         }
     }
 
-    async fn serve_clients(self, listener: TcpListener, (protocol, tls): (Protocol, bool)) {
+    async fn serve_clients(self, mut listener: Entrance, (protocol, tls): (Protocol, bool)) {
         loop {
             let Ok((stream, peer)) = listener.accept().await else {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
             let Some((seat, arrival)) = self.places.arrive(peer).await else { continue };
-            let relay = self.clone();
+            let (relay, checks_user_id) = (self.clone(), listener.options.check_user_id);
             tokio::task::spawn_local(async move {
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
-                relay.pass_on(stream, (protocol, tls), arrival).await;
+                relay.pass_on(stream, (protocol, tls), checks_user_id, arrival).await;
                 drop(seat);
             });
         }
     }
 
     /// A client is a newcomer here until the leader has it, and there until it has logged in.
-    async fn pass_on(&self, stream: TcpStream, (protocol, tls): (Protocol, bool), mut arrival: Arrival) {
+    async fn pass_on(
+        &self,
+        stream: TcpStream,
+        (protocol, tls): (Protocol, bool),
+        checks_user_id: bool,
+        mut arrival: Arrival,
+    ) {
         let peer = arrival.peer;
         let accepted = tokio::select! {
             accepted = Wire::accept(stream, tls.then_some(&self.certificates)) => accepted,
             () = arrival.give_way.told() => return,
         };
         let Ok(client) = accepted.map_err(|error| tls::report(peer, &error)) else { return };
-        let origin = Origin { peer, tls, certified: client.certified() };
+        let origin = Origin::new(peer, tls, client.certified(Some(&self.certificates)), checks_user_id);
         let headers = || {
             let secrets = &self.transport.common().secrets;
             [(SECRET, secrets.shown()), (SPEAKS, protocol.as_str().to_owned()), origin.header(secrets)]
@@ -185,6 +192,7 @@ pub(super) async fn turning_away<T>(
             };
             let router = Router::new().route("/healthz", get(healthy)).fallback(refusal);
             let tls = bound.tls.then(|| certificates.clone());
+            let listener = Entrance::new(listener, bound.options);
             tasks.spawn_local(Places::new(Limits::default()).serve(listener, tls, router, stopped.clone()));
         } else {
             tasks.spawn_local(async move {

@@ -5,6 +5,7 @@
 //! are more than that, and never have to be: newcomers that send their request at once always get their answer.
 
 use super::Origin;
+use crate::entrance::Entrance;
 use crate::newcomers::{GiveWay, Newcomer, Newcomers};
 use crate::tls::{self, Certificates};
 use crate::websocket::Upgraded;
@@ -12,7 +13,6 @@ use crate::wire::Wire;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
-use axum::serve::Listener;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -26,7 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::Sleep;
 use tower::Service;
@@ -113,24 +113,31 @@ impl Places {
     /// Serves a listener, with TLS if there are certificates for it, until the broker stops. Runs within a `LocalSet`.
     pub(crate) async fn serve(
         self,
-        mut listener: TcpListener,
+        mut listener: Entrance,
         tls: Option<Certificates>,
         router: Router,
         mut stop: watch::Receiver<bool>,
     ) {
         loop {
-            let (stream, peer) = tokio::select! {
-                // After an error such as too many open files it waits and tries again.
-                accepted = Listener::accept(&mut listener) => accepted,
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
                 _ = stop.wait_for(|stop| *stop) => return,
             };
+            let Ok((stream, peer)) = accepted else {
+                // An error such as too many open files may pass.
+                tokio::time::sleep(crate::listener::REST).await;
+                continue;
+            };
+            let checks_user_id = listener.options.check_user_id;
             let (newcomer, give_way) = self.newcomers.enter(peer.ip());
             let stage = Mutex::new(Stage::New(newcomer));
             let visitor = Visitor { place: Arc::new(Place { places: self.clone(), peer, stage }) };
             let (tls, router, stop) = (tls.clone(), router.clone(), stop.clone());
             tokio::task::spawn_local(async move {
-                if let Some((stream, give_way)) = welcome(stream, tls, peer, give_way).await {
-                    serve_one(stream, visitor, give_way, router, stop).await;
+                if let Some((stream, give_way)) = welcome(stream, tls.clone(), peer, give_way).await {
+                    let origin =
+                        Origin::new(peer, tls.is_some(), stream.certified(tls.as_ref()), checks_user_id);
+                    serve_one(stream, origin, visitor, give_way, router, stop).await;
                 }
             });
         }
@@ -192,13 +199,13 @@ async fn welcome(
 /// Serves a connection until it ends, takes too long, or has to give way to others.
 async fn serve_one(
     stream: Wire,
+    origin: Origin,
     visitor: Visitor,
     mut give_way: GiveWay,
     router: Router,
     mut stop: watch::Receiver<bool>,
 ) {
     let (peer, limits) = (visitor.place.peer, visitor.place.places.limits);
-    let origin = Origin { peer, tls: matches!(stream, Wire::Tls(_)), certified: stream.certified() };
     let answer = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(visitor.clone());
@@ -311,7 +318,7 @@ mod tests {
 
     /// Serves `/healthz` to everybody and `/` to those that are admitted, and does what the client does.
     async fn with_server<F: Future<Output = ()>>(limits: Limits, client: impl FnOnce(SocketAddr) -> F) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let admitted = |Extension(visitor): Extension<Visitor>| async move {
             if visitor.admit() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
@@ -320,7 +327,7 @@ mod tests {
         let (_stop, stopped) = watch::channel(false);
         let serving = async {
             tokio::select! {
-                () = Places::new(limits).serve(listener, None, router, stopped) => panic!("it ended"),
+                () = Places::new(limits).serve(Entrance::new(listener, Default::default()), None, router, stopped) => panic!("it ended"),
                 () = client(address) => {}
             }
         };

@@ -21,7 +21,9 @@ impl Grant {
         };
         let (queue, topic) = (text("queue")?, text("topic")?);
         let is_wide = queue.is_empty() && topic.is_empty();
-        let bad = || ApiError::bad_value("invitation", "allow", "'allow' lists some of: send, receive, browse, view");
+        let bad = || {
+            ApiError::bad_value("invitation", "allow", "'allow' lists some of: send, receive, browse, view")
+        };
         let allow: Vec<Right> = match body.remove("allow") {
             None | Some(Value::Null) if is_wide => return Ok(None),
             written => serde_json::from_value(written.unwrap_or_default()).map_err(|_| bad())?,
@@ -31,7 +33,8 @@ impl Grant {
         }
         let entry = |ending: &str, is_meant: bool, queue: &str, topic: &str| {
             let (who, queue, topic) = (format!("user:{broker}"), queue.to_owned(), topic.to_owned());
-            let settings = AuthoritySettings { who, queue, topic, allow: allow.clone(), ..AuthoritySettings::default() };
+            let settings =
+                AuthoritySettings { who, queue, topic, allow: allow.clone(), ..AuthoritySettings::default() };
             (format!("link:{broker}{ending}"), (is_meant && !allow.is_empty()).then_some(settings))
         };
         let entries = [
@@ -39,7 +42,9 @@ impl Grant {
             entry(":queue", !queue.is_empty(), &queue, ""),
             entry(":topic", !topic.is_empty(), "", &topic),
         ];
-        entries.iter().try_for_each(|(name, entry)| entry.as_ref().map_or(Ok(()), |entry| entry.check(name)))?;
+        entries
+            .iter()
+            .try_for_each(|(name, entry)| entry.as_ref().map_or(Ok(()), |entry| entry.check(name)))?;
         Ok(Some(Self(entries)))
     }
 
@@ -69,12 +74,20 @@ impl Grant {
                 (queue, _) => format!("{rights} on queue '{queue}'"),
             }
         };
-        let granted = grant.map(|grant| grant.0.iter().filter_map(|(_, entry)| entry.as_ref()).map(said).collect::<Vec<_>>());
+        let granted = grant.map(|grant| {
+            grant.0.iter().filter_map(|(_, entry)| entry.as_ref()).map(said).collect::<Vec<_>>()
+        });
         match granted {
-            _ if app.info.logins.is_open() => format!("{broker} may do everything here: this broker has no logins"),
+            _ if app.info.logins.is_open() => {
+                format!("{broker} may do everything here: this broker has no logins")
+            }
             None => format!("{broker} {without}"),
-            Some(granted) if granted.is_empty() => format!("{broker} may do here only what authority entries allow it"),
-            Some(granted) => format!("{broker} may do here: {}; and what other entries allow it", granted.join("; ")),
+            Some(granted) if granted.is_empty() => {
+                format!("{broker} may do here only what authority entries allow it")
+            }
+            Some(granted) => {
+                format!("{broker} may do here: {}; and what other entries allow it", granted.join("; "))
+            }
         }
     }
 }

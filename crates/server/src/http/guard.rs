@@ -49,15 +49,12 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
     next.run(request).await
 }
 
-async fn log_in(
-    logins: &Logins,
-    headers: &HeaderMap,
-    Origin { peer, certified, .. }: Origin,
-) -> Result<Caller, ApiError> {
-    let via = Via { protocol: Protocol::Http, peer };
+async fn log_in(logins: &Logins, headers: &HeaderMap, origin: Origin) -> Result<Caller, ApiError> {
+    let via = Via { protocol: Protocol::Http, peer: origin.peer };
     let Some((user, password)) = credentials(headers) else {
-        return certified
-            .and_then(|name| logins.by_certificate(&name, via))
+        return origin
+            .certificate()
+            .and_then(|certified| logins.by_certificate(&certified, via))
             .ok_or_else(ApiError::login_required);
     };
     logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)

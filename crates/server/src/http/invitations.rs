@@ -6,10 +6,10 @@
 use super::App;
 use super::body::{JsonBody, NoParams, Params};
 use super::definitions::shown;
-use super::shapes;
 use super::errors::{ApiError, ApiResult};
 use super::grants::Grant;
 use super::handle::{AdminError, Change};
+use super::shapes;
 use super::users::{check_not_in_file, follow};
 use crate::cluster::Amendment;
 use crate::link_files::LinkFiles;
@@ -22,7 +22,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use postroad_api::Request;
 use postroad_config::{Config, Protocol, TlsSettings, host_name};
-use postroad_model::definition::{Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Noun, Plain, UserSettings};
+use postroad_model::definition::{
+    Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Noun, Plain, UserSettings,
+};
 use postroad_model::name::check_broker_name;
 use postroad_model::refusal::Code;
 use postroad_tls::Vouching;
@@ -54,7 +56,9 @@ impl Reach {
     pub(crate) fn of(config: &Config, bound: &[(Protocol, SocketAddr)]) -> Self {
         let amqp = || {
             let listeners = config.listeners.iter().zip(bound);
-            listeners.filter(|(listener, _)| listener.protocol == Protocol::Amqp)
+            listeners.filter(|(listener, _)| {
+                listener.protocol == Protocol::Amqp && !listener.options.proxy_protocol
+            })
         };
         // Listeners for this machine alone are of use only where there are no others.
         let (remote, safe) =
@@ -160,7 +164,8 @@ pub(super) async fn invite(
     let (from, (password, kept), until) = (app.info.name.clone(), make(), since_1970() + VALID_MS);
     let change = app.admin.change().await;
     let user = user_of(&change, &to).await?.ok_or_else(|| {
-        let text = format!("the user '{to}' exists and is no broker's: an invitation would replace its password");
+        let text =
+            format!("the user '{to}' exists and is no broker's: an invitation would replace its password");
         ApiError::coded(Code::NameTaken, &to, text)
     })?;
     let user = UserSettings { password: kept, invited_until: until, ..user };
@@ -300,7 +305,9 @@ pub(super) async fn accept(
     }
     let without = match settings.rights {
         LinkRights::Granted => "may do here only what authority entries allow it",
-        LinkRights::UnlessDenied => "may do here everything that no authority entry denies: limit it with --allow",
+        LinkRights::UnlessDenied => {
+            "may do here everything that no authority entry denies: limit it with --allow"
+        }
     };
     let rights = Grant::told(grant.as_ref(), &app, &name, without);
     let request = Request::PutDefinition { name, definition: settings.wrap() };
@@ -317,7 +324,9 @@ async fn check_no_other_user(app: &App, broker: &str) -> ApiResult<()> {
         Some((.., brokers)) => brokers.iter().any(|name| name == broker),
         None => user_of(&app.admin.change().await, broker).await?.is_some(),
     };
-    let text = format!("the user '{broker}' exists and is no broker's: the link would have its rights. Rename one of them");
+    let text = format!(
+        "the user '{broker}' exists and is no broker's: the link would have its rights. Rename one of them"
+    );
     if is_its { Ok(()) } else { Err(ApiError::coded(Code::NameTaken, broker, text)) }
 }
 

@@ -2,6 +2,7 @@
 //! passes the facts on in a header, signed with the cluster's secret.
 
 use crate::cluster::{Secrets, Transport};
+use crate::login::Certified;
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
@@ -15,14 +16,35 @@ pub(crate) struct Origin {
     pub(crate) tls: bool,
     /// The verified name in its certificate.
     pub(crate) certified: Option<String>,
+    /// The ids of that certificate and of its authorities.
+    #[serde(default)]
+    path: Vec<String>,
+    /// Its listener refuses a `user-id` that is not the user's.
+    #[serde(default)]
+    pub(crate) checks_user_id: bool,
 }
 
 const HEADER: HeaderName = HeaderName::from_static("postroad-client");
 
 impl Origin {
+    pub(crate) fn new(
+        peer: SocketAddr,
+        tls: bool,
+        certified: Option<Certified>,
+        checks_user_id: bool,
+    ) -> Self {
+        let (certified, path) = certified.map(|Certified { name, path }| (name, path)).unzip();
+        Self { peer, tls, certified, path: path.unwrap_or_default(), checks_user_id }
+    }
+
+    /// The client's certificate.
+    pub(crate) fn certificate(&self) -> Option<Certified> {
+        Some(Certified { name: self.certified.clone()?, path: self.path.clone() })
+    }
+
     /// The origin of a request. One that came over no socket has the address 0.0.0.0.
     pub(super) fn of(request: &Request) -> Self {
-        let nowhere = Self { peer: ([0, 0, 0, 0], 0).into(), tls: false, certified: None };
+        let nowhere = Self::new(([0, 0, 0, 0], 0).into(), false, None, false);
         request.extensions().get().cloned().unwrap_or(nowhere)
     }
 

@@ -9,7 +9,6 @@ use super::errors::{ApiError, ApiResult};
 use super::guard::{foreign_page, is_foreign};
 use super::origin::Origin;
 use crate::login::{Caller, Via};
-use crate::passwords::Password;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
@@ -35,8 +34,6 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Session {
     caller: Caller,
-    /// The login ends when the user gets another password.
-    password: Password,
     used: Instant,
 }
 
@@ -46,7 +43,7 @@ impl Sessions {
     }
 
     /// A token for somebody who has just logged in.
-    fn begin(&self, caller: Caller, password: Password) -> String {
+    fn begin(&self, caller: Caller) -> String {
         let token = format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple());
         let mut open = self.open();
         open.retain(|_, session| session.used.elapsed() < IDLE);
@@ -58,16 +55,16 @@ impl Sessions {
         {
             open.remove(&oldest);
         }
-        open.insert(token.clone(), Session { caller, password, used: Instant::now() });
+        open.insert(token.clone(), Session { caller, used: Instant::now() });
         token
     }
 
     /// The user who logged in with this token.
-    fn caller(&self, token: &str) -> Option<(Caller, Password)> {
+    fn caller(&self, token: &str) -> Option<Caller> {
         let mut open = self.open();
         let session = open.get_mut(token).filter(|session| session.used.elapsed() < IDLE)?;
         session.used = Instant::now();
-        Some((session.caller.clone(), session.password.clone()))
+        Some(session.caller.clone())
     }
 }
 
@@ -89,9 +86,7 @@ fn token(headers: &HeaderMap) -> Option<&str> {
 
 /// Whom the request's cookie stands for, if it has one that counts.
 pub(super) fn caller(app: &App, headers: &HeaderMap) -> Option<Caller> {
-    let (caller, password) = app.info.sessions.caller(token(headers)?)?;
-    let logins = &app.info.logins;
-    (logins.still_has(&caller) && logins.password_of(&caller.user).is_same(&password)).then_some(caller)
+    app.info.sessions.caller(token(headers)?).filter(|caller| app.info.logins.still_has(caller))
 }
 
 /// Shows the user who is logged in, and the ports at which that user can speak AMQP.
@@ -136,9 +131,8 @@ async fn try_log_in(app: &App, mut request: Request) -> ApiResult<Response> {
         _ => Err(ApiError::bad_value("session", key, format!("a login needs '{key}', a text"))),
     };
     let (user, password) = (text("user")?, text("password")?);
-    let kept = app.info.logins.password_of(&user);
     let caller = app.info.logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?;
-    let token = app.info.sessions.begin(caller, kept);
+    let token = app.info.sessions.begin(caller);
     let mut response = Json(json!({ "broker": app.info.name, "user": user, "open": false })).into_response();
     let cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {

@@ -8,7 +8,6 @@ use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::remote;
-use postroad_model::percent::percent_encoded;
 use crate::observe::{Operation, Passage, Past};
 use crate::stats;
 use axum::Json;
@@ -18,6 +17,7 @@ use postroad_api::{
     ReturnView, SearchPlace, Selection, StoreKind,
 };
 use postroad_model::id::EventId;
+use postroad_model::percent::percent_encoded;
 use postroad_selector::Selector;
 use serde::Deserialize;
 use serde_json::{Value, json};

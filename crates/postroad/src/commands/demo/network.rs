@@ -40,8 +40,13 @@ impl Network {
         let mut config = Config::development(name);
         config.development = false;
         config.data_dir = self.folder.0.join(name);
-        config.listeners =
-            vec![Listener { protocol: Protocol::Amqp, host: "127.0.0.1".into(), port: 0, tls: false }];
+        config.listeners = vec![Listener {
+            protocol: Protocol::Amqp,
+            host: "127.0.0.1".into(),
+            port: 0,
+            tls: false,
+            options: Default::default(),
+        }];
         config.definitions = definitions;
         let broker = Broker::start(&config, EngineThread::default())?;
         let amqp = broker.addresses().iter().find(|(protocol, _)| *protocol == Protocol::Amqp);

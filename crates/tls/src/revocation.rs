@@ -1,0 +1,149 @@
+//! Revoked certificates of clients. rustls takes only the first list of an issuer, and asks no list about an authority that is itself
+//! trusted. Here every list counts, for every certificate between a client and its root. The lists are the operator's own files, so
+//! their signatures are not checked.
+
+use crate::FileError;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::sync::Arc;
+use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, X509Certificate};
+
+/// The certificates that are revoked, and the authorities of clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Revocations {
+    revoked: BTreeSet<String>,
+    authorities: Vec<CertificateDer<'static>>,
+}
+
+/// One entry of a revocation list.
+pub(crate) struct Entry {
+    /// The name of its issuer, in DER form.
+    pub(crate) issuer: Vec<u8>,
+    pub(crate) serial: Vec<u8>,
+    /// When it was revoked, in seconds since 1970.
+    pub(crate) since: u64,
+}
+
+/// The entries of all lists in a PEM file.
+pub(crate) fn entries(file: &Path) -> Result<Vec<Entry>, FileError> {
+    let read =
+        CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let lists = read.map_err(|error| FileError::pem(file, "revocation list", &error))?;
+    if lists.is_empty() {
+        return Err(FileError::new(file, "it holds no revocation list (-----BEGIN X509 CRL-----)"));
+    }
+    let mut entries = Vec::new();
+    for der in &lists {
+        let (_, list) = CertificateRevocationList::from_der(der)
+            .map_err(|error| FileError::new(file, format!("a revocation list is damaged: {error}")))?;
+        let revoked = list.iter_revoked_certificates();
+        let revoked = revoked
+            .filter(|entry| entry.reason_code().is_none_or(|(_, why)| why != ReasonCode::RemoveFromCRL));
+        entries.extend(revoked.map(|entry| Entry {
+            issuer: list.issuer().as_raw().to_vec(),
+            serial: entry.raw_serial().to_vec(),
+            since: u64::try_from(entry.revocation_date.timestamp()).unwrap_or_default(),
+        }));
+    }
+    Ok(entries)
+}
+
+/// A certificate is known by its issuer and its serial number (RFC 5280, section 4.1.2.2).
+fn id(issuer: &[u8], serial: &[u8]) -> String {
+    issuer.iter().chain(serial).fold(String::new(), |mut text, byte| {
+        // Writing to a string does not fail.
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+impl Revocations {
+    pub(crate) fn read(
+        authorities: Vec<CertificateDer<'static>>,
+        lists: Option<&Path>,
+    ) -> Result<Self, FileError> {
+        let entries = lists.map(entries).transpose()?.unwrap_or_default();
+        Ok(Self {
+            revoked: entries.iter().map(|entry| id(&entry.issuer, &entry.serial)).collect(),
+            authorities,
+        })
+    }
+
+    /// The ids of the first of these certificates, and of all above it, among these and the authorities.
+    pub fn path_of<'a>(&'a self, shown: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> Vec<String> {
+        let all = shown.into_iter().chain(&self.authorities);
+        let mut rest: Vec<_> = all.filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect();
+        let mut open: Vec<_> = rest.drain(..rest.len().min(1)).collect();
+        let mut path = Vec::new();
+        while let Some(certificate) = open.pop() {
+            let issuer = certificate.issuer().as_raw();
+            path.push(id(issuer, certificate.raw_serial()));
+            open.extend(rest.extract_if(.., |above| above.subject().as_raw() == issuer));
+        }
+        path
+    }
+
+    /// Whether a certificate on a path of [`Self::path_of`] is revoked.
+    #[must_use]
+    pub fn has_any(&self, path: &[String]) -> bool {
+        path.iter().any(|id| self.revoked.contains(id))
+    }
+}
+
+/// The verifier of rustls, and then the lists.
+#[derive(Debug)]
+pub(crate) struct Verifier(pub(crate) Arc<dyn ClientCertVerifier>, pub(crate) Arc<Revocations>);
+
+impl ClientCertVerifier for Verifier {
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = self.0.verify_client_cert(own, between, now)?;
+        // A certificate that can't be read here would be on no list.
+        let mut shown = std::iter::once(own).chain(between);
+        if shown.any(|der| X509Certificate::from_der(der).is_err()) {
+            return Err(CertificateError::BadEncoding.into());
+        }
+        let path = self.1.path_of(std::iter::once(own).chain(between));
+        if self.1.has_any(&path) { Err(CertificateError::Revoked.into()) } else { Ok(verified) }
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.0.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.0.root_hint_subjects()
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls12_signature(message, own, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls13_signature(message, own, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_verify_schemes()
+    }
+}
