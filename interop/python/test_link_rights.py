@@ -60,6 +60,9 @@ def test_a_neighbour_answers_commands_and_links_as_its_user(pair):
     b.let("stream", queue="Sport", allow=["send"])
     b.let("topic", topic="Sport", allow=["send"])
     answers, results = b.client().receiver(None, dynamic=True), b.client().receiver("topic://Sport/#")
+    a.queues("ask")
+    b.client().sender("ask@A").send("question", reply_to=answers.address)
+    assert a.connect().receiver("ask").accept(1) == ["question"]
     a.connect().sender(answers.address).send("answer")
     a.connect().sender("Sport@B").send(command("Publish", b"2-1", Topic="Results"))
     assert (answers.receive().body, bytes(results.receive().body)) == ("answer", b"2-1")
@@ -85,6 +88,8 @@ def test_messages_for_queues_that_a_neighbour_may_not_send_to_are_dead_letters(p
 def test_a_publication_that_a_neighbour_may_not_bring_is_retried_on_its_topic_and_does_not_go_back(pair):
     a, b = pair
     b.let("topics", topic="SYSTEM.BASE.TOPIC", allow=["receive"])
+    b.api.must("PUT", "topics", "asia", body={"topic_string": "news/asia"})
+    b.let("asia", topic="asia", allow=["send"])
     here, there = (client.receiver("news/#", credit=10, capability="topic") for client in (a.connect(), b.client()))
     for broker in pair:
         eventually(lambda: "news/#" in [entry["name"] for entry in broker.api.must("GET", "network", "demand")["items"]])
@@ -117,7 +122,8 @@ def test_what_consumers_elsewhere_want_needs_rights_too(pair):
     b.queues("jobs", "private")
     there = b.client().receiver("jobs", credit=10)
     a.connect().sender("jobs").send(1, durable=True)
-    eventually(lambda: "lacks the right 'send' for queue 'jobs'" in (why_not(a, "jobs", "B") or ""))
+    there.nothing()
+    assert why_not(a, "jobs", "B") and "jobs" not in str(a.api.must("GET", "network", "demand"))
     here = a.connect().receiver("private", credit=10)
     b.client().sender("private").send(2, durable=True)
     eventually(lambda: "'site' lacks the right 'receive'" in (why_not(b, "private", "A") or ""))

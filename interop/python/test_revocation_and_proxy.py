@@ -26,9 +26,8 @@ def run(broker, commands):
 def with_tls(broker, more, certificate="tls/broker"):
     """Start it with two more listeners, which have TLS; their ports."""
     ports = free_ports(2)
-    listeners = "".join(
-        f'[[listener]]\nprotocol = "{protocol}"\naddress = "127.0.0.1:{port}"\ntls = true\n' for protocol, port in zip(("amqp", "http"), ports)
-    )
+    ways = zip(("amqp", "http"), ports, strict=True)
+    listeners = "".join(f'[[listener]]\nprotocol = "{name}"\naddress = "127.0.0.1:{port}"\ntls = true\n' for name, port in ways)
     users = "".join(f'[[user]]\nname = "{name}"\ncertificate = true\n' for name in ("till", "other"))
     broker.configure(f'{listeners}{users}[tls]\ncertificate = "{certificate}.pem"\nkey = "{certificate}.key"\n{more}')
     broker.start()
@@ -54,7 +53,8 @@ def is_in(https):
 
 def test_revoking_a_certificate_ends_its_logins(make_broker):
     broker = make_broker(start=False)
-    run(broker, "postroad init init.toml; for user in old till other; do postroad certificate issue $user; done; postroad certificate revoke old")
+    run(broker, "postroad init init.toml; for user in old till other; do postroad certificate issue $user; done")
+    run(broker, "postroad certificate revoke old")
     amqp, https = with_tls(broker, 'client_ca = "tls/client-ca.pem"\nclient_crl = "tls/client-crl.pem"\n[[queue]]\nname = "q"')
     till, other = connection(broker, https, "till"), connection(broker, https, "other")
     assert is_in(till) and is_in(other)
@@ -65,7 +65,7 @@ def test_revoking_a_certificate_ends_its_logins(make_broker):
         postroad certificate revoke till.pem; ! wait $!""")
     assert "revoked" in (broker.folder / "why").read_text()
     assert not is_in(till) and not is_in(connection(broker, https, "till")) and is_in(other)
-    checked = broker.shell("for user in old till; do ! openssl verify -crl_check -CAfile tls/client-ca.pem -CRLfile tls/client-crl.pem $user.pem; done")
+    checked = broker.shell("openssl verify -crl_check -CAfile tls/client-ca.pem -CRLfile tls/client-crl.pem old.pem till.pem")
     assert checked.stderr.count("certificate revoked") == 2
     assert "has not issued" in broker.shell("postroad certificate revoke tls/broker.pem").stderr
     proves("TLS-11")
@@ -96,7 +96,7 @@ def test_server_certificates_last_820_days_and_a_chain_ends_with_its_first_end(m
     assert "820" in run(broker, "postroad certificate renew --days 900").stderr
     run(broker, f"""{NEW} -days 2 -subj /CN=between -keyout between.key -out between.pem
         {NEW} -days 200 -subj /CN=a -CA between.pem -CAkey between.key -keyout a.key -out a.pem; cat between.pem >> a.pem""")
-    with_tls(broker, '[security]\nmode = "open"', certificate="a")
+    with_tls(broker, 'client_ca = "between.pem"\n[security]\nmode = "open"', certificate="a")
 
     def days():
         with urllib.request.urlopen(f"{broker.api.root}/metrics") as page:
@@ -110,7 +110,9 @@ def test_server_certificates_last_820_days_and_a_chain_ends_with_its_first_end(m
 def test_the_broker_sees_the_client_behind_haproxy(make_broker, version):
     amqp, rest, front_amqp, front_rest = free_ports(4)
     ways = (("amqp", amqp, front_amqp), ("http", rest, front_rest))
-    listeners = "".join(f'[[listener]]\nprotocol = "{name}"\naddress = "127.0.0.1:{port}"\nproxy_protocol = true\n' for name, port, _ in ways)
+    listeners = "".join(
+        f'[[listener]]\nprotocol = "{name}"\naddress = "127.0.0.1:{port}"\nproxy_protocol = true\n' for name, port, _ in ways
+    )
     broker = make_broker(listeners + '[[user]]\nname = "admin"\npassword = "secret"\n')
     broker.api.login = ("admin", "secret")
     # HAProxy connects from another address than its clients do.

@@ -68,7 +68,7 @@ impl Current {
 
     fn tell_logins(&self) {
         if let Some(logins) = &self.logins {
-            logins.revoke(Arc::clone(&self.revocations));
+            logins.revoke(&self.revocations);
         }
     }
 }

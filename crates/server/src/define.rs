@@ -332,6 +332,8 @@ impl ReadFile {
         let Some(started) = &self.started else { return Vec::new() };
         let mut broker = started.broker.clone();
         broker.follow(&config.broker);
+        // It belongs to `[limits]`.
+        broker.max_connections = config.broker.max_connections;
         let parts = [
             ("[broker], [auto_create] or [defaults]", broker != config.broker),
             ("data_dir", started.data_dir != config.data_dir),

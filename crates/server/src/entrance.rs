@@ -70,7 +70,7 @@ async fn introduce(mut stream: TcpStream, peer: SocketAddr) -> Option<(TcpStream
             tracing::info!(%peer, %error, "a connection brings no header of the PROXY protocol, which this listener needs");
         }
         Err(error) => {
-            tracing::debug!(%peer, %error, "a connection ended before its header of the PROXY protocol")
+            tracing::debug!(%peer, %error, "a connection ended before its header of the PROXY protocol");
         }
     }
     None

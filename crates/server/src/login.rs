@@ -273,11 +273,11 @@ impl Logins {
     }
 
     /// These certificates are revoked from now on. Their logins end.
-    pub(crate) fn revoke(&self, revoked: Arc<Revocations>) {
+    pub(crate) fn revoke(&self, revoked: &Arc<Revocations>) {
         // The order of the two locks is that of all other changes.
         let _sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
         self.users
-            .send_if_modified(|users| std::mem::replace(&mut users.revoked, Arc::clone(&revoked)) != revoked);
+            .send_if_modified(|users| std::mem::replace(&mut users.revoked, Arc::clone(revoked)) != *revoked);
     }
 
     /// The users of the configuration file.
