@@ -15,6 +15,7 @@ use crate::http::{
     AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Origin, Places, Reach, ReloadCall,
     ServerInfo,
 };
+use crate::keepalive::watch_peers;
 use crate::link_files::LinkFiles;
 use crate::listener::{Connections, accept, bind};
 use crate::loader::Loader;
@@ -343,7 +344,11 @@ pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
         }
         bound => Some(bound),
     });
-    bound.collect()
+    let watched = |bound: Bound| match watch_peers(&bound.socket, config.limits.idle_timeout) {
+        Ok(()) => Ok(bound),
+        Err(source) => Err(ServeError::Bind { address: bound.address.to_string(), source }),
+    };
+    bound.map(|bound| bound.and_then(watched)).collect()
 }
 
 pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {

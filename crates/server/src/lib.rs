@@ -27,6 +27,7 @@ mod files;
 mod guesses;
 pub mod http;
 mod intake;
+mod keepalive;
 mod link_files;
 mod listener;
 mod loader;
