@@ -429,9 +429,9 @@ impl<R> DurableEngine<R> {
         self.log.is_full()
     }
 
-    /// Whether frames can't be appended because the disk is full.
+    /// Whether frames can't be appended or written because the disk is full.
     #[must_use]
     pub fn is_stuck(&self) -> bool {
-        self.log.waiting() > 0 && self.log.is_full()
+        (self.log.waiting() > 0 && self.log.is_full()) || self.log.is_blocked()
     }
 }

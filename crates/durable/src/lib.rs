@@ -13,7 +13,8 @@
 //! [`DurableEngine::checkpointed`].
 //!
 //! Where to look: `engine` (the turn), `log` (frames and checkpoints), `outbox` (effects that wait, by connection), `open`
-//! (the start), `conn_ids` (numbers of connections), [`member`] (the same in a cluster), `driven` (the engine, and a simulator's second one).
+//! (the start), `salvage` (a damaged journal),
+//! `conn_ids` (numbers of connections), [`member`] (the same in a cluster), `driven` (the engine, and a simulator's second one).
 
 mod conn_ids;
 mod driven;
@@ -23,6 +24,7 @@ pub mod member;
 mod open;
 mod outbox;
 mod reading_back;
+mod salvage;
 #[cfg(test)]
 mod tests;
 
@@ -32,3 +34,4 @@ pub use open::{Frame, OpenError, Opened, OpenedFollower, Reading, Setup, Use, lo
 pub use outbox::{Dial, Reply};
 pub use postroad_record::LEVEL;
 pub use reading_back::read_messages;
+pub use salvage::{Findings, Salvage};

@@ -496,6 +496,12 @@ impl Log {
         self.waiting.len()
     }
 
+    /// Whether a batch found no room on the disk, and waits to be written again.
+    #[must_use]
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.journal.is_blocked()
+    }
+
     /// Whether the disk has no room for another segment.
     #[must_use]
     pub(crate) fn is_full(&self) -> bool {

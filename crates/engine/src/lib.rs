@@ -63,5 +63,7 @@ pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
 pub use session::{Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere};
 pub use state::members::Miscount;
 pub use state::references::BrokenReference;
+pub use state::salvage::{Mended, Mending, SalvagedStore};
+pub use state::snapshot::PIECE as SNAPSHOT_PIECE;
 pub use topic::TOPICS;
 pub use work::Now;

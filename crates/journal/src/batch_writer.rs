@@ -1,21 +1,24 @@
 //! Batches to disk: one write and one sync for everything that waits (journal-format.md, "Chunks, batches and marks").
 
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use crate::error::{Error, Operation};
 use crate::frame::{MARK_SIZE, Mark};
 use crate::ids::{Lsn, SegmentNumber};
 use crate::journal::{Batch, Chunk};
+use crate::keeper::is_no_space;
 use crate::segment::{HEADER_BLOCK, SegmentHeader};
 use crate::segments::{Segment, Segments, Tail};
+use crate::witness::Witness;
 
 /// The generation of a mark that stands in a segment before its first use.
 const NO_SEGMENT: SegmentNumber = SegmentNumber(0);
 
 /// Writes batches and syncs them, when told. There is one for a journal.
 ///
-/// After any error every later call gives [`Error::PreviousIo`].
+/// After [`Error::NoSpace`] all batches since the last sync are to be written again. After any other error every later call gives
+/// [`Error::PreviousIo`].
 #[derive(Debug)]
 pub struct BatchWriter {
     segments: Arc<Segments>,
@@ -24,19 +27,25 @@ pub struct BatchWriter {
     written: Lsn,
     /// Where the next chunk will begin, if it goes into the same segment.
     tail: Option<Tail>,
+    /// The same at the last sync.
+    synced_tail: Option<Tail>,
+    /// A write or sync found no room, and no sync has succeeded since.
+    is_blocked: bool,
+    witness: Witness,
 }
 
 impl BatchWriter {
     pub(crate) fn new(segments: Arc<Segments>, tail: Option<Tail>) -> Self {
         let written = segments.durable();
-        Self { segments, unsynced: Vec::new(), written, tail }
+        let (synced_tail, witness) = (tail.clone(), Witness::default());
+        Self { segments, unsynced: Vec::new(), written, tail, synced_tail, is_blocked: false, witness }
     }
 
     /// Writes batches, with one call to the disk for each segment that they touch. They are not safe before
     /// [`sync`](Self::sync).
     ///
     /// # Errors
-    /// [`Error::Io`] or [`Error::PreviousIo`].
+    /// [`Error::NoSpace`], [`Error::Io`] or [`Error::PreviousIo`].
     ///
     /// # Panics
     /// If a batch is written out of order: what follows a hole would be lost at the next start.
@@ -55,17 +64,54 @@ impl BatchWriter {
     /// Makes everything written safe, and says up to which frame.
     ///
     /// # Errors
-    /// [`Error::Io`] or [`Error::PreviousIo`].
+    /// [`Error::NoSpace`], [`Error::Io`] or [`Error::PreviousIo`].
     pub fn sync(&mut self) -> Result<Lsn, Error> {
         self.segments.check_failed()?;
-        for segment in self.unsynced.drain(..) {
-            let result = segment.file.file.sync();
-            self.segments.or_fail(&segment.file.name, Operation::Sync, result)?;
+        while let Some(segment) = self.unsynced.first().cloned() {
+            self.check(&segment, Operation::Sync, segment.file.file.sync())?;
+            self.unsynced.remove(0);
+        }
+        self.synced_tail.clone_from(&self.tail);
+        if std::mem::take(&mut self.is_blocked) {
+            self.segments.table().blocked = false;
+            self.segments.wake_keeper();
         }
         if self.written > self.segments.durable() {
             self.segments.set_durable(self.written);
         }
         Ok(self.written)
+    }
+
+    /// Passes the result of a write or sync on. A copy-on-write file system may have no room to overwrite a block. Then everything
+    /// since the last sync counts as unwritten, and the room of a spare segment is given back.
+    fn check(
+        &mut self,
+        segment: &Segment,
+        operation: Operation,
+        result: io::Result<()>,
+    ) -> Result<(), Error> {
+        if !result.as_ref().is_err_and(is_no_space) {
+            return self.segments.or_fail(&segment.file.name, operation, result);
+        }
+        self.unsynced.clear();
+        self.tail.clone_from(&self.synced_tail);
+        (self.written, self.is_blocked) = (self.segments.durable(), true);
+        let mut table = self.segments.table();
+        (table.blocked, table.tight) = (true, true);
+        let spare = table.ready.pop();
+        drop(table);
+        self.segments.wake_keeper();
+        if let Some(name) = spare.map(|spare| spare.name) {
+            self.segments.or_fail_unless_full(&name, Operation::Remove, self.segments.disk.remove(&name))?;
+        }
+        Err(Error::NoSpace { folder: self.segments.disk.location(""), size: segment.file.size })
+    }
+
+    /// Notes apart from the segments how far the log is synced, so that a start tells a lost tail from a torn one. To be called after
+    /// each sync, when those who wait have been told; `durably` at an orderly stop.
+    pub fn witness(&mut self, durably: bool) {
+        let Segments { disk, mask, .. } = &*self.segments;
+        self.witness.note(disk.as_ref(), *mask, self.segments.durable(), durably);
     }
 
     /// Notes behind the last chunk that everything is synced. For when nothing waits: it is not synced itself, and the next
@@ -87,7 +133,7 @@ impl BatchWriter {
         let mark =
             Mark { generation: segment.number, next: synced.next(), synced }.encode(self.segments.mask);
         let result = segment.file.file.write_at(*end, &[IoSlice::new(&mark)]);
-        self.segments.or_fail(&segment.file.name, Operation::Write, result)
+        self.segments.or_fail_unless_full(&segment.file.name, Operation::Write, result)
     }
 
     /// The note at the beginning of a ready segment, where recovery looks for it too. Should the owner have begun to fill
@@ -98,7 +144,7 @@ impl BatchWriter {
         let Some((name, file)) = ready else { return Ok(()) };
         let mark = Mark { generation: NO_SEGMENT, next: synced.next(), synced }.encode(self.segments.mask);
         let result = file.write_at(HEADER_BLOCK, &[IoSlice::new(&mark)]);
-        self.segments.or_fail(&name, Operation::Write, result)
+        self.segments.or_fail_unless_full(&name, Operation::Write, result)
     }
 
     /// Writes chunks that lie one behind the other in one segment.
@@ -118,7 +164,7 @@ impl BatchWriter {
         }
         let offset = if header.is_some() { 0 } else { first.offset };
         let result = segment.file.file.write_at(offset, &buffers);
-        self.segments.or_fail(&segment.file.name, Operation::Write, result)?;
+        self.check(segment, Operation::Write, result)?;
         if self.unsynced.last().is_none_or(|unsynced| unsynced.number != segment.number) {
             self.unsynced.push(Arc::clone(segment));
         }

@@ -98,7 +98,7 @@ pub enum Error {
     /// Data that was safe on disk is not there as it was written.
     #[error(transparent)]
     Damage(#[from] Damage),
-    /// The disk has no room for a segment.
+    /// The disk has no room for a segment, or for what is written into one.
     #[error("no space left for a journal segment of {size} bytes in {folder}")]
     NoSpace {
         /// The folder.

@@ -30,6 +30,12 @@ impl Mask {
         Self(crc_fast::crc32_iscsi(&id.0))
     }
 
+    /// The mask under which these bytes are a sound mark, if they have the shape of one.
+    pub(crate) fn fitting(mark: &[u8]) -> Option<Self> {
+        let mask = Self(Self::NONE.checksum(mark.get(4..MARK_SIZE)?) ^ u32_at(mark, 0)?);
+        Mark::parse(mark, mask).map(|_| mask)
+    }
+
     /// CRC-32C of the bytes, masked.
     pub(crate) fn checksum(self, bytes: &[u8]) -> u32 {
         crc_fast::crc32_iscsi(bytes) ^ self.0

@@ -172,7 +172,7 @@ pub enum Space {
         /// Bytes left.
         left: u64,
     },
-    /// The disk is too full for the next segment: refuse what adds to the store, and go on with what takes from it as long
+    /// The disk is too full for the next segment, or for overwriting: refuse what adds to the store, and go on with what takes from it as long
     /// as the `left` bytes in the current segment last.
     Full {
         /// Bytes left.
@@ -296,7 +296,7 @@ impl Journal {
         let left = self.left();
         let table = self.segments.table();
         // The segments that are ready are of no use to a frame that wants a larger one: all others wait behind it.
-        if table.full && (table.ready.is_empty() || table.wanted.is_some()) {
+        if table.tight || (table.full && (table.ready.is_empty() || table.wanted.is_some())) {
             Space::Full { left }
         } else if !table.ready.is_empty() {
             Space::Ample
@@ -312,6 +312,12 @@ impl Journal {
         let table = self.segments.table();
         let ready: u64 = table.ready.iter().map(|file| file.size - HEADER_BLOCK).sum();
         table.full.then(|| ready + self.left())
+    }
+
+    /// Whether a batch found no room on the disk, and waits to be written again.
+    #[must_use]
+    pub fn is_blocked(&self) -> bool {
+        self.segments.table().blocked
     }
 
     /// Bytes left in the current segment.

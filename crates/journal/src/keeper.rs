@@ -4,7 +4,7 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use crate::control::{Control, ControlFile, Start};
+use crate::control::{ControlFile, Start};
 use crate::disk::Disk;
 use crate::error::{Error, Operation};
 use crate::ids::{Checkpoint, SegmentNumber};
@@ -25,7 +25,7 @@ pub struct Keeper {
 pub enum Work {
     /// There is nothing to do.
     Nothing,
-    /// A segment became ready.
+    /// A segment became ready, or a tight disk has room again.
     Ready,
     /// A freed segment was removed, because there are spare ones enough.
     Removed(SegmentNumber),
@@ -57,13 +57,29 @@ impl Keeper {
     /// [`Error::Io`] or [`Error::PreviousIo`]; a full disk is none, but [`Work::NoSpace`].
     pub fn work(&mut self) -> Result<Work, Error> {
         self.segments.check_failed()?;
+        let (was_tight, is_tight) = self.look_at_room()?;
+        if was_tight && !is_tight {
+            return Ok(Work::Ready);
+        }
         match self.next_job() {
             Job::Checkpoint(checkpoint) => self.checkpoint(checkpoint),
             Job::Note(newest) => self.note(newest),
             Job::Recycle(segment) => self.recycle(&segment),
             Job::Create { name, size } => self.create(name, size),
+            Job::Nothing if is_tight => Ok(Work::NoSpace),
             Job::Nothing => Ok(Work::Nothing),
         }
+    }
+
+    /// Whether the disk was tight, and whether it is. Ready segments reserve nothing on a copy-on-write file system, so as much room
+    /// must be free there. It is looked at with each new segment.
+    fn look_at_room(&self) -> Result<(bool, bool), Error> {
+        let Segments { disk, options, .. } = &*self.segments;
+        let room = self.segments.or_fail("", Operation::Open, disk.room_to_overwrite())?;
+        let is_low = room.is_some_and(|room| room < options.segment_size * options.ready_ahead as u64);
+        let mut table = self.segments.table();
+        let is_tight = is_low || table.blocked;
+        Ok((std::mem::replace(&mut table.tight, is_tight), is_tight))
     }
 
     /// Checkpoints come first because they free space, and freed files because they are ready sooner than new ones.
@@ -71,7 +87,6 @@ impl Keeper {
         let mut table = self.segments.table();
         let durable = self.segments.durable();
         if let Some(checkpoint) = table.due_checkpoint(durable) {
-            table.checkpoints.pop_front();
             return Job::Checkpoint(checkpoint);
         }
         if let Some(newest) = table.to_note(durable) {
@@ -91,11 +106,18 @@ impl Keeper {
     fn checkpoint(&mut self, checkpoint: Checkpoint) -> Result<Work, Error> {
         let start = Start { segment: checkpoint.first.location.segment, lsn: checkpoint.first.lsn };
         let newest = self.segments.table().to_note(self.segments.durable());
-        self.update(|content| {
+        self.segments.check_lock()?;
+        let held = self.segments.hold_control();
+        let written = self.control.update(|content| {
             content.start = Some(start);
             content.newest = newest.map_or(content.newest, SegmentNumber::index);
-        })?;
+        });
+        drop(held);
+        if !self.found_room(written)? {
+            return Ok(Work::NoSpace);
+        }
         let mut table = self.segments.table();
+        table.checkpoints.pop_front();
         table.start = Some(start);
         table.noted = newest.unwrap_or(table.noted);
         drop(table);
@@ -112,31 +134,40 @@ impl Keeper {
         }
         let written = self.control.update(|content| content.newest = newest.index());
         drop(held);
-        written.inspect_err(|_| segments.fail())?;
+        if !self.found_room(written)? {
+            return Ok(Work::NoSpace);
+        }
         segments.table().noted = newest;
         Ok(Work::Noted(newest))
     }
 
-    /// Writes the control file.
-    fn update(&mut self, change: impl FnOnce(&mut Control)) -> Result<(), Error> {
-        self.segments.check_lock()?;
-        let _held = self.segments.hold_control();
-        self.control.update(change).inspect_err(|_| self.segments.fail())
+    /// Whether an update of the control file found room. Without room it is to be tried again; any other error ends everything.
+    fn found_room(&self, written: Result<(), Error>) -> Result<bool, Error> {
+        match written {
+            Err(Error::Io { source, .. }) if is_no_space(&source) => {
+                self.segments.table().tight = true;
+                Ok(false)
+            }
+            written => written.map(|()| true).inspect_err(|_| self.segments.fail()),
+        }
     }
 
-    /// A freed segment becomes spare, or is removed if it has an unusual size or there are spare ones enough.
+    /// A freed segment becomes spare, or is removed if it has an unusual size, there are spare ones enough, or its room is needed.
     fn recycle(&self, segment: &Arc<Segment>) -> Result<Work, Error> {
         let SegmentFile { name, size, file } = &segment.file;
         let options = &self.segments.options;
         let enough = self.segments.table().ready.len() >= options.keep_spare.max(options.ready_ahead);
-        if *size != options.segment_size || enough {
+        let is_wanted = *size == options.segment_size && !enough && !self.segments.table().tight;
+        let wiped = is_wanted.then(|| wipe_header(file.as_ref()));
+        let Some(wiped) = wiped.filter(|wiped| !wiped.as_ref().is_err_and(is_no_space)) else {
             let disk = &self.segments.disk;
-            self.segments.or_fail(name, Operation::Remove, disk.remove(name))?;
-            self.segments.or_fail("", Operation::Sync, disk.sync_folder())?;
+            // A file that stays is freed again at the next start.
+            self.segments.or_fail_unless_full(name, Operation::Remove, disk.remove(name))?;
+            self.segments.or_fail_unless_full("", Operation::Sync, disk.sync_folder())?;
             self.segments.table().full = false;
             return Ok(Work::Removed(segment.number));
-        }
-        self.segments.or_fail(name, Operation::Write, wipe_header(file.as_ref()))?;
+        };
+        self.segments.or_fail(name, Operation::Write, wiped)?;
         self.add_ready(SegmentFile { name: name.clone(), size: *size, file: Arc::clone(file) });
         Ok(Work::Ready)
     }

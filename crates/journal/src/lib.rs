@@ -11,6 +11,7 @@
 //! - [`Pin`] keeps one moment of the log readable, for a backup.
 //! - [`Recovery`] is how a journal is opened: it streams the frames that survived, then yields the parts above.
 //! - [`verify()`] checks a journal that nobody has open.
+//! - [`Remains`] reads what is left of a damaged one.
 //!
 //! **What it knows:** bytes, frames, segments, what is synced, and files behind the [`Disk`] trait ([`FileDisk`] for
 //! real ones, [`MemDisk`] for tests and simulation).
@@ -52,10 +53,12 @@ mod options;
 mod pin;
 mod read;
 mod recovery;
+mod remains;
 mod scan;
 mod segment;
 mod segments;
 mod verify;
+mod witness;
 mod writer;
 
 pub use batch_writer::BatchWriter;
@@ -68,6 +71,7 @@ pub use options::Options;
 pub use pin::{Pin, Pinned};
 pub use read::{Read, Reader};
 pub use recovery::{Cut, Frame, Opened, Recovered, Recovery, Stop};
+pub use remains::{Begin, Gap, Remains, Remnant, Remnants, Salvaged};
 pub use segments::SegmentInfo;
 pub use verify::{Report, SegmentReport, verify};
 pub use writer::{Event, Writer};

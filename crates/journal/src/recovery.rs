@@ -18,6 +18,7 @@ use crate::read::Reader;
 use crate::scan::{Found, SegmentReader, Unsound, find_mark_in_file, first_mark};
 use crate::segment::{file_name, file_number};
 use crate::segments::{Segment, SegmentFile, Segments, Table, Tail};
+use crate::witness::witnessed;
 
 /// How much of a torn tail is made zero by one write.
 const ZEROS: usize = 1 << 20;
@@ -154,13 +155,14 @@ impl Recovery {
             return Err(folder.missing(disk.as_ref(), Mask::of(id), start.segment, flaw)?.into());
         }
         let expected = start.and(ahead.front()).map_or(Lsn(1), |segment| segment.first);
+        let synced = witnessed(disk.as_ref(), Mask::of(id)).max(start.map_or(Lsn(0), |start| start.lsn));
         Ok(Self {
             disk,
             options,
             lock,
             mask: Mask::of(id),
             is_new: control.content.life == 0,
-            synced: start.map_or(Lsn(0), |start| start.lsn),
+            synced,
             control,
             folder,
             ahead,

@@ -13,6 +13,7 @@ use crate::error::{Error, FreeError, Operation};
 use crate::folder::FolderLock;
 use crate::frame::Mask;
 use crate::ids::{Checkpoint, JournalId, Lsn, SegmentNumber};
+use crate::keeper::is_no_space;
 use crate::options::Options;
 use crate::segment::HEADER_BLOCK;
 
@@ -85,6 +86,10 @@ pub(crate) struct Table {
     pub(crate) wanted: Option<u64>,
     /// The last attempt to make a segment met a full disk.
     pub(crate) full: bool,
+    /// The disk has little or no room even to overwrite blocks, as happens on a copy-on-write file system.
+    pub(crate) tight: bool,
+    /// A batch found no room, and waits to be written again.
+    pub(crate) blocked: bool,
     /// Moments that are kept readable ([`Pin`](crate::Pin)); freed segments wait for them.
     pub(crate) pins: BTreeSet<u64>,
     pub(crate) next_pin: u64,
@@ -114,7 +119,7 @@ impl Table {
         let usual = options.segment_size;
         match self.wanted {
             Some(wanted) => Some(wanted.next_multiple_of(HEADER_BLOCK).max(usual)),
-            None => (self.ready.len() < options.ready_ahead).then_some(usual),
+            None => (self.ready.len() < options.ready_ahead && !self.tight).then_some(usual),
         }
     }
 
@@ -228,6 +233,20 @@ impl Segments {
             self.fail();
             io_error(&self.disk.location(file), operation, source)
         })
+    }
+
+    /// The same for work that the log can do without: a full disk is no error.
+    pub(crate) fn or_fail_unless_full(
+        &self,
+        file: &str,
+        operation: Operation,
+        result: io::Result<()>,
+    ) -> Result<(), Error> {
+        self.or_fail(
+            file,
+            operation,
+            result.or_else(|error| if is_no_space(&error) { Ok(()) } else { Err(error) }),
+        )
     }
 
     pub(crate) fn find(&self, number: SegmentNumber) -> Result<Arc<Segment>, Error> {

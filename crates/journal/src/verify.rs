@@ -11,6 +11,7 @@ use crate::ids::{Lsn, SegmentNumber};
 use crate::recovery::newest_missing;
 use crate::scan::{Found, SegmentReader, Unsound, find_mark_in_file, first_mark};
 use crate::segments::Segment;
+use crate::witness::witnessed;
 
 /// Findings of [`verify()`] in a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +84,7 @@ pub fn verify(disk: &dyn Disk) -> Result<Report, Error> {
         unreadable: Vec::new(),
         damage: folder.resized.clone(),
     };
+    check.synced = check.synced.max(witnessed(disk, check.mask));
     check.collect_proofs(&folder)?;
     check.check_start(&folder)?;
     let mut segments = Vec::with_capacity(folder.used.len());

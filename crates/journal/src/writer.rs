@@ -13,7 +13,7 @@ use crate::journal::Batch;
 use crate::keeper::{Keeper, Work};
 use crate::segments::Segments;
 
-/// How long the keeper waits before it tries a full disk again.
+/// How long a thread waits before it tries a full disk again.
 const RETRY: Duration = Duration::from_millis(500);
 /// How long nothing must wait until the note is written that the last batch is synced: it takes a write of its own,
 /// which the next batch, if it comes at once, need not wait for, and it makes needless.
@@ -192,9 +192,12 @@ impl Writer {
     /// undone.
     ///
     /// # Errors
-    /// [`Error::PreviousIo`] if something failed, before or in this call.
+    /// [`Error::NoSpace`] if batches were given up for lack of room; [`Error::PreviousIo`] if something else failed, before or in this call.
     pub fn stop(mut self) -> Result<(), Error> {
         self.end_threads();
+        if let Some(Error::NoSpace { folder, size }) = self.failure().as_deref() {
+            return Err(Error::NoSpace { folder: folder.clone(), size: *size });
+        }
         self.shared.segments.check_failed()
     }
 
@@ -249,11 +252,12 @@ fn write_all(shared: &Shared, mut writer: BatchWriter) {
         }
         batches.clear();
     }
-    if !marked
-        && shared.segments.check_failed().is_ok()
-        && let Err(error) = writer.mark_tail()
-    {
-        shared.fail(error);
+    if shared.segments.has_failed() {
+        return;
+    }
+    match if marked { Ok(()) } else { writer.mark_tail() } {
+        Ok(()) => writer.witness(true),
+        Err(error) => shared.fail(error),
     }
 }
 
@@ -284,11 +288,22 @@ fn next_batches(shared: &Shared, batches: &mut Vec<Batch>, marked: bool) -> Next
 }
 
 fn write_and_sync(shared: &Shared, writer: &mut BatchWriter, batches: &[Batch]) -> Result<(), Error> {
-    writer.write(batches)?;
-    let durable = writer.sync()?;
+    let durable = loop {
+        match writer.write(batches).and_then(|()| writer.sync()) {
+            Err(Error::NoSpace { .. }) if wait_for_room(shared) => {}
+            written => break written?,
+        }
+    };
     (shared.on_event)(Event::Durable(durable));
     notify_settled(shared);
+    writer.witness(false);
     Ok(())
+}
+
+/// Waits before batches that found no room are written again. `false`: the journal stops, and they are given up.
+fn wait_for_room(shared: &Shared) -> bool {
+    let waited = shared.submitted.wait_timeout_while(shared.queue(), RETRY, |queue| !queue.stopping);
+    waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
 }
 
 /// The keeping thread.
@@ -336,10 +351,9 @@ fn pause(shared: &Shared, full: bool) -> bool {
     let mut table = segments.table();
     let may_create = !full && table.size_to_create(&segments.options).is_some();
     let durable = segments.durable();
-    let is_due = table.due_checkpoint(durable).is_some()
-        || table.to_note(durable).is_some()
-        || table.may_recycle()
-        || may_create;
+    let writes_control = table.due_checkpoint(durable).is_some() || table.to_note(durable).is_some();
+    // On a tight disk the control file may have found no room a moment ago.
+    let is_due = if table.tight { !full } else { writes_control || table.may_recycle() || may_create };
     if !is_due && !table.stopping && !segments.has_failed() {
         table = segments.wait(table, full.then_some(RETRY));
     }

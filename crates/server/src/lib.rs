@@ -41,6 +41,7 @@ mod pace;
 mod passwords;
 mod pieces;
 mod secured;
+mod salvage;
 mod starting;
 mod stats;
 mod storage;
@@ -54,6 +55,7 @@ pub use certificates::check_certificates;
 pub use cluster::MemberError;
 pub use login::{Caller, LoginError, Logins, Users, Via};
 pub use offline::{check_data, leave_cluster, separate};
+pub use salvage::{SalvageError, salvage};
 pub use storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 
 use broker::{bind_all, setup};

@@ -3,7 +3,7 @@
 use crate::mailbox::EffectSender;
 use postroad_durable::{DurableEngine, OpenError, Opened, Reading, Setup};
 use postroad_journal::{
-    BatchWriter, Error, Event, FileDisk, FreeError, Keeper, Lsn, Reader, Recovered, Writer,
+    BatchWriter, Error, Event, FileDisk, FreeError, Keeper, Lsn, Operation, Reader, Recovered, Writer,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,6 +31,24 @@ pub enum StorageError {
     UnfinishedRestore {
         /// The folder.
         folder: PathBuf,
+    },
+    /// A salvage of the folder was broken off.
+    #[error("a salvage of {folder} was broken off: 'postroad journal salvage {folder}' finishes it", folder = folder.display())]
+    UnfinishedSalvage {
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// Data that was safe on disk is not there as it was written.
+    #[error(
+        "the data in {folder} can't be used: {source}. Keep the folder: 'postroad journal salvage {folder}' saves every readable \
+         message, and lists what is missing",
+        folder = folder.display()
+    )]
+    Damaged {
+        /// The data folder.
+        folder: PathBuf,
+        /// The error, with file and offset.
+        source: Error,
     },
     /// The journal can't be opened or read.
     #[error("the data in {} can't be used: {source}", folder.display())]
@@ -126,6 +144,9 @@ impl Storage {
         if folder.join(UNFINISHED_RESTORE).exists() {
             return Err(StorageError::UnfinishedRestore { folder: folder.to_owned() });
         }
+        if crate::salvage::is_unfinished(folder) {
+            return Err(StorageError::UnfinishedSalvage { folder: folder.to_owned() });
+        }
         let disk = FileDisk::new(folder)
             .map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;
         postroad_durable::read(Arc::new(disk), setup, |_| ()).map_err(|error| refused(folder, error))
@@ -164,6 +185,9 @@ pub(crate) fn refused(folder: &Path, error: OpenError) -> StorageError {
     let folder = folder.to_owned();
     match error {
         OpenError::Free(source) => StorageError::Free { folder, source },
+        OpenError::Journal(source @ (Error::Damage(_) | Error::Io { operation: Operation::Read, .. })) => {
+            StorageError::Damaged { folder, source }
+        }
         OpenError::Journal(source) => StorageError::Journal { folder, source },
         OpenError::Format { .. } | OpenError::Level(_) | OpenError::Entry(_) => {
             StorageError::Format { folder, reason: error.to_string() }

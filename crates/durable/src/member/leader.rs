@@ -1,7 +1,7 @@
 //! A member that leads: what its engine decides is told when a majority of the disks has it.
 
 use crate::engine::{DurableEngine, DurableError};
-use crate::member::StateCopy;
+use crate::member::state::{StateCopy, WholePieces};
 use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Packet, TooOld, Unchanged};
 
@@ -132,9 +132,7 @@ impl<R> DurableEngine<R> {
         let mut pieces = Vec::new();
         self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
         Some(StateCopy {
-            pieces: pieces.into_iter(),
-            records: std::collections::VecDeque::new(),
-            bodies: Vec::new(),
+            pieces: WholePieces::of(pieces),
             at: replica.group.end(),
             members: replica.group.members().clone(),
             past: replica.group.past().clone(),

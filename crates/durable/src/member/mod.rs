@@ -13,7 +13,7 @@ pub(crate) mod frames;
 mod leader;
 pub(crate) mod reading;
 pub(crate) mod replica;
-mod state;
+pub(crate) mod state;
 
 pub use follower::Follower;
 pub use frames::Identity;

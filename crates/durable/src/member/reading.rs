@@ -31,6 +31,8 @@ pub(crate) struct Resumed {
 struct FoundEntry {
     frame: EntryFrame,
     steps: Vec<(Bytes, FramePlace)>,
+    /// Frames are missing in it or behind it.
+    has_gap: bool,
 }
 
 impl FoundEntry {
@@ -58,7 +60,7 @@ impl Found {
         self.passed = 0;
         self.safe = self.safe.max(frame.safe);
         self.past.everywhere = self.past.everywhere.max(frame.everywhere);
-        if self.entries.back().is_some_and(|last| !last.is_whole()) {
+        if self.entries.back().is_some_and(|last| !last.is_whole() && !last.has_gap) {
             self.entries.pop_back();
         }
         let known = self.entries.binary_search_by_key(&frame.at.index, |entry| entry.frame.at.index);
@@ -67,7 +69,7 @@ impl Found {
             return;
         }
         while self.entries.pop_back_if(|entry| entry.frame.at.index >= frame.at.index).is_some() {}
-        self.entries.push_back(FoundEntry { frame, steps: Vec::new() });
+        self.entries.push_back(FoundEntry { frame, steps: Vec::new(), has_gap: false });
     }
 
     /// A step: whether it belongs to an entry.
@@ -81,6 +83,25 @@ impl Found {
         true
     }
 
+    /// For a salvage: frames are missing here. The steps up to the next entry count as steps of the last one.
+    pub(crate) fn gap(&mut self) {
+        self.passed = 0;
+        if let Some(last) = self.entries.back_mut() {
+            (last.frame.steps, last.has_gap) = (u32::MAX, true);
+            last.steps.push((Bytes::new(), FramePlace::default()));
+        }
+    }
+
+    /// For a salvage: the steps of all entries that the state does not hold, whole or not. An empty one stands for each gap.
+    pub(crate) fn all_steps(self) -> impl Iterator<Item = (Bytes, FramePlace)> {
+        let held = self.member.map_or(0, |frame| frame.at.index);
+        let is_needed = move |entry: &FoundEntry| entry.frame.at.index > held || entry.has_gap;
+        self.entries.into_iter().filter(is_needed).flat_map(move |entry| {
+            let is_held = entry.frame.at.index <= held;
+            entry.steps.into_iter().skip_while(move |(payload, _)| is_held && !payload.is_empty())
+        })
+    }
+
     /// The state with which a member goes on; `None` for a broker of its own.
     pub(crate) fn finish(mut self) -> Option<Resumed> {
         let frame = self.member?;
@@ -89,7 +110,7 @@ impl Found {
         }
         let (mut entries, mut steps, mut next) = (Vec::new(), Vec::new(), frame.before.index + 1);
         // Only what follows without a gap is a log.
-        for FoundEntry { frame: found, steps: of_entry } in self.entries {
+        for FoundEntry { frame: found, steps: of_entry, .. } in self.entries {
             let index = found.at.index;
             if index != next {
                 break;

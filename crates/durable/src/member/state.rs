@@ -41,11 +41,7 @@ pub enum StateError {
 /// The state of a leader after one entry. Safe to hand out once that is safe.
 #[derive(Debug)]
 pub struct StateCopy {
-    pub(crate) pieces: std::vec::IntoIter<Vec<u8>>,
-    /// The rest of the current piece.
-    pub(crate) records: VecDeque<Record>,
-    /// The rest of the current page of messages.
-    pub(crate) bodies: Vec<StoredBody>,
+    pub(crate) pieces: WholePieces,
     pub(crate) at: Position,
     pub(crate) members: Members,
     pub(crate) past: Past,
@@ -67,6 +63,45 @@ impl StateCopy {
     /// # Errors
     /// [`StateError::GivenUp`] if `read` says so.
     pub fn next(
+        &mut self,
+        read: impl FnMut(&[Wanted]) -> Option<Vec<Loaded>>,
+    ) -> Result<Option<Vec<u8>>, StateError> {
+        self.pieces.next(read)
+    }
+
+    /// The frame behind the last piece: the identity of the receiving member.
+    #[must_use]
+    pub fn end(&self, me: u64) -> Vec<u8> {
+        let identity = Identity { me, ..self.identity.clone() };
+        let (at, members) = (self.at, self.members.clone());
+        encoded(&MemberFrame {
+            identity,
+            at,
+            before: at,
+            members,
+            vote: Vote::default(),
+            past: self.past.clone(),
+        })
+    }
+}
+
+/// The pieces of a snapshot with the messages in them, instead of their places.
+#[derive(Debug)]
+pub(crate) struct WholePieces {
+    pieces: std::vec::IntoIter<Vec<u8>>,
+    /// The rest of the current piece.
+    records: VecDeque<Record>,
+    /// The rest of the current page of messages.
+    bodies: Vec<StoredBody>,
+}
+
+impl WholePieces {
+    pub(crate) fn of(snapshot: Vec<Vec<u8>>) -> Self {
+        Self { pieces: snapshot.into_iter(), records: VecDeque::new(), bodies: Vec::new() }
+    }
+
+    /// As [`StateCopy::next`].
+    pub(crate) fn next(
         &mut self,
         mut read: impl FnMut(&[Wanted]) -> Option<Vec<Loaded>>,
     ) -> Result<Option<Vec<u8>>, StateError> {
@@ -95,21 +130,6 @@ impl StateCopy {
             }
         }
         Ok(Some(piece))
-    }
-
-    /// The frame behind the last piece: the identity of the receiving member.
-    #[must_use]
-    pub fn end(&self, me: u64) -> Vec<u8> {
-        let identity = Identity { me, ..self.identity.clone() };
-        let (at, members) = (self.at, self.members.clone());
-        encoded(&MemberFrame {
-            identity,
-            at,
-            before: at,
-            members,
-            vote: Vote::default(),
-            past: self.past.clone(),
-        })
     }
 }
 

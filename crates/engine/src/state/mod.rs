@@ -6,6 +6,7 @@ pub(crate) mod apply_events;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod references;
+pub(crate) mod salvage;
 pub(crate) mod snapshot;
 
 use crate::access::Access;

@@ -19,8 +19,8 @@ use postroad_model::settings::JoinSettings;
 use postroad_record::{IdRange, Place, Record, StoredEvent, Work, put_bodies};
 use std::collections::BTreeMap;
 
-/// Bytes after which a piece of a snapshot is given out.
-const PIECE: usize = 1 << 16;
+/// Bytes after which a piece of a snapshot is given out: only the last one is shorter.
+pub const PIECE: usize = 1 << 16;
 
 /// How the position of a named object is written.
 #[derive(Clone, Copy, PartialEq, Eq)]

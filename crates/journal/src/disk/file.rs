@@ -10,6 +10,7 @@ use super::direct::{AlignedMemory, DirectWriter, open_direct, write_blocks};
 use super::{Disk, DiskFile, FileLock, Identity, LOCK};
 use crate::control::CONTROL;
 use crate::segment::file_number;
+use crate::witness::WITNESS;
 
 /// Permissions of new files: other users of the machine must not read messages.
 const OWN: u32 = 0o600;
@@ -21,12 +22,17 @@ const ZEROS: usize = 64 << 10;
 const FILL_SYNC: u64 = 8 << 20;
 /// The most buffers that one vectored write takes; Linux allows 1,024.
 const MAX_BUFFERS: usize = 1024;
+/// The types of ZFS, btrfs and bcachefs, as `statfs` gives them. They write every block to a new place.
+const COPY_ON_WRITE: [u32; 3] = [0x2fc1_2fc1, 0x9123_683e, 0xca45_1a4e];
+/// Free bytes of such a file system that are not counted on: its own figure is an estimate.
+const SLACK: u64 = 32 << 20;
 
 /// A data folder in the file system.
 #[derive(Debug)]
 pub struct FileDisk {
     folder: PathBuf,
     direct: Arc<DirectWriter>,
+    may_write: bool,
 }
 
 impl FileDisk {
@@ -36,6 +42,8 @@ impl FileDisk {
     /// What the system says about making it.
     pub fn new(folder: impl Into<PathBuf>) -> io::Result<Self> {
         let folder = folder.into();
+        let whole = std::path::absolute(&folder)?;
+        let new = whole.ancestors().take_while(|path| !path.exists()).count();
         if let Some(parent) = folder.parent() {
             std::fs::create_dir_all(parent)?;
         }
@@ -43,7 +51,21 @@ impl FileDisk {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => {}
             made => made?,
         }
-        Ok(Self { folder, direct: Arc::new(DirectWriter::new()) })
+        // The name of a new folder outlives a power cut only when its parent is synced.
+        whole.ancestors().skip(1).take(new).try_for_each(sync_parent)?;
+        Ok(Self { folder, direct: Arc::new(DirectWriter::new()), may_write: true })
+    }
+
+    /// Uses a folder in which no byte may change, not even in the lock file.
+    #[must_use]
+    pub fn read_only(folder: impl Into<PathBuf>) -> Self {
+        Self { folder: folder.into(), direct: Arc::new(DirectWriter::new()), may_write: false }
+    }
+
+    /// Whether a file of this name is one of a journal's own.
+    #[must_use]
+    pub fn owns(name: &str) -> bool {
+        [CONTROL, LOCK, WITNESS].contains(&name) || file_number(name).is_some()
     }
 
     /// Whether a folder holds files of a journal. Unlike [`FileDisk::new`], this makes nothing, so a mistyped name leaves no trace.
@@ -68,9 +90,23 @@ impl FileDisk {
 
     fn create_empty(&self, name: &str) -> io::Result<OpenFile> {
         let path = self.folder.join(name);
-        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(OWN).open(&path)?;
+        let file =
+            OpenOptions::new().read(true).write(self.may_write).create_new(true).mode(OWN).open(&path)?;
         self.direct.forget(&path);
-        Ok(OpenFile { path, file, direct: Arc::clone(&self.direct) })
+        Ok(OpenFile { path, file, direct: self.direct_for(name) })
+    }
+
+    /// The witness is written after every sync, and nobody waits for it: the page cache takes it.
+    fn direct_for(&self, name: &str) -> Option<Arc<DirectWriter>> {
+        (self.may_write && name != WITNESS).then(|| Arc::clone(&self.direct))
+    }
+}
+
+/// Syncs a folder in which another one was made. One that this user may write but not read can't be opened for that.
+fn sync_parent(parent: &Path) -> io::Result<()> {
+    match File::open(parent) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        opened => opened?.sync_all(),
     }
 }
 
@@ -78,8 +114,15 @@ impl Disk for FileDisk {
     fn lock(&self, name: &str) -> io::Result<Box<dyn FileLock>> {
         let path = self.folder.join(name);
         let mut options = OpenOptions::new();
-        options.read(true).write(true).create(name == LOCK).mode(OWN).truncate(false);
-        let mut file = options.open(&path)?;
+        let names_owner = name == LOCK && self.may_write;
+        options.read(true).write(self.may_write).create(names_owner).mode(OWN).truncate(false);
+        let mut file = match options.open(&path) {
+            // Nobody holds a lock file that is not there. The folder stands in for it.
+            Err(error) if !self.may_write && error.kind() == io::ErrorKind::NotFound => {
+                File::open(&self.folder)?
+            }
+            opened => opened?,
+        };
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -87,7 +130,7 @@ impl Disk for FileDisk {
             }
             Err(TryLockError::Error(error)) => return Err(error),
         }
-        if name == LOCK {
+        if names_owner {
             file.set_len(0)?;
             file.write_all(std::process::id().to_string().as_bytes())?;
         }
@@ -122,8 +165,8 @@ impl Disk for FileDisk {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.folder.join(name);
-        let file = OpenOptions::new().read(true).write(true).open(&path)?;
-        Ok(Arc::new(OpenFile { path, file, direct: Arc::clone(&self.direct) }))
+        let file = OpenOptions::new().read(true).write(self.may_write).open(&path)?;
+        Ok(Arc::new(OpenFile { path, file, direct: self.direct_for(name) }))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -144,6 +187,17 @@ impl Disk for FileDisk {
         identity[16..24].copy_from_slice(&metadata.ctime().to_le_bytes());
         identity[24..].copy_from_slice(&metadata.ctime_nsec().to_le_bytes());
         Ok(Identity(identity))
+    }
+
+    fn room_to_overwrite(&self) -> io::Result<Option<u64>> {
+        let system = match rustix::fs::statfs(&self.folder) {
+            // The folder was moved or removed; the next look at its lock says so.
+            Err(rustix::io::Errno::NOENT | rustix::io::Errno::NOSYS) => return Ok(None),
+            system => system?,
+        };
+        let kind = i128::from(system.f_type) & i128::from(u32::MAX);
+        let free = system.f_bavail.saturating_mul(system.f_bsize.try_into().unwrap_or(0));
+        Ok(COPY_ON_WRITE.map(i128::from).contains(&kind).then(|| free.saturating_sub(SLACK)))
     }
 
     fn location(&self, name: &str) -> String {
@@ -228,7 +282,7 @@ pub(super) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
 struct OpenFile {
     path: PathBuf,
     file: File,
-    direct: Arc<DirectWriter>,
+    direct: Option<Arc<DirectWriter>>,
 }
 
 impl DiskFile for OpenFile {
@@ -254,7 +308,9 @@ impl DiskFile for OpenFile {
     }
 
     fn write_at(&self, mut offset: u64, buffers: &[IoSlice<'_>]) -> io::Result<()> {
-        if self.direct.write_at(&self.path, &self.file, offset, buffers)? {
+        if let Some(direct) = &self.direct
+            && direct.write_at(&self.path, &self.file, offset, buffers)?
+        {
             return Ok(());
         }
         let mut all = buffers.to_vec();

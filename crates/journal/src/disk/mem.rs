@@ -44,6 +44,7 @@ struct Folder {
     instance: u64,
     next_inode: u64,
     whole_blocks: bool,
+    copy_on_write: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -96,6 +97,11 @@ impl MemDisk {
     /// From now on a write also makes what follows it in its last block of 4,096 bytes zero, as one past the page cache does.
     pub fn write_whole_blocks(&self) {
         self.folder().whole_blocks = true;
+    }
+
+    /// From now on a write needs as much free room as it has bytes, as on a copy-on-write file system. Without that it writes a part and fails.
+    pub fn copy_on_write(&self) {
+        self.folder().copy_on_write = true;
     }
 
     /// Flips one bit (0 to 7) of a file, as a failing disk would, also in what was synced. Says whether it is there to be flipped.
@@ -191,6 +197,7 @@ impl Folder {
             instance: self.instance,
             next_inode: self.next_inode,
             whole_blocks: self.whole_blocks,
+            copy_on_write: self.copy_on_write,
             ..Self::default()
         };
         MemDisk { folder: Arc::new(Mutex::new(folder)) }
@@ -230,6 +237,10 @@ impl Folder {
 
     fn used(&self) -> u64 {
         self.names.values().map(|content| lock(content).bytes.len() as u64).sum()
+    }
+
+    fn room_to_overwrite(&self) -> Option<u64> {
+        self.capacity.filter(|_| self.copy_on_write).map(|capacity| capacity.saturating_sub(self.used()))
     }
 
     fn inode(&self, name: &str) -> Option<u64> {
@@ -355,6 +366,10 @@ impl Disk for MemDisk {
         Ok(Identity(identity))
     }
 
+    fn room_to_overwrite(&self) -> io::Result<Option<u64>> {
+        Ok(self.folder().room_to_overwrite())
+    }
+
     fn location(&self, name: &str) -> String {
         format!("memory/{name}")
     }
@@ -409,6 +424,11 @@ impl DiskFile for MemFile {
         let offset = usize::try_from(offset).map_err(io::Error::other)?;
         let mut folder = self.disk.folder();
         let succeeds = folder.begin(Step::Write)?;
+        if let Some(room) = folder.room_to_overwrite().filter(|room| *room < data.len() as u64) {
+            data.truncate(usize::try_from(room).unwrap_or(0));
+            lock(&self.content).write(offset, &data)?;
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         // A write in which the process dies may still have reached the system whole: `crash` decides.
         let mut content = lock(&self.content);
         if !succeeds && !folder.dead {

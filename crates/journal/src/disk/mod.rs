@@ -68,6 +68,14 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// What the system says.
     fn identity(&self, name: &str) -> io::Result<Identity>;
 
+    /// Bytes that can still be written over blocks that exist. `None` where that takes no room, unlike on a copy-on-write file system.
+    ///
+    /// # Errors
+    /// What the system says.
+    fn room_to_overwrite(&self) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// The folder with the file's name, for messages; the folder alone if `name` is empty.
     fn location(&self, name: &str) -> String;
 }

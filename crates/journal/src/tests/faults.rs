@@ -183,6 +183,33 @@ fn a_disk_without_room_for_a_large_frame_is_full() {
 }
 
 #[test]
+fn a_write_without_room_is_a_full_disk_and_is_done_again() {
+    let disk = MemDisk::new();
+    let mut opened = open(&disk).unwrap().0;
+    commit(&mut opened, &[b"before"]);
+    while opened.keeper.work().unwrap() != Work::Nothing {}
+    disk.copy_on_write();
+    disk.set_capacity(Some(0));
+    opened.journal.append(Label::kind(1), &[b"waits"]).unwrap();
+    let batches = [opened.journal.take_batch().unwrap()];
+    assert!(matches!(opened.writer.write(&batches), Err(Error::NoSpace { .. })));
+    assert_eq!(opened.keeper.work().unwrap(), Work::NoSpace);
+    assert!(matches!(opened.journal.space(), Space::Full { .. }) && opened.journal.is_blocked());
+    // Room for small writes, and less than the reserve: publishers stay refused, and the log goes on.
+    disk.set_capacity(Some(24 << 10));
+    opened.writer.write(&batches).unwrap();
+    assert_eq!(opened.writer.sync().unwrap(), crate::Lsn(2));
+    commit(&mut opened, &[b"acknowledged"]);
+    assert_eq!(opened.keeper.work().unwrap(), Work::NoSpace);
+    assert!(matches!(opened.journal.space(), Space::Full { .. }));
+    disk.set_capacity(None);
+    while opened.keeper.work().unwrap() != Work::Nothing {}
+    assert_eq!(opened.journal.space(), Space::Ample);
+    drop(opened);
+    assert_eq!(open(&disk).unwrap().1, [&b"before"[..], b"waits", b"acknowledged"]);
+}
+
+#[test]
 fn a_segment_that_recovery_needs_is_not_freed() {
     let disk = MemDisk::new();
     let mut opened = open(&disk).unwrap().0;

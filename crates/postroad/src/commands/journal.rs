@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "\
 Examples:
   postroad journal verify /var/lib/postroad
-  postroad journal verify data --json")]
+  postroad journal verify data --json
+  postroad journal salvage /var/lib/postroad")]
 pub(crate) struct JournalCommand {
     #[command(subcommand)]
     verb: Verb,
@@ -30,6 +31,24 @@ enum Verb {
     ///
     /// Exit code 0 if the journal is sound, 1 if it is damaged, in use or not there.
     Verify(Verify),
+    /// Save every readable message of a damaged journal, and list what is missing
+    ///
+    /// The original is moved, unchanged, to DIR.damaged, and a sound folder takes its place. That needs room for all
+    /// stored messages. The list is kept as salvage.txt in the new folder. A member of a cluster becomes a single broker.
+    /// A sound journal is left as it is. If the command is broken off, run it again.
+    ///
+    /// Exit code 0 if there is a sound folder afterwards, also if messages are missing.
+    Salvage(Salvage),
+}
+
+#[derive(Debug, Args)]
+struct Salvage {
+    /// The broker's data folder
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// Write the sound folder here, and leave DIR where it is: for a mount point, or a failing disk
+    #[arg(long, value_name = "NEW_DIR")]
+    to: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -58,6 +77,10 @@ impl JournalCommand {
     pub(crate) fn run(self) -> Outcome {
         match self.verb {
             Verb::Verify(command) => command.run(),
+            Verb::Salvage(Salvage { folder, to }) => {
+                let report = postroad_server::salvage(&folder, to.as_deref());
+                print::line(&report.map_err(|error| Failure::failed(error.to_string()))?)
+            }
         }
     }
 }
@@ -83,10 +106,18 @@ impl Verify {
         for damage in &report.damage {
             eprintln!("error: {damage}");
         }
-        Err(Failure::silent().with_advice(
-            "the broker does not start on damage that it would have to read; keep a copy of the folder, and restore a backup",
-        ))
+        Err(Failure::silent().with_advice(format!(
+            "the broker does not start on damage that it would have to read: {}",
+            remedy(&self.folder)
+        )))
     }
+}
+
+fn remedy(folder: &Path) -> String {
+    format!(
+        "'postroad journal salvage {}' saves every readable message. Or restore a backup into another folder",
+        folder.display()
+    )
 }
 
 /// Reads the journal in `folder`. A control file that can't be read leaves nothing to check, but it is damage like any
@@ -108,9 +139,8 @@ fn look(folder: &Path) -> Outcome<Report> {
         let failure = Failure::failed(error.to_string());
         match error {
             Error::Locked { .. } => failure.with_advice("a journal is checked while its broker is stopped"),
-            Error::Damage(_) => failure.with_advice(
-                "without its control file no checksum can be checked: restore that file, or the folder, from a backup",
-            ),
+            Error::Damage(_) => failure
+                .with_advice(format!("without its control file nothing is checked: {}", remedy(folder))),
             _ => failure,
         }
     })
