@@ -216,7 +216,8 @@ impl Adapter {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, reason, error = text, "a connection was refused");
         self.stage = Stage::Over;
-        let properties = Properties { reason_string: Some(text.to_owned()), ..Properties::default() };
+        let properties =
+            Properties { reason_string: Some(postroad_mqtt::made_safe(text)), ..Properties::default() };
         let answer = ConnAck { session_present: false, reason, properties: properties.boxed() };
         self.send(&Packet::ConnAck(answer));
     }

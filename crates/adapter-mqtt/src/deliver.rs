@@ -156,6 +156,7 @@ impl Delivering {
         let retain = (from_session && self.was_retained(delivery.event))
             || (options.retain_as_published && Draft::is_retained(&delivery.message));
         let dup = is_repeated && qos > QoS::AtMostOnce;
+        let topic = if postroad_mqtt::is_safe(&topic) { topic } else { postroad_mqtt::made_safe(&topic) };
         Some((Publish { dup, qos, retain, topic, ..Publish::default() }, ids))
     }
 

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::MessageId;
 use postroad_convert::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_model::message::Message;
-use postroad_mqtt::{Properties, QoS, fits, read_user_properties, write_user_properties};
+use postroad_mqtt::{Properties, QoS, fits, is_safe, read_user_properties, write_user_properties};
 use std::collections::BTreeSet;
 
 /// Queues are addressed below this: `$queue/NAME` or `$queue/NAME@BROKER`.
@@ -115,14 +115,14 @@ pub(crate) fn packet_parts(message: &Message) -> (Bytes, Properties) {
     );
     let properties = Properties {
         payload_is_text: format.map(|format| format > 0).or_else(|| is_text.then_some(true)),
-        content_type: draft.content_type.filter(|kind| format != Some(2) && fits(kind)),
-        response_topic: draft.reply_to.map(topic_of).filter(|topic| is_topic(topic)),
+        content_type: draft.content_type.filter(|kind| format != Some(2) && is_safe(kind)),
+        response_topic: draft.reply_to.map(topic_of).filter(|topic| is_topic(topic) && is_safe(topic)),
         // A JMS program that asks knows the answer by the id of its question.
         correlation_data: answer
             .or(question)
             .map(correlation_data)
             .filter(|data| data.len() <= usize::from(u16::MAX)),
-        user: user.into_iter().filter(|(name, value)| fits(name) && fits(value)).collect(),
+        user: user.into_iter().filter(|(name, value)| is_safe(name) && is_safe(value)).collect(),
         ..Properties::default()
     };
     (draft.body.into_bytes(message), properties)

@@ -210,7 +210,7 @@ impl Adapter {
             (_, None) => reason::SUCCESS,
             (Version::V5, Some(refusal)) => reason_for_message(refusal.code),
             // 3.1.1 can't say no. The client keeps a message for which there will be room, and sends it again when it has
-            // connected again. Any other it would send for ever, so that is dropped.
+            // connected again. Any other it would send for ever: the engine has made a dead letter of it, unless the right is missing.
             (Version::V3, Some(refusal)) if refusal.code.is_for_room() => {
                 return self.hung_up(refusal, commands);
             }

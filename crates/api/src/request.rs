@@ -391,6 +391,11 @@ pub enum Request {
     },
     /// Makes this another broker than the one whose data was copied, and stops what leads to others.
     Separate,
+    /// A cluster calls this single broker as its member, so it takes no messages for a while. Answered as `Status`.
+    Claimed {
+        /// The call counts at any time, not only soon after the start.
+        trusted: bool,
+    },
     /// The identity and state of the broker.
     Status,
     /// Asks for what the console needs besides.

@@ -40,12 +40,12 @@ pub enum Fault {
     #[error("member {0} speaks version {1} of the cluster's protocol, and this one version {version}", version = crate::PROTOCOL)]
     Version(MemberId, u8),
     /// This member is one no more.
-    #[error("this member was removed from its cluster. Empty its data folder before it joins again")]
+    #[error("this member was removed from its cluster. Move its data folder aside before it joins again")]
     Removed,
     /// This member had more than it has now: it may have voted, and does not know.
     #[error(
         "this member has lost entries that it had confirmed (up to {confirmed}, and it has {last}): its disk is damaged or \
-         was put back. Empty its data folder and let it join again"
+         was put back. Move its data folder aside, and let it join again. Keep the folder until the cluster serves"
     )]
     Lost {
         /// The last entry that it had confirmed.
@@ -57,7 +57,7 @@ pub enum Fault {
     #[error(
         "the cluster has lost confirmed entries that this member still has (at least {from} to {safe}): its leader, member {leader}, \
          was elected by a member on an old copy of its folder. Keep this data folder: 'postroad recover' makes a single broker of it, \
-         from which the messages can be taken. Let this machine join again with an empty folder"
+         from which the messages can be taken. Let this machine join again with another folder"
     )]
     Forked {
         /// The leader.

@@ -2,6 +2,7 @@
 //! it was decided: whoever applies it to another one has found a fault.
 
 mod old_copies;
+mod quiet;
 
 use crate::{
     Deposed, Entry, Fault, Group, Kind, MemberId, Members, Packet, Past, Position, Saved, TICK_MS, Unchanged,

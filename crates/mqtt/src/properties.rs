@@ -176,6 +176,24 @@ pub fn fits(text: &str) -> bool {
     text.len() <= usize::from(u16::MAX) && !text.contains('\0')
 }
 
+/// Whether a text fits, and has no character for which a receiver may end the connection (section 1.5.4).
+#[must_use]
+pub fn is_safe(text: &str) -> bool {
+    let is_plain = || text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
+    text.len() <= usize::from(u16::MAX) && (is_plain() || !text.contains(is_disallowed))
+}
+
+/// The text with `?` for each such character, cut to what fits.
+#[must_use]
+pub fn made_safe(text: &str) -> String {
+    text[..text.floor_char_boundary(u16::MAX.into())].replace(is_disallowed, "?")
+}
+
+/// Control characters and Unicode's noncharacters.
+fn is_disallowed(c: char) -> bool {
+    c.is_control() || ('\u{fdd0}'..='\u{fdef}').contains(&c) || u32::from(c) & 0xfffe == 0xfffe
+}
+
 /// Writes user properties as a packet has them, without the length.
 ///
 /// # Errors

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// Reads both clocks. Copies agree with each other.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
-    start: Instant,
+    start: Duration,
 }
 
 impl Clock {
     /// A clock whose monotonic time begins now.
     #[must_use]
     pub(crate) fn new() -> Self {
-        Self { start: Instant::now() }
+        Self { start: since_boot() }
     }
 
     /// Wall time and monotonic time in milliseconds.
@@ -26,20 +26,21 @@ impl Clock {
     /// Monotonic milliseconds since the clock was made.
     #[must_use]
     pub(crate) fn mono(&self) -> u64 {
-        millis(self.start.elapsed())
+        millis(self.elapsed())
     }
 
     /// The same, exactly.
     #[must_use]
     pub(crate) fn elapsed(&self) -> Duration {
-        self.start.elapsed()
+        since_boot().saturating_sub(self.start)
     }
 
     /// The instant of a monotonic time, for timers.
     #[must_use]
     pub(crate) fn instant(&self, mono: u64) -> tokio::time::Instant {
         // A millisecond late rather than early: early would find nothing due and spin.
-        (self.start + Duration::from_millis(mono.saturating_add(1))).into()
+        let left = Duration::from_millis(mono.saturating_add(1)).saturating_sub(self.elapsed());
+        (Instant::now() + left).into()
     }
 }
 
@@ -47,6 +48,15 @@ impl Default for Clock {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Monotonic time that goes on while the machine is suspended, unlike [`Instant`]: the lease of a leader must end meanwhile.
+fn since_boot() -> Duration {
+    #[cfg(target_os = "linux")]
+    let clock = rustix::time::ClockId::Boottime;
+    #[cfg(not(target_os = "linux"))]
+    let clock = rustix::time::ClockId::Monotonic;
+    rustix::time::clock_gettime(clock).try_into().unwrap_or_default()
 }
 
 /// A time in whole milliseconds.

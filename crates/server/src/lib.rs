@@ -191,7 +191,11 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         starting::answer_during(&config, || Storage::read(&config.data_dir, setup(&config, clock)))?;
     let mut bound = None;
     let places = if options.join.is_empty() { &config.cluster.join } else { &options.join };
-    if !places.is_empty() && !reading.is_member() {
+    let is_recovered =
+        options.join.is_empty() && !reading.is_empty() && config.data_dir.join(storage::RECOVERED).exists();
+    if !places.is_empty() && !reading.is_member() && is_recovered {
+        tracing::warn!("this broker was recovered from a cluster's member: `join` in [cluster] is ignored");
+    } else if !places.is_empty() && !reading.is_member() {
         if !reading.is_empty() {
             return Err(MemberError::NotEmpty(config.data_dir.display().to_string()).into());
         }
@@ -237,6 +241,7 @@ pub fn recover(options: &ServeOptions) -> Result<(), ServeError> {
     if !reading.is_member() {
         return Err(MemberError::NoMember(config.data_dir.display().to_string()).into());
     }
+    storage::mark_recovered(&config.data_dir)?;
     Ok(reading.leave_cluster().map(drop).map_err(MemberError::from)?)
 }
 

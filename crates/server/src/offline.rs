@@ -44,6 +44,7 @@ pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>),
 pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
     let config = Config { data_dir: folder.to_owned(), ..Config::development("restore") };
     let reading = Storage::read(folder, setup(&config, Clock::new()))?;
+    crate::storage::mark_recovered(folder)?;
     let settings = reading.leave_cluster().map_err(crate::MemberError::from)?;
     let common: crate::cluster::Common =
         serde_json::from_slice(&settings).map_err(crate::MemberError::from)?;

@@ -118,6 +118,15 @@ pub enum StorageError {
 pub const BACKUP: &str = "backup.json";
 /// The folder below a data folder in which a restore does its work.
 pub const UNFINISHED_RESTORE: &str = "restore.unfinished";
+/// The file that says that a single broker was made of a cluster's data. It does not join, whatever its configuration file says.
+pub(crate) const RECOVERED: &str = "recovered";
+
+/// Makes [`RECOVERED`], durably.
+pub(crate) fn mark_recovered(folder: &Path) -> Result<(), StorageError> {
+    let marked =
+        std::fs::File::create(folder.join(RECOVERED)).and_then(|_| std::fs::File::open(folder)?.sync_all());
+    marked.map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })
+}
 
 /// The broker's state as it was read back, and what writes it.
 #[derive(Debug)]

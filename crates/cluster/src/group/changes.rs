@@ -76,7 +76,7 @@ impl Group {
     /// Copies that have everything vote, so many that the voters are odd: two of two would be less available than one.
     pub(super) fn promote(&mut self) {
         if !self.promoted.0.is_empty() && self.promoted.1.is_none() && !self.is_changing() {
-            // A disk learns that an entry is safe only with the next entry, and an idle cluster writes none.
+            // A disk learns that an entry is safe only with the next entry, and these members must know at once.
             self.promoted.1 = self.propose(self.term(), bytes::Bytes::new()).ok();
         }
         let ready = self.members.learners.iter().filter(|member| self.is_up_to_date(**member));

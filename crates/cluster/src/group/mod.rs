@@ -2,6 +2,8 @@
 
 mod changes;
 mod forks;
+mod idle;
+mod probes;
 
 pub use changes::Progress;
 
@@ -121,6 +123,8 @@ pub struct Group {
     resigned: bool,
     /// Another member was told to take over.
     handed_over: bool,
+    told: idle::Told,
+    probes: BTreeMap<MemberId, probes::Probe>,
 }
 
 impl std::fmt::Debug for Group {
@@ -183,6 +187,8 @@ impl Group {
             serving: None,
             safe_lately: ([u64::MAX; 2], 0),
             handed_over: false,
+            told: idle::Told::default(),
+            probes: BTreeMap::new(),
             members: saved.members,
         };
         if group.is_alone() {
@@ -218,6 +224,7 @@ impl Group {
         }
         self.promote();
         self.trim();
+        self.tell_disks();
     }
 
     /// Forgets the entries that nobody will ask for, and those beyond the limit. While all members keep up, the same few
@@ -294,6 +301,9 @@ impl Group {
             }
             self.note_answer(from, Answer { heard, came: now, since: now, priority, facts });
             self.find_place(from, end, safe);
+            if kind == MessageType::MsgHeartbeatResponse {
+                self.probe_behind(from, end);
+            }
         }
         if kind == MessageType::MsgHeartbeat
             && self.is_slow()
@@ -498,6 +508,9 @@ impl Group {
 
     fn send_all(&mut self, messages: Vec<Message>) {
         for message in messages {
+            if self.repeats_probe(&message) {
+                continue;
+            }
             let to = message.to;
             self.handed_over |= message.get_msg_type() == MessageType::MsgTimeoutNow;
             if let Some(sent) = Sent::of(message) {

@@ -23,7 +23,8 @@ fn put_back(world: &mut World, witnessed: usize) -> [MemberId; 2] {
 
 #[test]
 fn a_follower_exposes_an_old_copy_before_it_votes() {
-    let mut world = World::new(1, Sabotage::OldCopy);
+    // With this seed the leader's last checkpoint keeps the entries that the third member lacks.
+    let mut world = World::new(2, Sabotage::OldCopy);
     let [leader, old] = put_back(&mut world, 30);
     world.calm(150);
     assert!(

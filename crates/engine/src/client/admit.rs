@@ -81,7 +81,11 @@ impl Broker {
         options: &Options,
         mut message: Incoming,
     ) -> Result<Step, Refusal> {
-        let admitted = self.storage.state.admit(placed, options, &mut message)?;
+        self.storage.state.check_unclaimed("")?;
+        let admitted = match self.storage.state.admit(placed, options, &mut message) {
+            Ok(admitted) => admitted,
+            Err(refusal) => return self.keep_refused(conn, &message, refusal),
+        };
         if let Some((durable, values)) = self.storage.state.room_for_admitted(&admitted, &message.message) {
             self.make_room(admitted.store, durable, &values)?;
         }

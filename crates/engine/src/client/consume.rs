@@ -36,13 +36,24 @@ enum Place {
 
 impl Broker {
     pub(crate) fn open_consumer(&mut self, conn: ConnId, link: LinkNo, spec: &ConsumerSpec) {
-        match self.try_open_consumer(conn, link, spec) {
+        let (group, made) = (self.lasting_group(conn, spec), self.storage.state.stores.of_first_use());
+        match self.try_open_consumer(conn, link, group.as_ref().unwrap_or(spec)) {
             Ok((consumer, resolved)) => {
                 // Things that were created for the consumer must be on disk before its client builds on them.
                 let after = self.storage.work.latest_step();
                 self.storage.work.emit(after, Effect::ConsumerOpened { conn, link, consumer, resolved });
             }
-            Err(refusal) => self.storage.work.refuse_link(conn, link, refusal),
+            Err(refusal) => {
+                // A refused attach makes nothing: a channel that it left behind would swallow what is sent to its name.
+                if self.storage.state.stores.of_first_use() > made
+                    && let ConsumerSource::Address(address) = &spec.source
+                    && let Ok(placed) = self.storage.place(address, Intent::Get)
+                    && self.storage.state.stores[placed.store].made_by == MadeBy::FirstUse
+                {
+                    self.delete_store_now(placed.store);
+                }
+                self.storage.work.refuse_link(conn, link, refusal);
+            }
         }
     }
 

@@ -131,7 +131,10 @@ impl Broker {
         options: Options,
         message: Incoming,
     ) -> Result<Step, Refusal> {
-        let (placed, mut options) = self.place_of_message(conn, placed, options, &message)?;
+        let (placed, mut options) = match self.place_of_message(conn, placed, options, &message) {
+            Ok(placed) => placed,
+            Err(refusal) => return self.keep_refused(conn, &message, refusal),
+        };
         self.check_reported(conn, &mut options, &message)?;
         self.charge(conn, message.message.len())?;
         let key = placed.store;

@@ -37,6 +37,13 @@ impl Broker {
         {
             return Ok((latest.placed.clone(), latest.options.clone()));
         }
+        let is_literal = |topic: &&str| topic.starts_with('$') || topic.contains("::");
+        if let Some(topic) = topic.and_then(|to| to.strip_prefix("topic://")).filter(is_literal)
+            && self.clients.conns.get(&conn).is_some_and(|conn| conn.session.is_some())
+            && !self.storage.state.channels.contains_key(topic)
+        {
+            return Ok((self.place_literal(conn, topic)?, Options::default()));
+        }
         let address = relay_address(message)?;
         self.check_address(conn, &address, Right::Send)?;
         super::place::check_no_leading_slash(self, conn, &address)?;
@@ -49,6 +56,48 @@ impl Broker {
             conn.latest_topic = Some(Box::new(latest));
         }
         Ok((placed, options))
+    }
+
+    /// A topic of MQTT that would mean something else as an address.
+    fn place_literal(&mut self, conn: ConnId, topic: &str) -> Result<Placed, Refusal> {
+        let address = Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() };
+        self.check_address(conn, &address, Right::Send)?;
+        let settings = &self.storage.state.settings;
+        postroad_model::name::check_topic(topic, settings.max_topic_bytes, settings.max_levels)?;
+        let place = std::sync::Arc::new(self.storage.state.topic_to_publish(topic)?);
+        Ok(Placed { topic: Some(place), ..Placed::here(self.storage.topic_log_for(topic)?) })
+    }
+
+    /// MQTT 3.1.1 acknowledges a message that is refused, so that becomes a dead letter, unless its sender lacks the right.
+    ///
+    /// # Errors
+    /// The refusal itself for other clients, and where the client sends the message again. `QUEUE_FULL` if the dead letter has no room.
+    #[cold]
+    pub(super) fn keep_refused(
+        &mut self,
+        conn: ConnId,
+        message: &Incoming,
+        refusal: Refusal,
+    ) -> Result<crate::effect::Step, Refusal> {
+        let (state, to) = (&self.storage.state, message.to.as_deref().unwrap_or_default());
+        let cannot_refuse = self.clients.conns.get(&conn).is_some_and(|conn| conn.stops_when_full);
+        let has_right = || {
+            state
+                .check_right(self.user_of(conn), Right::Send, &state.subject_written(to, message.to_kind))
+                .is_ok()
+        };
+        if !cannot_refuse || refusal.code.is_for_room() || refusal.code == Code::NotAuthorized || !has_right()
+        {
+            return Err(refusal);
+        }
+        if self.dead_letter_refused(conn, (to, message.to_kind), message, &refusal) {
+            return Ok(crate::effect::Step(0));
+        }
+        Err(Refusal::new(
+            Code::QueueFull,
+            shorten(to),
+            format!("the dead-letter queue has no room for a refused message: {refusal}"),
+        ))
     }
 }
 

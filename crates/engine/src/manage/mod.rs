@@ -124,6 +124,10 @@ impl Engine {
             Request::SetBroker(settings) => self.set_broker(&settings),
             Request::ExplainRight { user, right, on } => self.state().right_of(&user, right, on)?,
             Request::Separate => self.separate()?,
+            Request::Claimed { trusted } => {
+                self.storage().state.note_claim(trusted);
+                Response::Status(Box::new(self.status()))
+            }
             Request::Status => Response::Status(Box::new(self.status())),
             Request::Console(request) => return self.serve_console(reply, request),
             other => unreachable!("{other:?} is about a store or a definition"),

@@ -106,6 +106,9 @@ impl Storage {
 
     /// After a restart no client of before is there any more.
     pub(crate) fn resume_sessions(&mut self) {
+        if self.state.review_groups() {
+            self.work.schedule(Task::Sessions);
+        }
         let Sessions { all, found, .. } = &mut self.state.sessions;
         *found = all.keys().copied().collect();
         if !found.is_empty() {

@@ -233,6 +233,9 @@ impl<'a> SessionKeeper<'a> {
         if let Some(object) = object {
             self.broker.delete_object_now(object);
         }
+        let filters: Vec<String> =
+            self.session(key).map(|it| it.filters.keys().cloned().collect()).unwrap_or_default();
+        filters.iter().for_each(|filter| self.leave_group(filter));
         self.change(key, SessionChange::Ended);
     }
 
@@ -246,6 +249,7 @@ impl<'a> SessionKeeper<'a> {
             Err(error) => return tracing::error!(%client, %topic, %error, "a will can't be read"),
         };
         let user = self.session(key).map(|session| session.user.clone()).unwrap_or_default();
+        let retain = retain && !self.is_outdated(key, &topic);
         let state = self.state();
         if state.was_deleted(&user) {
             return tracing::warn!(%client, %topic, %user, "a will was not published: its user was deleted");
@@ -278,6 +282,17 @@ impl<'a> SessionKeeper<'a> {
         }
     }
 
+    /// Whether something was retained on the topic of a will that has waited, after its client was lost.
+    fn is_outdated(&self, key: SessionKey, topic: &str) -> bool {
+        let state = &self.broker.storage.state;
+        let Some(session) = state.sessions.all.get(&key).filter(|session| session.left != 0) else {
+            return false;
+        };
+        state
+            .retained_at(topic)
+            .is_some_and(|at| at > session.left || (at == session.left && session.lost_by_restart))
+    }
+
     fn forget_retained(
         &mut self,
         (conn, key): (ConnId, SessionKey),
@@ -308,7 +323,7 @@ impl<'a> SessionKeeper<'a> {
     }
 
     /// One timer serves all sessions: one for each connection that ever ended would stay for weeks.
-    fn set_timer(&mut self) {
+    pub(super) fn set_timer(&mut self) {
         let State { sessions, now, .. } = self.state();
         if let Some(&(at, _)) = sessions.due.first()
             && (at < sessions.timer || sessions.timer <= now.wall)
@@ -335,6 +350,9 @@ impl<'a> SessionKeeper<'a> {
                 return false;
             };
             self.state().sessions.due.remove(&(at, key));
+            if key == super::groups::GROUPS {
+                self.end_groups();
+            }
             self.look_at(key, now);
             self.broker.storage.work.end_long_step();
         }

@@ -9,11 +9,13 @@
 //! - `keeper`: begin and end of sessions, and their wills;
 //! - `subscribe`: filters, and what goes into the queue;
 //! - `exchange`: messages of QoS 2, in both directions;
+//! - `groups`: shared subscriptions that last as long as a session of theirs;
 //! - `apply`: records.
 
 mod apply;
 mod ask;
 mod exchange;
+mod groups;
 mod keeper;
 mod subscribe;
 
@@ -56,6 +58,8 @@ pub(crate) struct Sessions {
     timer: WallMs,
     /// Sessions that a restart found, whose connections were lost with the last run.
     found: Vec<SessionKey>,
+    /// Durable groups that may have lost their last lasting session.
+    left_groups: BTreeSet<String>,
     /// Sessions that were without a connection when the clock was set forward, and by how many milliseconds that was.
     overtaken: BTreeMap<SessionKey, u64>,
 }

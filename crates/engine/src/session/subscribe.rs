@@ -102,6 +102,7 @@ impl SessionKeeper<'_> {
             let existed = self.session(key).is_some_and(|session| session.filters.contains_key(&filter));
             if existed {
                 self.change(key, SessionChange::Unsubscribed { filter: filter.clone() });
+                self.leave_group(&filter);
             }
             ended.push((filter, existed));
         }

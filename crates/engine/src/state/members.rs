@@ -3,7 +3,13 @@
 use crate::engine::Engine;
 use crate::state::State;
 use postroad_model::id::StoreKey;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Record;
+
+/// Milliseconds for which one call of a cluster counts. Members call several times a second.
+const CLAIM_MS: u64 = 10_000;
+/// Milliseconds since the start within which the first call must come, unless callers are trusted.
+const FIRST_CLAIM_MS: u64 = 60_000;
 
 /// A store in which this member has another number of events than the leader had at the same place of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +54,24 @@ impl Engine {
 }
 
 impl State {
+    /// A cluster has called this single broker as its member.
+    pub(crate) const fn note_claim(&mut self, trusted: bool) {
+        let now = self.now.mono;
+        if trusted || now < FIRST_CLAIM_MS || now < self.claimed_until {
+            self.claimed_until = now + CLAIM_MS;
+        }
+    }
+
+    /// Refuses a message that would not reach the cluster. With the code of a full disk, senders and links keep it and try again.
+    pub(crate) fn check_unclaimed(&self, name: &str) -> Result<(), Refusal> {
+        if self.now.mono >= self.claimed_until {
+            return Ok(());
+        }
+        let text =
+            "a cluster takes this single broker for its member, so it stores nothing: send to another member";
+        Err(Refusal::new(Code::DiskFull, name, text))
+    }
+
     /// The stores that have events on disk, ascending, and how many.
     fn counts(&self) -> Vec<(StoreKey, u64)> {
         let durable = self.stores.awake().filter(|store| !store.in_memory);

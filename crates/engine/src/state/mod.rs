@@ -101,6 +101,8 @@ pub(crate) struct State {
     pub(crate) level: u8,
     /// The first difference from the counts of a cluster's leader.
     pub(crate) miscount: Option<members::Miscount>,
+    /// Until this monotonic time a cluster takes this single broker for its member.
+    pub(crate) claimed_until: u64,
 }
 
 impl State {
@@ -148,6 +150,7 @@ impl State {
             crashed: false,
             level: 0,
             miscount: None,
+            claimed_until: 0,
         }
     }
 

@@ -401,7 +401,7 @@ impl State {
     /// Refuses what adds to the disk while that has no room.
     pub(crate) fn check_disk(&self, name: &str) -> Result<(), Refusal> {
         if !self.disk_full {
-            return Ok(());
+            return self.check_unclaimed(name);
         }
         let text = "the disk of this broker is full: make room; consumers can go on";
         Err(Refusal::new(Code::DiskFull, name, text))

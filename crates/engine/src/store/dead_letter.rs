@@ -303,11 +303,24 @@ impl Broker {
             return refusal.code == Code::TempGone;
         }
         let (dead_store, size) = (self.storage.dead_letter_queue(), message.message.len() as u64);
+        self.storage.state.check_size(&self.storage.state.stores[dead_store], size).is_ok()
+            && self.dead_letter_refused(conn, (address, kind), message, refusal)
+    }
+
+    /// Stores a refused message of any size in the dead-letter queue. False if that has no room.
+    pub(crate) fn dead_letter_refused(
+        &mut self,
+        conn: ConnId,
+        (address, kind): (&str, Option<Kind>),
+        message: &Incoming,
+        refusal: &Refusal,
+    ) -> bool {
+        let (dead_store, address) =
+            (self.storage.dead_letter_queue(), &address[..address.floor_char_boundary(MAX_ADDRESS)]);
         let store = &self.storage.state.stores[dead_store];
         let mut facts = self.storage.state.facts(store, &Options::default(), message);
         let durable = store.keeps_on_disk(facts.durable);
         if self.storage.state.index_memory.is_full_of_dead()
-            || self.storage.state.check_size(store, size).is_err()
             || self.make_room(dead_store, durable, &[]).is_err()
         {
             return false;

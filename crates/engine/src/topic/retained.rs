@@ -49,7 +49,10 @@ impl Broker {
         let before = self.storage.state.topics.kept.get(topic).copied();
         self.storage.prove_identity(key);
         let extra = Extra { topic: Some(topic.clone()), ..Extra::default() };
-        self.store_event(key, body, facts, Some(Arc::new(extra)));
+        // A retained state outlives a restart, whatever its QoS.
+        let facts =
+            Facts { stays_on_disk: facts.stays_on_disk || !self.storage.state.disk_full, ..facts.clone() };
+        self.store_event(key, body, &facts, Some(Arc::new(extra)));
         if let Some(before) = before {
             self.take_out(key, &[before], Removal::Replaced);
         }
@@ -169,6 +172,11 @@ impl State {
     /// `LIMIT_REACHED`
     pub(crate) fn check_retained(&self, topic: &str) -> Result<(), Refusal> {
         if self.is_retained(topic) { Ok(()) } else { self.check_first_use() }
+    }
+
+    /// When the retained publication of a topic came, if it has one.
+    pub(crate) fn retained_at(&self, topic: &str) -> Option<postroad_model::id::WallMs> {
+        Some(self.store(self.topics.retained?)?.log.get(*self.topics.kept.get(topic)?)?.event.arrived)
     }
 
     /// Whether a topic has a retained publication.

@@ -47,7 +47,8 @@ pub enum MemberError {
     NoListener,
     /// The data folder holds a broker of its own.
     #[error(
-        "the data folder {0} holds a broker of its own, which can't join another one: name an empty folder with --data-dir"
+        "the data folder {0} holds a broker of its own, which can't join another one. Keep it: it may hold the last copy of \
+         messages. To serve them, start without --join and without `join` in [cluster]. To join, name another folder with --data-dir"
     )]
     NotEmpty(String),
     /// The data folder holds a broker of its own.

@@ -257,16 +257,18 @@ pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSen
 }
 
 /// The answer of a single broker to members that call it. It may have been one of them, and have lost its disk. Anybody can call,
-/// so this raises an alarm and stops nothing.
+/// so a broker with logins refuses messages only for calls that begin soon after its start, as those of its cluster would.
 pub(super) async fn no_member(State(app): State<App>, request: Request) -> Response {
     if request.headers().contains_key(INFO) {
         let (statistics, peer) = (&app.info.statistics, Origin::of(&request).peer.ip());
         if statistics.table().called_as_member.replace((peer, statistics.now())).is_none() {
-            tracing::error!(%peer, "a cluster takes this single broker for its member: if it lost its disk, start it with --join and an empty folder");
+            tracing::error!(%peer, "a cluster takes this single broker for its member: if it lost its disk, keep its data folder, and start it with --join and another one");
         }
+        // A broker that stops takes no messages anyway.
+        drop(app.admin.request(postroad_api::Request::Claimed { trusted: app.info.logins.is_open() }).await);
     }
     conflict(
-        &"the broker at this address is no member of a cluster: start it with --join and an empty folder",
+        &"the broker at this address is no member of a cluster: keep its data folder, and start it with --join and another one",
     )
     .into_response()
 }

@@ -118,6 +118,9 @@ fn build(salvage: &mut Salvage, folder: &Path, work: &Path, report: &str) -> io:
         drop(fs::remove_dir_all(work));
         return written;
     }
+    if salvage.findings.was_member {
+        crate::storage::mark_recovered(work).map_err(io::Error::other)?;
+    }
     sync(work)?;
     fs::write(work.join(REPORT), format!("{report}\n"))?;
     sync(&work.join(REPORT))?;

@@ -144,14 +144,14 @@ fn of_member(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         code: "MEMBER_DAMAGED".into(),
         severity: Severity::Bad,
         what: format!("The disk of member {member} is damaged"),
-        why: format!("Messages are read at other members. Let it join with an empty folder. {damage}."),
+        why: format!("Messages are read at other members. Move its folder aside, and let it join. {damage}."),
         ..alarm.clone()
     });
     let miscounts = view.differs.then(|| Alarm {
         code: "MEMBER_DIFFERS".into(),
         severity: Severity::Bad,
         what: format!("Member {member} counts other messages than the leader"),
-        why: "Its log names the store. Back up, report this fault, and let the member join with an empty folder.".to_owned(),
+        why: "Its log names the store. Back up, report this fault, move the member's folder aside, and let it join.".to_owned(),
         ..alarm.clone()
     });
     let twice = view.twin.map(|machine| Alarm {
@@ -177,7 +177,7 @@ fn expected((peer, at): (std::net::IpAddr, WallMs), now: WallMs) -> Option<Alarm
         severity: Severity::Bad,
         noun: "broker".into(),
         what: format!("The cluster of {peer} calls this single broker as a member"),
-        why: "Messages sent here don't reach the cluster. Move them, then start with --join and an empty folder.".to_owned(),
+        why: "Messages here don't reach the cluster. Keep this data folder, and start with --join and another one.".to_owned(),
         since: at,
         ..Alarm::default()
     })

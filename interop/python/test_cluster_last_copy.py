@@ -1,0 +1,45 @@
+"""A cluster keeps the last sound copy of what it has confirmed."""
+
+import shutil
+
+from harness import eventually
+from harness.cluster import FAILOVER_S
+
+
+def test_a_claimed_broker_takes_no_messages(make_cluster):
+    cluster = make_cluster()
+    first = cluster.members[0]
+    first.kill()
+    shutil.rmtree(first.data)
+    first.start()
+    eventually(lambda: "stores nothing" in first.cli("send", "DLQ", "x").stderr, True, FAILOVER_S)
+
+
+def test_a_recovered_member_starts_with_join_in_its_file(make_cluster):
+    cluster = make_cluster()
+    last = cluster.leader()
+    last.queues("q")
+    last.connect().sender("q").send("kept", durable=True)
+    for member in cluster.members:
+        member.kill()
+    last.arguments = []
+    last.configure('[cluster]\njoin = ["127.0.0.1:1"]')
+    assert last.cli("recover", "--data-dir", str(last.data)).returncode == 0
+    assert last.start().depth("q", "queues") == 1
+
+
+def test_a_damaged_member_is_salvaged_as_a_single_broker(make_cluster):
+    cluster = make_cluster()
+    last = cluster.leader()
+    last.queues("q")
+    sender = last.connect().sender("q")
+    for body in ("first", "damaged one", "third"):
+        sender.send(body, durable=True)
+    cluster.await_whole()
+    for member in cluster.members:
+        member.kill()
+    for file in last.data.glob("*.seg"):
+        file.write_bytes(file.read_bytes().replace(b"damaged one", bytes(11)))
+    assert "was a member of a cluster" in last.cli("journal", "salvage", str(last.data)).stdout
+    last.arguments = []
+    assert [message.body for message in last.start().connect().receiver("q", credit=5).take(2)] == ["first", "third"]
