@@ -16,7 +16,9 @@ mod written;
 
 pub use count::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, StoreCount};
 pub use interest::{ConditionView, ExplainedInterest, InterestRequest, InterestView, InterestedView};
-pub use network::{LinkOrder, NetworkRequest, RestingView, RouteView};
+pub use network::{
+    AbsentView, Disposal, LinkOrder, NetworkRequest, RestingView, Retirement, RetirementView, RouteView,
+};
 pub use overview::{
     Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity,
 };

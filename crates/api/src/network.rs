@@ -19,6 +19,74 @@ pub enum NetworkRequest {
     },
     /// Messages that can't go to the brokers which want them.
     Resting,
+    /// What waits for a broker that is gone, and the order to retire it.
+    Retire(Box<Retirement>),
+}
+
+/// A request about a broker that is gone for good.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Retirement {
+    /// Its name.
+    pub name: String,
+    /// What becomes of the messages that wait for it; `None`: they are only counted.
+    pub disposal: Option<Disposal>,
+    /// Other brokers are not told yet: each of them gets an order of its own.
+    pub only_here: bool,
+}
+
+/// What becomes of the messages that wait for a retired broker. Those that it does not cover become dead letters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Disposal {
+    /// All become dead letters.
+    DeadLetters,
+    /// At most so many are discarded: the number that the operator was told.
+    Discard(u64),
+    /// They go to the broker of this name.
+    Redirect(String),
+}
+
+/// What waits at one broker for another one that is gone, and what became of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct RetirementView {
+    /// The broker that answers.
+    pub broker: String,
+    /// The broker that is gone.
+    pub name: String,
+    /// Publications for its durable subscriptions.
+    pub publications: u64,
+    /// Messages that are addressed to it.
+    pub messages: u64,
+    /// Events of joins.
+    pub events: u64,
+    /// Messages that it was given and has not confirmed.
+    pub in_doubt: u64,
+    /// Messages for brokers behind it. They take another way.
+    pub passing: u64,
+    /// Links that lead to it.
+    pub links: Vec<String>,
+    /// Links to it that were deleted.
+    pub links_deleted: Vec<String>,
+    /// Joins that lead to it.
+    pub joins: Vec<String>,
+    /// Whether it is retired by this request.
+    pub retired: bool,
+    /// Messages that go to the successor.
+    pub redirected: u64,
+    /// Messages that were discarded.
+    pub discarded: u64,
+    /// Messages that became dead letters.
+    pub dead_lettered: u64,
+}
+
+/// A broker that is away, for whose subscribers messages wait.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct AbsentView {
+    /// Its name.
+    pub name: String,
+    /// How many messages.
+    pub waiting: u64,
+    /// When the oldest of them came, in milliseconds since 1970.
+    pub oldest: u64,
 }
 
 /// An operator's order to a link.

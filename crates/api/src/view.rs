@@ -1,8 +1,8 @@
 //! Answers of the broker.
 
 use crate::{
-    Change, Counts, Difference, ExplainedInterest, InterestView, JoinState, LinkState, MatchView,
-    RestingView, RouteView, StoreKind, TopicView,
+    AbsentView, Change, Counts, Difference, ExplainedInterest, InterestView, JoinState, LinkState, MatchView,
+    RestingView, RetirementView, RouteView, StoreKind, TopicView,
 };
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{EventId, WallMs};
@@ -119,6 +119,8 @@ pub enum Response {
         /// In the order of queues.
         items: Vec<RestingView>,
     },
+    /// What waits for a broker that is gone.
+    Retirement(Box<RetirementView>),
     /// Channels that have to do with neighbours' subscribers.
     Interest {
         /// In the order of their names.
@@ -703,6 +705,8 @@ pub struct StatusView {
     pub links_warned: Vec<String>,
     /// Transmission queues with messages that no link serves, also those in which they wait for a way.
     pub unserved: Vec<String>,
+    /// Brokers that are away, for whose subscribers messages wait here.
+    pub absent: Vec<AbsentView>,
     /// Named objects.
     pub named_objects: usize,
     /// Events stored in all stores.

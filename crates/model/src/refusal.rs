@@ -274,6 +274,8 @@ codes! {
     SecondRename = "SECOND_RENAME", "amqp:internal-error", 409, None;
     /// Dead letter: it would enter a broker for the second time (ARR-6).
     RouteLoop = "ROUTE_LOOP", "amqp:internal-error", 409, None;
+    /// Dead letter: it waited for a broker that an operator has retired.
+    BrokerRetired = "BROKER_RETIRED", "amqp:not-found", 409, None;
     /// Dead letter: it has passed too many brokers (ARR-6).
     HopLimit = "HOP_LIMIT", "amqp:internal-error", 409, None;
     /// Dead letter: a neighbour says that it was published at this broker, and it was not.

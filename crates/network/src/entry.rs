@@ -14,6 +14,9 @@ pub const MAX_SELECTORS: usize = 16;
 /// Maximum size of all selectors in one entry, in bytes. An entry with more matches every message.
 pub const MAX_SELECTOR_BYTES: usize = 4_096;
 
+/// Maximum size of the names of all joins in one entry, in bytes.
+pub const MAX_COPY_BYTES: usize = 64 * 1024;
+
 /// The subject of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
@@ -116,6 +119,8 @@ pub struct Wanted {
     pub durable: bool,
     /// For channels: whether `can_receive` is set.
     pub can_receive: bool,
+    /// For queues: the joins that fill it, sorted. This crate does not interpret their names.
+    pub copies: Box<[Name]>,
     /// Selectors of the consumers. Empty: every message is wanted.
     selectors: Box<[Name]>,
 }
@@ -133,7 +138,24 @@ impl Wanted {
                 break;
             }
         }
-        Self { consumers, durable: false, can_receive: true, selectors: distinct.into_iter().collect() }
+        Self {
+            consumers,
+            durable: false,
+            can_receive: true,
+            copies: Box::default(),
+            selectors: distinct.into_iter().collect(),
+        }
+    }
+
+    /// The same for a queue that these joins fill. Those beyond [`MAX_COPY_BYTES`] are left out.
+    #[must_use]
+    pub fn with_copies(self, copies: impl IntoIterator<Item = Name>) -> Self {
+        let mut bytes = 0;
+        let fits = |copy: &Name| {
+            bytes += copy.len() + 5;
+            bytes <= MAX_COPY_BYTES
+        };
+        Self { copies: BTreeSet::from_iter(copies).into_iter().take_while(fits).collect(), ..self }
     }
 
     /// The selectors of the consumers, sorted. Empty: every message is wanted.
@@ -154,7 +176,9 @@ pub(crate) fn size(key: &Key, value: Option<&Value>) -> usize {
             let patterns = patterns.chain(rules.map(|rule| &rule.pattern));
             40 + patterns.map(|pattern| pattern.pattern.len() + 8).sum::<usize>()
         }
-        Some(Value::Wanted(wanted)) => 8 + wanted.selectors().iter().map(|s| s.len() + 5).sum::<usize>(),
+        Some(Value::Wanted(wanted)) => {
+            8 + wanted.selectors().iter().chain(&wanted.copies).map(|s| s.len() + 5).sum::<usize>()
+        }
         None => 1,
     };
     key.name().len() + 16 + body

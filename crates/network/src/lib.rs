@@ -61,7 +61,9 @@ mod tests;
 mod ways;
 mod wire;
 
-pub use entry::{Key, LinkState, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach, Value, Wanted};
+pub use entry::{
+    Key, LinkState, MAX_COPY_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach, Value, Wanted,
+};
 pub use say::{Changes, Control, Say, Version};
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};
 pub use ways::{NoWay, Way};
@@ -307,6 +309,12 @@ impl Network {
         self.refresh();
         let named = self.wide.entries.brokers().filter(|(_, broker)| *broker.name == *name);
         named.map(|(id, _)| id).find(|&id| self.ways.graph.is_joined(id))
+    }
+
+    /// Whether links in any direction connect a broker with this one.
+    pub fn is_joined(&mut self, broker: BrokerId) -> bool {
+        self.refresh();
+        self.ways.graph.is_joined(broker)
     }
 
     /// The name of a broker.

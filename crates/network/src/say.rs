@@ -22,6 +22,11 @@ pub enum Control {
         /// The answer.
         text: String,
     },
+    /// A roster, or a question or receipt about publications that are kept for a broker.
+    Keeping {
+        /// The message. This crate does not interpret it.
+        text: String,
+    },
 }
 
 /// A message about one of the two tables.

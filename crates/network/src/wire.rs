@@ -26,6 +26,7 @@ mod code {
     pub(super) const CHANGES: u64 = 3;
     pub(super) const ASK: u64 = 4;
     pub(super) const ANSWER: u64 = 5;
+    pub(super) const KEEPING: u64 = 6;
     pub(super) const VERSION: u64 = 16;
     pub(super) const WITHDRAWN: u64 = 17;
     pub(super) const LINK: u64 = 18;
@@ -55,6 +56,7 @@ impl Control {
             }),
             Self::Ask { number, text } => put_text(code::ASK, *number, text, out),
             Self::Answer { number, text } => put_text(code::ANSWER, *number, text, out),
+            Self::Keeping { text } => encode_fields(code::KEEPING, out, |fields| fields.put(text.as_str())),
         }
     }
 
@@ -93,6 +95,7 @@ impl Control {
                 number: fields.mandatory("answer", "number")?,
                 text: fields.mandatory("answer", "text")?,
             },
+            Some(code::KEEPING) => Self::Keeping { text: fields.mandatory("keeping", "text")? },
             _ => return Ok(None),
         };
         fields.finish()?;
@@ -368,6 +371,7 @@ fn put_wanted<B: Buffer>(wanted: &Wanted, fields: &mut FieldWriter<'_, B>) {
     fields.put_unless(&wanted.durable, &false);
     fields.put_unless(&wanted.can_receive, &true);
     fields.put_optional(Some(&Many(wanted.selectors())).filter(|_| !wanted.selectors().is_empty()));
+    fields.put_optional(Some(&Many(&wanted.copies)).filter(|_| !wanted.copies.is_empty()));
 }
 
 fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {
@@ -376,5 +380,5 @@ fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {
     let can_receive = fields.optional()?.unwrap_or(true);
     let mut wanted = Wanted::new(consumers, fields.optional::<List<Name>>()?.unwrap_or_default().0);
     (wanted.durable, wanted.can_receive) = (durable, can_receive);
-    Ok(wanted)
+    Ok(wanted.with_copies(fields.optional::<List<Name>>()?.unwrap_or_default().0))
 }

@@ -730,6 +730,26 @@ pub enum Record {
         /// As which user; `None` if it was called.
         user: Option<String>,
     },
+    /// The head of a roster: a broker was heard of, renamed or retired.
+    BrokerKnown {
+        /// The broker.
+        id: BrokerId,
+        /// Its present name.
+        name: String,
+        /// Other names that lead to it.
+        former: Vec<String>,
+        /// Odd while it is retired.
+        term: u32,
+    },
+    /// Publications are kept for a filter of another broker's durable subscriptions, or are not any more.
+    FilterKept {
+        /// The broker.
+        broker: BrokerId,
+        /// The filter, by its name in the network.
+        filter: String,
+        /// Whether they are kept from now on.
+        kept: bool,
+    },
 }
 
 impl Record {
@@ -743,6 +763,7 @@ impl Record {
             | Self::Met { .. }
             | Self::LoggedIn { .. }
             | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
+            Self::BrokerKnown { .. } | Self::FilterKept { .. } => 2,
             _ => 0,
         }
     }

@@ -95,6 +95,11 @@ pub trait Tables {
         None
     }
 
+    /// The present name of a broker, if this is a former one.
+    fn renamed(&self, _broker: &str) -> Option<&str> {
+        None
+    }
+
     /// Whether the name means this broker; in a cluster, also the name of the cluster (RES-B2).
     fn is_own(&self, broker: &str) -> bool {
         broker == self.settings().name

@@ -70,7 +70,21 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             self.ruled(Row::NoQueue, broker);
             return Err(refuse::no_queue_at(broker));
         }
-        match self.tables.object(broker) {
+        let tables = self.tables;
+        let object = tables.object(broker);
+        // A former name is a broker alias, unless an operator has defined something under it.
+        match tables.renamed(broker).filter(|_| matches!(object, None | Some(Object::TransmissionQueue))) {
+            Some(present) if tables.is_own(present) => {
+                self.decided(Row::B5, broker);
+                return self.queue_part(Through::BrokerAlias);
+            }
+            Some(present) => {
+                self.decided(Row::B6, broker);
+                return self.away(queue, present, |this| this.xmitq(present, broker, ""));
+            }
+            None => {}
+        }
+        match object {
             Some(Object::TransmissionQueue) => {
                 self.decided(Row::B3, broker);
                 self.away(queue, broker, |_| Ok(broker.to_owned()))

@@ -146,11 +146,25 @@ impl State {
         }
     }
 
+    /// Whether a neighbour's user lacks some rights.
+    pub(crate) fn is_limited(&self, link: &Link) -> bool {
+        self.party(link).is_some()
+    }
+
+    /// Whether a neighbour may bring publications of a topic, by its name in the network.
+    pub(crate) fn may_bring_topic(&self, conn: ConnId, name: &str) -> bool {
+        self.filters_let_in(conn, postroad_model::definition::DestinationKind::Topic, name)
+            && self.check_bringing(conn, &Subject::Topic(self.topics.abroad.inward(name).to_string())).is_ok()
+    }
+
     /// Whether a join of publications must wait: nobody knows its neighbour's user, who may be denied some topics.
     pub(crate) fn awaits_login(&self, join: &Join) -> bool {
         let has_come =
             |link: &Link| self.knows_login(link) && link.neighbour_name() == join.interested.as_deref();
-        self.topics.log == Some(join.source) && self.knows_users() && !self.links.table.values().any(has_come)
+        self.topics.log == Some(join.source)
+            && self.knows_users()
+            && join.keeps_for.is_none()
+            && !self.links.table.values().any(has_come)
     }
 
     /// A command that comes over a link has the rights of the link's user, whoever the neighbour says has sent it. For a neighbour that
@@ -190,12 +204,16 @@ impl State {
     }
 
     /// Whether an entry keeps a message that is addressed to another broker off a link. Answers to temporary queues pass.
+    /// A repeated publication was judged by its topic.
     pub(crate) fn bars_addressed(&self, conn: ConnId, event: &StoredEvent) -> bool {
         self.access.entries.has_denials()
-            && event.destination().filter(|to| !is_temporary(&to.store)).is_some_and(|to| {
-                let party = self.links.of_conn(conn).and_then(|link| self.party(link));
-                party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())))
-            })
+            && event
+                .destination()
+                .filter(|to| !is_temporary(&to.store) && to.store != crate::topic::TOPICS)
+                .is_some_and(|to| {
+                    let party = self.links.of_conn(conn).and_then(|link| self.party(link));
+                    party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())))
+                })
     }
 
     /// Whether an entry keeps the events of an operator's join off a link.

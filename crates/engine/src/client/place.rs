@@ -206,9 +206,13 @@ impl Tables for State {
     }
 
     fn way_to(&self, broker: &str) -> Option<&str> {
-        let queue = self.links.ways.get(broker)?;
+        let queue = self.links.ways.get(broker).filter(|_| !self.links.rosters.is_retired(broker))?;
         let key = self.queues.get(&**queue)?;
         self.store(*key).is_some_and(Store::is_transmission).then_some(&**queue)
+    }
+
+    fn renamed(&self, broker: &str) -> Option<&str> {
+        self.links.rosters.renamed(broker)
     }
 
     fn nearest(&self, name: &str) -> Option<&str> {

@@ -9,10 +9,11 @@ use crate::link::interest::INTEREST_JOIN;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::topic::kept::{kept_for, kept_queue};
 use crate::work::Task;
 use postroad_api::JoinState;
 use postroad_model::address::{Address, Kind};
-use postroad_model::id::{EventId, JoinKey, StoreKey};
+use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
 use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{JoinRole, JoinSettings, OnBlock};
@@ -85,6 +86,8 @@ pub(crate) struct Join {
     pub made_by: MadeBy,
     /// The neighbour whose subscribers it serves, if the broker made it for them (INT-10).
     pub(crate) interested: Option<Arc<str>>,
+    /// The broker for which it keeps publications here. Then `interested` is the name of that queue.
+    pub(crate) keeps_for: Option<BrokerId>,
     /// Its place among the readers of the source.
     pub(crate) reader: ReaderKey,
     /// Events to be offered again because their hops_left rose (HOP-6).
@@ -121,8 +124,10 @@ impl Join {
         reader: ReaderKey,
     ) -> Self {
         let made_for = |settings: &JoinSettings| Address::parse(&settings.destination, None).ok()?.broker;
+        let is_own = name.starts_with(INTEREST_JOIN);
+        let keeps_for = kept_for(&settings.destination).filter(|_| is_own);
         let interested =
-            name.starts_with(INTEREST_JOIN).then(|| made_for(&settings)).flatten().map(Arc::from);
+            keeps_for.map(kept_queue).or_else(|| made_for(&settings).filter(|_| is_own)).map(Arc::from);
         Self {
             key,
             name,
@@ -133,6 +138,7 @@ impl Join {
             passed: cursor,
             made_by,
             interested,
+            keeps_for,
             reader,
             reoffers: BTreeSet::new(),
             old_filters: VecDeque::new(),
@@ -273,6 +279,7 @@ impl Storage {
             self.state.pass_arrivals(join.source, join.cursor);
         }
         let source = join.source;
+        self.note_copies(&join.settings);
         self.state.join_names.insert(join.name.clone(), key);
         self.state.joins.insert(key, join);
         self.file_join(key, true);
@@ -288,6 +295,7 @@ impl Storage {
         self.file_join(key, false);
         let Some(join) = self.state.joins.remove(&key) else { return };
         self.state.join_names.remove(&join.name);
+        self.note_copies(&join.settings);
         self.drop_reader(join.reader);
         if let Some(source) = self.state.store_mut(join.source) {
             source.joins_out.remove(&key);
@@ -351,6 +359,7 @@ impl Storage {
                 self.list_need(reader);
             }
         }
+        self.note_copies(&settings);
         self.file_join(key, false);
         if let Some(join) = self.state.joins.get_mut(&key) {
             join.settings = settings;
@@ -363,6 +372,9 @@ impl Storage {
     /// The destination, if the join may forward now.
     fn join_ready(&mut self, key: JoinKey) -> Result<StoreKey, Stop> {
         let join = self.state.joins.get(&key).ok_or(Stop::Paused)?;
+        if let Some(broker) = join.keeps_for {
+            return Ok(self.keep_for(broker));
+        }
         if join.draining.is_none() {
             if !join.settings.enabled {
                 return Err(Stop::Paused);

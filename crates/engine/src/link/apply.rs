@@ -47,6 +47,14 @@ impl Storage {
             Record::TopicWanted { filter, broker, via, wanted } => {
                 self.state.apply_wanted(&filter, &(broker, via), wanted, durable);
             }
+            Record::BrokerKnown { id, name, former, term } => {
+                self.state.links.rosters.apply_known(id, name, former, term);
+                self.state.definitions_changed += 1;
+                self.state.links.joins_move = true;
+            }
+            Record::FilterKept { broker, filter, kept } => {
+                self.state.apply_filter_kept(broker, &filter, kept);
+            }
             Record::FlowMade { flow, queue, to, target, sent, told } => {
                 let mut outflow = Outflow::new(flow, queue, &to, target);
                 outflow.number_from(sent, told);

@@ -184,7 +184,7 @@ impl Storage {
         }
     }
 
-    pub(super) fn tell(&mut self, conn: ConnId, control: &Control) {
+    pub(crate) fn tell(&mut self, conn: ConnId, control: &Control) {
         // The link may have gone while somebody further on was asked.
         if self.state.links.of_conn(conn).is_some() {
             let mut words = Vec::new();

@@ -14,7 +14,6 @@ use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::settings::Routing;
 use postroad_model::transit::Transit;
 use postroad_record::{Extra, Removal, StoredEvent};
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// Prefix of the name of the queue in which messages for a broker wait for a way.
@@ -36,11 +35,7 @@ impl<'a> DeadEnds<'a> {
 
     /// Looks at all queues of such messages; whether there is more to do.
     pub(crate) fn send_on(&mut self) -> bool {
-        let queues = &self.broker.storage.state.queues;
-        let from_prefix = queues.range::<str, _>((Bound::Included(WAY_QUEUE), Bound::Unbounded));
-        let waiting: Vec<(String, StoreKey)> = from_prefix
-            .map_while(|(name, key)| Some((name.strip_prefix(WAY_QUEUE)?.to_owned(), *key)))
-            .collect();
+        let waiting = self.broker.storage.state.queues_behind(WAY_QUEUE);
         let mut left = AT_ONCE;
         for (to, queue) in waiting {
             while left > 0 && self.send_first(queue, &to).is_some() {
@@ -85,7 +80,7 @@ impl Storage {
         }
     }
 
-    fn queue_for_way(&mut self, to: &str) -> Option<StoreKey> {
+    pub(super) fn queue_for_way(&mut self, to: &str) -> Option<StoreKey> {
         let name = format!("{WAY_QUEUE}{to}");
         if !self.state.queues.contains_key(name.as_str()) {
             tracing::warn!(
@@ -109,8 +104,8 @@ impl State {
     }
 
     /// The transmission queue of the shortest open way to a broker that leads through none of these.
-    fn way_without(&mut self, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
-        let broker = *self.links.named_brokers.get(to)?;
+    pub(super) fn way_without(&mut self, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
+        let broker = *self.links.named_brokers.get(self.links.rosters.renamed(to).unwrap_or(to))?;
         let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
         let queue = *self.queues.get(self.links.sending_link(next)?.transmission_queue()?)?;
         self.store(queue)?.is_transmission().then_some(queue)

@@ -145,7 +145,7 @@ impl Engine {
         let any = consumers.iter().any(|consumer| consumer.filter.is_none());
         let selectors = consumers.iter().filter_map(|consumer| consumer.filter.as_ref());
         let selectors = selectors.filter(|_| !any).map(|selector| Arc::from(selector.source()));
-        (count > 0).then(|| Wanted::new(count, selectors))
+        (count > 0).then(|| Wanted::new(count, selectors).with_copies(self.state().copies_into(key)))
     }
 
     /// Opens and closes routes for what changed elsewhere; whether there is more to do.

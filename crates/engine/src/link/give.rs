@@ -434,6 +434,9 @@ impl State {
                 && !self.bars_join(link, join);
         }
         let Some(store) = self.store(flow.queue) else { return false };
+        if store.name.starts_with(crate::topic::kept::REPEAT_QUEUE) {
+            return true;
+        }
         if !store.is_transmission() {
             // While none of its own links runs, any other one can ask the neighbour what it has.
             let runs = |key| self.links.table.get(key).is_some_and(|link| link.conn.is_some());
@@ -450,7 +453,8 @@ impl State {
     fn are_tries_counted(&self, flow: FlowKey) -> bool {
         let flow = &self.links.outflows[flow];
         let join = self.join_of(flow.queue).and_then(|join| self.joins.get(&join));
-        flow.target.is_none() || join.is_some_and(|join| Some(join.source) == self.topics.log)
+        let is_repeat = self.stores[flow.queue].name.starts_with(crate::topic::kept::REPEAT_QUEUE);
+        flow.target.is_none() || is_repeat || join.is_some_and(|join| Some(join.source) == self.topics.log)
     }
 
     fn attach_of(&self, flow: FlowKey) -> FlowAttach {

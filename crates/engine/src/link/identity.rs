@@ -74,6 +74,9 @@ impl Storage {
             check_login(neighbour, self.state.may_link(&neighbour.user))?;
         }
         self.state.check_neighbour(&neighbour.hello)?;
+        if !self.state.knows_users() && neighbour.speaks_for.is_none() {
+            self.state.check_not_copied(&neighbour.hello)?;
+        }
         if let Some(call) = &neighbour.call {
             self.state.check_id(neighbour)?;
             return self.state.called_link(call, neighbour);
@@ -97,6 +100,7 @@ impl Storage {
 
     /// Keeps on disk which broker a link leads to, and how that has come.
     pub(super) fn remember_neighbour(&mut self, key: LinkKey, neighbour: &Neighbour) {
+        self.meet(neighbour.hello.id, &neighbour.hello.name, true);
         let (link, hello, login) = (&self.state.links.table[&key], &neighbour.hello, Login::of(neighbour));
         let is_new = link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id));
         let met = Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id };
@@ -236,6 +240,22 @@ impl State {
             }
             None => Ok(()),
         }
+    }
+
+    /// An id that is in the network under another name is that of a copied data folder. Where there are logins, `check_id` refuses it.
+    fn check_not_copied(&mut self, Hello { name, id, .. }: &Hello) -> Result<(), Refusal> {
+        let links = &mut self.links;
+        if !links.is_there(*id) {
+            return Ok(());
+        }
+        let connected = links.table.values().find(|link| link.conn.is_some() && link.peer() == Some(*id));
+        let told = || links.network.as_ref()?.name(*id).map(|name| &**name);
+        let other = connected.and_then(Link::neighbour_name).or_else(told);
+        let Some(other) = other.filter(|other| !other.is_empty() && other != name) else { return Ok(()) };
+        let text = format!(
+            "broker '{name}' has the id of broker '{other}', which is running: its data folder was copied. Start the copy with an empty one"
+        );
+        Err(mismatch(name, text))
     }
 
     /// Flows are known by the id of their broker, and a login proves only its name. So where there are logins, an id belongs to one name.

@@ -14,13 +14,15 @@ use crate::storage::Storage;
 use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::store::origins::MAX_STORES;
+use crate::topic::kept::{kept_for, repeated_for};
+use crate::work::Task;
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey, StoreUid};
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::PublisherDedupe;
+use postroad_model::settings::{PublisherDedupe, Routing};
 use postroad_model::transit::{Carried, Destination, Transit};
 use postroad_record::{Extra, Feedback, Record, StoredEvent};
 use postroad_resolver::{Ask, Intent};
@@ -160,6 +162,9 @@ impl Intake<'_> {
         }
         let Way { store, transit } = match self.target {
             Some(store) if self.on_demand => Way { store, transit: carried.transit.clone() },
+            Some(store) if storage.state.topics.log == Some(store) && is_addressed(carried) => {
+                storage.way_of_repeated(store, carried)?
+            }
             Some(store) => Way { store, transit: storage.state.pinned(store, carried) },
             None => storage.way_of(conn, carried)?,
         };
@@ -180,6 +185,7 @@ impl Intake<'_> {
         }
         let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
         let is_expired = message.ttl_ms == Some(0);
+        let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
         let event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
         if is_expired {
             // Its time was over on the way (ARR-7).
@@ -188,7 +194,17 @@ impl Intake<'_> {
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
+        if let Some(topic) = repeated.filter(|_| self.target != Some(store)) {
+            return self.keep_repeated(store, event, &topic);
+        }
         let (store, mut event) = self.state().place_by_topic(store, event);
+        if self.state().links.rosters.has_predecessor
+            && self.state().comes_too_early(self.conn, store, &event)
+        {
+            // Its origin stays unknown: this broker takes it when its subscriber is back.
+            self.broker.storage.state.bodies.release(event.body, false);
+            return Ok(());
+        }
         // A publication for the channel that first use made of its topic.
         let is_for_channel = self.target.is_some_and(|target| target != store);
         let arrival = if archived {
@@ -219,6 +235,22 @@ impl Intake<'_> {
         };
         self.broker.storage.state.bodies.release(event.body, false);
         taken
+    }
+
+    /// Keeps a publication that is repeated for a broker further on. It keeps the name that its topic has in the network.
+    fn keep_repeated(&mut self, queue: StoreKey, mut event: StoredEvent, topic: &str) -> Result<(), Refusal> {
+        if let Some(extra) = &mut event.extra {
+            Arc::make_mut(extra).topic = Some(topic.into());
+        }
+        let room = self.broker.make_room(queue, event.durable, &[]);
+        if let (Ok(()), Some(broker)) = (&room, kept_for(&self.state().stores[queue].name)) {
+            self.broker.copy_publication(&event, queue, None);
+            let last = self.state().stores[queue].last_id();
+            self.broker.storage.state.topics.receipts.note_repeated(broker, last);
+            self.broker.storage.work.schedule(Task::Talk);
+        }
+        self.broker.storage.state.bodies.release(event.body, false);
+        room
     }
 
     /// A publication that the channel of its topic does not take is a dead letter for that channel, and still goes to filters and other
@@ -336,6 +368,17 @@ impl Storage {
         Err(Refusal::new(Code::ForgedOrigin, name, text))
     }
 
+    /// Where a repeated publication goes: into `$topics` if it is for this broker, else into the queue for its broker.
+    fn way_of_repeated(&mut self, topics: StoreKey, carried: &Carried) -> Result<Way, Refusal> {
+        let transit = carried.transit.as_deref().cloned().unwrap_or_default();
+        let further = repeated_for(&transit).filter(|broker| broker.0 != self.state.broker_id);
+        let store = match further {
+            Some(broker) if carried.topic.is_some() => self.take_custody(broker)?,
+            _ => topics,
+        };
+        Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
+    }
+
     /// Where an addressed message goes on.
     fn way_of(&mut self, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
         let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
@@ -358,9 +401,18 @@ impl Storage {
             named_object: false,
             intent: Intent::Arrive,
         };
-        let placed = self
-            .place_asked(&ask)
-            .map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
+        let placed = self.place_asked(&ask);
+        // This broker knows of that one by hearsay, and has no way to it yet.
+        if placed.as_ref().is_err_and(|refusal| refusal.code == Code::UnknownBroker)
+            && self.state.settings.routing == Routing::Learned
+            && self.state.links.rosters.is_present(&to.broker)
+        {
+            self.state.check_passing(conn, &to.store, &to.broker)?;
+            if let Some(store) = self.queue_for_way(&to.broker) {
+                return Ok(Way { store, transit: Some(Arc::clone(transit)) });
+            }
+        }
+        let placed = placed.map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
         let allowed = |placed: Placed| match placed.envelope {
             Some(_) => self.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
             None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),

@@ -143,7 +143,10 @@ impl Plan<'_> {
         if let Some(wanted) = self.wanted.get(to) {
             return Ok(standing_of(wanted));
         }
-        if !links.may_lead_to(to) {
+        let is_over =
+            links.rosters.renamed(to).map_or_else(|| !links.may_lead_to(to), |now| links.has_heard(now));
+        // Events that wait are not dropped: the neighbour gets them over a new link, unless it is retired.
+        if is_over && self.state.waits_for_link(join.key) == 0 && self.state.join_backlog(join.key) == 0 {
             return Err("no link leads to the neighbour any more");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
@@ -292,6 +295,10 @@ impl Storage {
             if let Standing::Left(until) | Standing::Back(until, _) | Standing::Away(Some(until)) = standing {
                 self.wake_interest(channel, until);
             }
+        }
+        let to = self.state.joins.get(&key).and_then(|join| join.interested.as_deref());
+        if to.is_some_and(|to| self.state.links.is_left_behind(to)) {
+            self.wake_interest(channel, (self.state.now.mono / RETRY_MS + 1) * RETRY_MS);
         }
         let Some(join) = self.state.joins.get(&key) else { return };
         if let Some(filter) = filter.filter(|filter| *filter != join.settings.filter) {

@@ -70,7 +70,9 @@ impl State {
     /// The neighbour that gets the events of a join to another broker, and where they go from there: to a store of the neighbour,
     /// or of a broker behind it.
     fn way_of_join(&self, join: JoinKey, to: &Address) -> Option<(String, String)> {
-        let broker = to.broker.clone()?;
+        let named = to.broker.as_deref()?;
+        let present = self.links.rosters.renamed(named).filter(|name| *name != self.settings.name);
+        let broker = present.unwrap_or(named).to_owned();
         // A queue there may have the name of the channel.
         let is_interest = self.joins.get(&join)?.interested.is_some();
         let kind = if is_interest { Some(Kind::Channel) } else { to.kind };

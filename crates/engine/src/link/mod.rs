@@ -13,7 +13,9 @@
 //! - `talk`: what brokers tell each other about the network; `demand`: queues that are forwarded to where consumers are;
 //!   `plan`: which routes a queue has; `interest`: channels that go to neighbours with subscribers, if
 //!   `switches` are on.
-//! - `resting`: messages whose consumers have left; `detour`: messages whose link is down; `dead_end`: messages whose way leads back.
+//! - `resting`: messages whose consumers have left; `detour`: messages whose link is down; `dead_end`: messages whose way leads back;
+//!   `stranded`: messages whose neighbour was renamed or has no link any more;
+//! - `roster`: what is remembered of other brokers, and `hearsay`: how neighbours pass that on.
 
 pub(crate) mod apply;
 pub(crate) mod ask;
@@ -24,6 +26,7 @@ pub(crate) mod demand;
 pub(crate) mod detour;
 pub(crate) mod flow;
 pub(crate) mod give;
+pub(crate) mod hearsay;
 pub(crate) mod identity;
 pub(crate) mod intake;
 pub(crate) mod interest;
@@ -31,6 +34,8 @@ pub(crate) mod joins;
 pub(crate) mod plan;
 pub(crate) mod remote;
 pub(crate) mod resting;
+pub(crate) mod roster;
+mod stranded;
 pub(crate) mod switches;
 pub(crate) mod take;
 pub(crate) mod talk;
@@ -110,6 +115,12 @@ pub(crate) struct Links {
     homes: BTreeMap<StoreKey, Home>,
     /// Channels that neighbours have subscribers of.
     pub(crate) interest: Interest,
+    /// What is remembered of each broker.
+    pub(crate) rosters: roster::Rosters,
+    /// Which rosters the neighbours were told.
+    pub(crate) hearsay: hearsay::Hearsay,
+    /// The search for messages whose neighbour was renamed or has no link any more.
+    stranded: stranded::Stranded,
     /// Facts that the latest message took along, and their source: the next messages mostly take the same.
     onward: Option<Onward>,
 }

@@ -100,12 +100,22 @@ fn wanted_by(network: &mut Network, of: &Key, exits: &[Exit]) -> (Vec<RemoteCons
     let (mut demand, mut consumers) = (Vec::new(), Vec::new());
     for wanting in network.demand(of) {
         let selectors = wanting.wanted.selectors().iter().filter_map(selector).collect();
-        demand.push(RemoteConsumers { broker: wanting.broker, selectors, always_over: None });
+        demand.push(RemoteConsumers {
+            broker: wanting.broker,
+            selectors,
+            copies: wanting.wanted.copies.to_vec(),
+            always_over: None,
+        });
         consumers.push(u64::from(wanting.wanted.consumers));
     }
     for exit in exits.iter().filter(|exit| always_crosses(&exit.settings, of.name())) {
         let always_over = Some(Arc::clone(&exit.name));
-        demand.push(RemoteConsumers { broker: exit.peer, selectors: Vec::new(), always_over });
+        demand.push(RemoteConsumers {
+            broker: exit.peer,
+            selectors: Vec::new(),
+            copies: Vec::new(),
+            always_over,
+        });
         consumers.push(1);
     }
     (demand, consumers)

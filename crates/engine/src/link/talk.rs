@@ -38,6 +38,7 @@ impl Engine {
             Ok(Some(Control::Answer { number, text })) => {
                 return self.storage().hear_answer(conn, number, &text);
             }
+            Ok(Some(Control::Keeping { text })) => return self.hear_keeping(conn, &text),
             // Words of a later version are passed over.
             Ok(None) => Ok(()),
             Err(error) => Err(format!("it does not read: {error}")),
@@ -84,6 +85,14 @@ impl Engine {
         let unplanned = self.follow_demand();
         let more_topics = self.follow_topics();
         let more_channels = self.follow_interest();
+        if is_tick {
+            self.storage().tell_rosters();
+        }
+        if is_tick || self.state().links.stranded.more {
+            self.broker.send_stranded();
+        }
+        let more_ways = more_ways || self.state().links.stranded.more;
+        self.broker.ask_for_receipts(is_tick);
         let Some(network) = self.broker.storage.state.links.network.as_mut() else { return false };
         let waiting = network.waiting();
         let mut said = Vec::new();
@@ -118,6 +127,8 @@ impl Storage {
         self.state.tell_link(link);
         let Some(network) = self.state.links.network.as_mut() else { return };
         network.attach(peer);
+        // Before any message: a neighbour that was set up anew must know for which brokers they may wait.
+        self.tell_rosters();
         self.work.schedule(Task::Talk);
     }
 

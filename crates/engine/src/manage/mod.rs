@@ -15,6 +15,7 @@ mod network;
 mod object_changes;
 mod objects;
 mod publications;
+mod retire;
 mod routes;
 pub(crate) mod rules;
 mod scheduled;
@@ -209,6 +210,7 @@ impl Engine {
             links_down: self.state().links.named_where(|link| !link.runs()),
             links_warned: self.state().links.named_where(|link| !link.warnings.is_empty()),
             unserved: self.state().unserved_queues(),
+            absent: self.state().absent_brokers(),
             named_objects: self.state().objects.len(),
             events: self
                 .state()

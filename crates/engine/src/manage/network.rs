@@ -139,7 +139,7 @@ impl State {
     }
 
     /// Whether a queue is a transmission queue for neighbours that no link serves.
-    pub(super) fn is_unserved(&self, store: &Store) -> bool {
+    pub(crate) fn is_unserved(&self, store: &Store) -> bool {
         store.is_transmission()
             && !store.name.starts_with('$')
             && !self.links.outflows.of_queue(store.key).any(|flow| {

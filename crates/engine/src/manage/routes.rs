@@ -7,6 +7,7 @@ use crate::link::call::Link;
 use crate::link::dead_end::WAY_QUEUE;
 use crate::link::flow::Outflow;
 use crate::queue::Queue;
+use crate::queue::stays::Stays;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Hold;
@@ -29,6 +30,7 @@ impl Engine {
             NetworkRequest::Demand => self.state().list_demand(),
             NetworkRequest::Routes { queue, passed } => return self.show_routes(queue, passed),
             NetworkRequest::Resting => self.broker.storage.state.list_resting(),
+            NetworkRequest::Retire(order) => return self.retire(order),
         })
     }
 
@@ -169,7 +171,7 @@ impl State {
         let queues: Vec<StoreKey> = self.queues.values().filter(is_public).copied().collect();
         let mut looks = LOOKS;
         let mut items: Vec<_> =
-            queues.into_iter().filter_map(|key| self.resting_view(key, &mut looks)).collect();
+            queues.into_iter().flat_map(|key| self.resting_views(key, &mut looks)).collect();
         items.extend(self.queues.values().filter_map(|key| self.waiting_view(*key)));
         Response::Resting { items }
     }
@@ -180,6 +182,19 @@ impl State {
         if let Some(to) = store.name.strip_prefix(WAY_QUEUE) {
             let reason = format!("no way to broker '{to}' leads on from here");
             return Some(RestingView { queue: store.name.to_string(), messages: store.log.len(), reason });
+        }
+        if let Some(broker) =
+            crate::topic::kept::kept_for(&store.name).filter(|id| self.topics.receipts.is_away(*id))
+        {
+            let name = self.links.rosters.name_of(broker);
+            let reason = format!(
+                "broker '{name}' has durable subscribers and is away. If it is gone for good: 'postroad broker retire {name}'"
+            );
+            return Some(RestingView {
+                queue: format!("publications for {name}"),
+                messages: store.log.len(),
+                reason,
+            });
         }
         if store.name.starts_with('$') && self.join_of(key).is_none() {
             // Reports wait there for the broker itself.
@@ -209,20 +224,31 @@ impl State {
         Some(RestingView { queue, messages, reason })
     }
 
-    fn resting_view(&mut self, key: StoreKey, looks: &mut usize) -> Option<RestingView> {
-        let store = self.store(key)?;
-        store.queue().filter(|queue| queue.rings.is_empty() && !queue.routes.demand.is_empty())?;
+    fn resting_views(&mut self, key: StoreKey, looks: &mut usize) -> Vec<RestingView> {
+        let store = &self.stores[key];
+        let Some(queue) =
+            store.queue().filter(|queue| queue.rings.is_empty() && !queue.routes.demand.is_empty())
+        else {
+            return Vec::new();
+        };
         let name = store.name.to_string();
         // Most messages have passed the same brokers.
-        let mut by_path: BTreeMap<Vec<BrokerId>, u64> = BTreeMap::new();
+        let (mut by_path, mut staying) =
+            (BTreeMap::<Vec<BrokerId>, u64>::new(), BTreeMap::<Stays, u64>::new());
         for entry in store.log.from(0).take(*looks) {
             *looks -= 1;
             let transit = entry.event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
-            if matches!(entry.hold, Hold::Ready)
-                && transit.is_none_or(|transit| transit.destination.is_none())
-            {
-                let path = transit.map_or_else(Vec::new, |transit| transit.path.clone());
-                *by_path.entry(path).or_default() += 1;
+            // `None` is the least: one broker that may get it is enough.
+            let stays =
+                queue.routes.demand.iter().map(|demand| self.stays(store, &entry.event, demand)).min();
+            match (entry.hold, stays.flatten()) {
+                (Hold::Ready, Some(stays)) => *staying.entry(stays).or_default() += 1,
+                (Hold::Ready, None) => {
+                    *by_path
+                        .entry(transit.map_or_else(Vec::new, |transit| transit.path.clone()))
+                        .or_default() += 1;
+                }
+                _ => {}
             }
         }
         let links: Vec<Arc<str>> = self.links.names.keys().cloned().collect();
@@ -235,7 +261,15 @@ impl State {
                 reason = refused.into_iter().max().unwrap_or(reason).max(reason);
             }
         }
-        (messages > 0).then(|| RestingView { queue: name, messages, reason: why(reason).to_owned() })
+        let all = [(why(reason), messages)]
+            .into_iter()
+            .chain(staying.into_iter().map(|(stays, count)| (stays.reason(), count)));
+        let view = |(reason, messages): (&str, u64)| RestingView {
+            queue: name.clone(),
+            messages,
+            reason: reason.to_owned(),
+        };
+        all.filter(|(_, messages)| *messages > 0).map(view).collect()
     }
 }
 

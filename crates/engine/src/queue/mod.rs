@@ -8,6 +8,7 @@ pub(crate) mod outcome;
 pub(crate) mod ready;
 pub(crate) mod rings;
 pub(crate) mod routes;
+pub(crate) mod stays;
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;

@@ -20,8 +20,8 @@ use postroad_model::definition::CreditMode;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Divert;
 use postroad_network::Key;
-use postroad_record::StoredEvent;
 use postroad_selector::Selector;
+use smallvec::SmallVec;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -37,6 +37,8 @@ pub(crate) struct RemoteConsumers {
     pub(crate) broker: BrokerId,
     /// Only messages that match one of these; none: any message.
     pub(crate) selectors: Vec<Selector>,
+    /// The joins that fill the queue there.
+    pub(crate) copies: Vec<Arc<str>>,
     /// The queue always goes over this link to the neighbour, whether or not somebody consumes there.
     pub(crate) always_over: Option<Arc<str>>,
 }
@@ -337,17 +339,6 @@ impl State {
         if best.as_deref() == own { Ok(()) } else { Err(No::Never) }
     }
 
-    /// Whether a join brought an event from a channel that is also joined to the queue of this name at another broker. Each broker has its
-    /// own copy then; the other one would drop this copy as known.
-    fn is_own_copy(&self, queue: &Store, event: &StoredEvent) -> bool {
-        let source = event.extra.as_ref().and_then(|extra| self.stores.of_identity(*extra.path.last()?));
-        let joins = source
-            .into_iter()
-            .flat_map(|source| source.joins_out.iter())
-            .filter_map(|join| self.joins.get(join));
-        joins.filter_map(|join| self.destination_away(&join.settings)).any(|to| *to.name == *queue.name)
-    }
-
     /// How good the way over a link is for a message: that to the best of the brokers that want it.
     fn priority_of(&mut self, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<i32, No> {
         let link = self.links.of_conn(conn).map(|link| Arc::clone(&link.name)).ok_or(No::Never)?;
@@ -370,16 +361,23 @@ impl State {
         let leads_over =
             |demand: &&RemoteConsumers| demand.always_over.as_ref().is_none_or(|over| *over == link);
         let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
-        if transit.is_some_and(|transit| transit.destination.is_some()) || self.is_own_copy(store, event) {
-            // The sender chose this broker's queue.
-            return Err(No::Never);
-        }
+        // Only the few messages with further facts can stay.
+        let barred = event.extra.as_ref().into_iter().flat_map(|_| demand.iter());
+        let barred: SmallVec<[BrokerId; 4]> = barred
+            .filter(|demand| self.stays(store, event, demand).is_some())
+            .map(|demand| demand.broker)
+            .collect();
         let passed = transit.map_or(&[][..], |transit| &transit.path);
         let of = Key::Queue(Arc::clone(&store.name));
         let network = self.links.network.as_mut().ok_or(No::Never)?;
-        let ways = demand.iter().filter(leads_over).filter(matches).filter_map(|demand| {
-            network.way(&link, demand.broker, passed, Some(&of)).ok().map(|way| way.priority)
-        });
+        let ways = demand
+            .iter()
+            .filter(|demand| !barred.contains(&demand.broker))
+            .filter(leads_over)
+            .filter(matches)
+            .filter_map(|demand| {
+                network.way(&link, demand.broker, passed, Some(&of)).ok().map(|way| way.priority)
+            });
         ways.max().ok_or(No::Never)
     }
 }

@@ -92,7 +92,11 @@ impl<'a> Reporter<'a> {
         let feedback = match why {
             Removal::Consumed => Feedback::Delivered,
             // The channel of a shared object reports it once for all its readers.
-            Removal::Expired if store.backlog_of.is_none() => Feedback::Expired,
+            Removal::Expired
+                if store.backlog_of.is_none() && crate::topic::kept::kept_for(&store.name).is_none() =>
+            {
+                Feedback::Expired
+            }
             _ => return,
         };
         let events: Vec<StoredEvent> = store.events_that_ask(ids.iter().copied(), feedback.kind()).collect();

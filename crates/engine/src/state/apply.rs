@@ -117,6 +117,7 @@ impl Engine {
 impl Storage {
     /// Applies one record. `durable` says that it stands in the journal.
     /// A body is no change of its own: it is written beside the event that holds it, and found in its place.
+    #[expect(clippy::too_many_lines, reason = "it names every record, so that none is forgotten")]
     pub(crate) fn apply(&mut self, record: Record, durable: bool) {
         match record {
             Record::Body { .. } => {}
@@ -182,6 +183,8 @@ impl Storage {
             | Record::Met { .. }
             | Record::LoggedIn { .. }
             | Record::TopicWanted { .. }
+            | Record::BrokerKnown { .. }
+            | Record::FilterKept { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }
             | Record::Answered { .. }

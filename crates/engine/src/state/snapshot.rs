@@ -114,6 +114,7 @@ impl State {
             self.visit_join(join, visit);
         }
         self.topics.distant.visit(visit);
+        self.links.rosters.visit(visit);
         for (broker, queue) in &self.links.ways {
             visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
         }

@@ -267,12 +267,15 @@ impl State {
         may_leave.and_then(|extra| extra.topic.as_ref()).is_some_and(|topic| {
             self.topics.filters.has(topic, &join.reader)
                 && self.goes_abroad(topic)
-                && join.interested.as_ref().is_none_or(|to| self.lets_topic_pass(to, topic))
+                && match join.keeps_for {
+                    Some(broker) => may_leave.is_some_and(|extra| self.enters_here(extra, broker)),
+                    None => join.interested.as_ref().is_none_or(|to| self.lets_topic_pass(to, topic)),
+                }
         })
     }
 
     /// Whether a publication may go to a neighbour. Its subscribers' filters may match more than the links let through.
-    fn lets_topic_pass(&self, to: &str, topic: &str) -> bool {
+    pub(super) fn lets_topic_pass(&self, to: &str, topic: &str) -> bool {
         let links =
             self.links.table.values().filter(|link| link.neighbour_name() == Some(to) && link.sends());
         let crosses = |link: &Link| {

@@ -4,17 +4,19 @@
 //! So lost connections, order and duplicates are the join's business. The network's table forgets a broker that is away, and is empty
 //! after a start. So the filters of durable subscriptions are on disk here, until their own broker says that they have ended.
 //! A broker that is gone for good says nothing. So each broker tells for whom it keeps filters, and a way ends when the next
-//! broker on it has given up: that begins where the link is deleted.
+//! broker on it has given up: that begins where the link is deleted. The end of a way loses nothing, because `kept` holds a copy.
 //!
 //! When a better way appears, publications may still wait on the *old way*. They can't take the new one where that leads back to a
 //! broker that they have passed. So each broker tells where its old ways lead, and they end one after the other, from the publisher on.
 
 use crate::engine::Engine;
 use crate::link::interest::INTEREST_JOIN;
+use crate::link::roster::KEEPS;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::TOPICS;
+use crate::topic::kept::kept_queue;
 use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
@@ -46,6 +48,8 @@ pub(crate) struct Distant {
     /// How many durable ways lead to each broker, and the brokers of which others have not been told that.
     awaited: BTreeMap<String, u32>,
     untold: BTreeSet<String>,
+    /// The joins are to be looked at when all filters have been.
+    joins_due: bool,
     /// Durable ways that are not known to be the best one, and their filters.
     old: BTreeMap<Way, BTreeSet<Arc<str>>>,
 }
@@ -88,7 +92,12 @@ impl Distant {
 
     /// Another broker has begun or ceased to keep publications for this one.
     pub(crate) fn look_at_broker(&mut self, broker: &str) {
-        self.all_due |= self.awaited.contains_key(broker);
+        self.all_due |= broker == KEEPS || self.awaits(broker);
+    }
+
+    /// Whether a durable way leads to a broker.
+    pub(crate) fn awaits(&self, broker: &str) -> bool {
+        self.awaited.contains_key(broker)
     }
 
     fn count_way(&mut self, broker: &str, begins: bool) {
@@ -144,7 +153,7 @@ fn record(filter: &str, (broker, via): Way, wanted: bool) -> Record {
 }
 
 /// The name of the join that takes publications to a neighbour.
-fn join_name(to: &str) -> String {
+pub(super) fn join_name(to: &str) -> String {
     format!("{INTEREST_JOIN}{to}/{TOPICS}")
 }
 
@@ -152,8 +161,10 @@ impl Engine {
     /// Sends neighbours what they and the brokers behind them want from now on; whether there is more to do.
     pub(crate) fn follow_topics(&mut self) -> bool {
         if std::mem::take(&mut self.broker.storage.state.topics.distant.all_due) {
-            self.review_topic_joins();
+            self.storage().follow_brokers();
             let State { topics, links, .. } = &mut self.broker.storage.state;
+            (topics.distant.all_due, topics.distant.joins_due) = (false, true);
+            topics.distant.due.extend(links.rosters.filters().cloned());
             let keys = links.network.iter().flat_map(|network| network.all_demand()).map(|(key, ..)| key);
             let told = keys.filter(|key| matches!(key, Key::Topic(_))).map(Key::name);
             topics.distant.due.extend(told.chain(topics.distant.wanted.keys()).cloned());
@@ -161,24 +172,36 @@ impl Engine {
         let storage = self.storage();
         for _ in 0..FILTERS_PER_TURN {
             let Some(filter) = storage.state.topics.distant.due.pop_first() else { break };
+            if !storage.follow_rosters(&filter) {
+                storage.state.topics.distant.undecided.insert(Arc::clone(&filter));
+            }
             Follower { storage, filter }.follow();
             storage.work.end_long_step();
         }
         storage.state.tell_awaited();
-        !storage.state.topics.distant.due.is_empty()
+        let distant = &mut storage.state.topics.distant;
+        let more = !distant.due.is_empty();
+        if !more && std::mem::take(&mut distant.joins_due) {
+            self.review_topic_joins();
+        }
+        more
     }
 
     fn review_topic_joins(&mut self) {
         let log = self.state().topics.log.and_then(|log| self.state().store(log));
         for key in log.map(|log| log.joins_out.clone()).unwrap_or_default() {
-            let Some(to) = self.state().joins.get(&key).and_then(|join| join.interested.as_ref()) else {
-                continue;
-            };
-            if self.state().links.may_lead_to(to) {
+            let join = self.state().joins.get(&key).filter(|join| join.keeps_for.is_none());
+            let Some(to) = join.and_then(|join| join.interested.as_deref()) else { continue };
+            let has_ways = self.state().topics.distant.filters_for(Some(to)).next().is_some();
+            if has_ways || !self.state().links.is_left_behind(to) {
                 // It may have waited for its neighbour to log in.
                 self.storage().work.schedule(Task::Join(key));
             } else {
-                self.end_interest(key, "no link leads to the neighbour any more");
+                tracing::info!(%to, "no link leads to a neighbour any more: its publications wait for the brokers that want them");
+                if let Some(queue) = self.state().queue_of(key) {
+                    self.broker.rescue(queue);
+                }
+                self.broker.end_join(key);
             }
         }
     }
@@ -209,7 +232,11 @@ impl Follower<'_> {
         }
         for (broker, Heard { durable, via }) in heard {
             let Some(via) = via else { continue };
-            self.make_join(&via);
+            if !self.storage.state.join_names.contains_key(&join_name(&via)) {
+                tracing::info!(to = %via, "a neighbour has subscribers of topics, and gets what is published there");
+                let to = Address { name: TOPICS.to_owned(), broker: Some(via.clone()), ..Address::default() };
+                self.storage.make_topic_join(&via, to.to_string());
+            }
             let way = (broker, via);
             match self.use_of(&way) {
                 Some(used) => used.replaced = None,
@@ -250,10 +277,17 @@ impl Follower<'_> {
         heard.into_iter().collect()
     }
 
-    fn fate(&mut self, way @ (_, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
+    fn fate(&mut self, way @ (broker, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
         let links = &self.storage.state.links;
+        let is_left = links.is_left_behind(via);
+        let is_covered = || links.rosters.covers(broker, &self.filter);
         match heard {
-            _ if !links.may_lead_to(via) => Fate::Ends,
+            _ if links.rosters.is_retired(broker) => Fate::Ends,
+            _ if (is_left || links.rosters.renamed(broker).is_some()) && (!durable || is_covered()) => {
+                Fate::Ends
+            }
+            // Nothing else keeps its publications: it is from before there were rosters.
+            None if is_left => self.fate_of_left(broker),
             Some(heard) if heard.durable != durable => Fate::Ends,
             Some(heard) if heard.via.as_ref() == Some(via) => Fate::Stays,
             Some(heard) if heard.via.is_some() && !links.is_cut_off(via) => self.fate_of_replaced(way),
@@ -310,29 +344,49 @@ impl Follower<'_> {
         if oldest_queued.is_some_and(|oldest| oldest <= queued) { Fate::Undecided } else { Fate::Ends }
     }
 
-    fn make_join(&mut self, to: &str) {
+    /// A way whose neighbour is left behind ends only on the word of its own broker.
+    fn fate_of_left(&mut self, broker: &str) -> Fate {
+        let links = &mut self.storage.state.links;
+        let name = links.rosters.renamed(broker).unwrap_or(broker);
+        let Some(network) = links.network.as_mut() else { return Fate::Stays };
+        let Some(id) = network.broker(name) else { return Fate::Stays };
+        if network.is_complete(id) { Fate::Ends } else { Fate::Undecided }
+    }
+}
+
+impl Storage {
+    /// Makes the join from `$topics` that takes the filters filed under `to`, unless it is there.
+    pub(super) fn make_topic_join(&mut self, to: &str, destination: String) {
         let name = join_name(to);
-        if self.storage.state.join_names.contains_key(&name) {
+        if self.state.join_names.contains_key(&name) {
             return;
         }
-        tracing::info!(%to, "a neighbour has subscribers of topics, and gets what is published there");
-        let source = self.storage.topic_log();
-        let cursor = self.storage.state.store(source).map_or(0, Store::last_id);
-        let destination =
-            Address { name: TOPICS.to_owned(), broker: Some(to.to_owned()), ..Address::default() }
-                .to_string();
+        let source = self.topic_log();
+        let cursor = self.state.store(source).map_or(0, Store::last_id);
         let settings = JoinSettings {
             source: TOPICS.to_owned(),
             destination,
             allow_missing: true,
             ..JoinSettings::default()
         };
-        let (join, made_by) = (JoinKey(self.storage.state.next_join), MadeBy::Broker);
-        self.storage.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
+        let (join, made_by) = (JoinKey(self.state.next_join), MadeBy::Broker);
+        self.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
     }
-}
 
-impl Storage {
+    /// Ends the ways to a broker and over it.
+    pub(crate) fn end_ways_of(&mut self, broker: &str) {
+        let all = self.state.topics.distant.wanted.iter();
+        let all =
+            all.flat_map(|(filter, ways)| ways.iter().map(move |(way, used)| (filter, way, used.durable)));
+        let its = all.filter(|(_, (to, via), _)| to == broker || via == broker);
+        for (filter, way, durable) in
+            its.map(|(filter, way, durable)| (Arc::clone(filter), way.clone(), durable)).collect::<Vec<_>>()
+        {
+            self.state.topics.distant.note_old(&way, &filter, false);
+            self.record(record(&filter, way, false), durable);
+        }
+    }
+
     /// A join begins or ends: publications look for its reader by the filters of its neighbour.
     pub(crate) fn file_join(&mut self, key: JoinKey, begins: bool) {
         let State { joins, topics, .. } = &mut self.state;
@@ -401,9 +455,26 @@ impl State {
             ways.keys().for_each(|(_, via)| self.file_wanted(filter, via, begins));
         }
         self.topics.distant.wanted = wanted;
+        let rosters = self.links.rosters.all.iter();
+        let kept =
+            rosters.flat_map(|(id, roster)| roster.filters.iter().map(|filter| (*id, Arc::clone(filter))));
+        for (broker, filter) in kept.collect::<Vec<_>>() {
+            self.file_wanted(&filter, &kept_queue(broker), begins);
+        }
     }
 
-    fn file_wanted(&mut self, told: &str, via: &str, begins: bool) {
+    /// The filters here for which publications go over a neighbour, and that no roster has.
+    pub(crate) fn unkept_filters(&self, broker: &str) -> Vec<String> {
+        let is_unkept = |filter: &str, ways: &BTreeMap<Way, Use>| {
+            let mut durable = ways.iter().filter(|((_, via), used)| used.durable && via == broker);
+            durable.any(|((to, _), _)| !self.links.rosters.covers(to, filter))
+        };
+        let unkept = self.topics.distant.wanted.iter().filter(|(filter, ways)| is_unkept(filter, ways));
+        unkept.flat_map(|(filter, _)| self.topics.abroad.streams.heard(filter)).collect()
+    }
+
+    /// Counts a filter for the join of a neighbour, or of a queue of kept publications.
+    pub(crate) fn file_wanted(&mut self, told: &str, via: &str, begins: bool) {
         let reader =
             self.join_names.get(&join_name(via)).and_then(|key| self.joins.get(key)).map(|join| join.reader);
         let filed = self.topics.distant.filed.entry(via.to_owned()).or_default();

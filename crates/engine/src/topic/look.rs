@@ -110,7 +110,11 @@ impl State {
     }
 
     fn show_matches(&self, topic: &str, limit: usize) -> Response {
-        let readers = self.readers_of(topic);
+        let mut readers = self.readers_of(topic);
+        // The neighbour on the way stands for the brokers behind it.
+        readers.retain(
+            |key| !matches!(self.readers[*key].who, Who::Join(join) if self.joins[&join].keeps_for.is_some()),
+        );
         let total = readers.len();
         let items = readers.into_iter().take(limit).filter_map(|reader| self.match_view(topic, reader));
         Response::Matches { items: items.collect(), total }

@@ -12,11 +12,13 @@ pub(crate) mod command;
 pub(crate) mod copy;
 pub(crate) mod deliver;
 mod direct;
-mod distant;
+pub(crate) mod distant;
+pub(crate) mod kept;
 mod look;
 mod options;
 pub(crate) mod publish;
 mod queued;
+pub(crate) mod receipts;
 pub(crate) mod retained;
 pub(crate) mod run;
 pub(crate) mod settings;
@@ -78,6 +80,8 @@ pub(crate) struct Topics {
     pub(crate) abroad: Abroad,
     /// The interest of other brokers.
     pub(crate) distant: distant::Distant,
+    /// How far the publications that are kept for other brokers are settled.
+    pub(crate) receipts: receipts::Receipts,
     /// Topics below those of streams to which programs published that do not use the stream.
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.

@@ -177,7 +177,7 @@ impl State {
     }
 
     /// Whether a publication of another broker was in `$topics` before.
-    fn has_publication(&self, origin: Origin) -> bool {
+    pub(super) fn has_publication(&self, origin: Origin) -> bool {
         let log = self.topics.log.and_then(|log| self.store(log));
         log.is_some_and(|log| log.origins.judge(origin) == Verdict::Duplicate)
     }

@@ -343,8 +343,18 @@ where
             Self::Show(name) => kind.show(api, &name),
             Self::List(pattern) => kind.list(api, &pattern),
             Self::Delete(name) => {
+                // An operator who may not look at the link can still delete it.
+                let link = (kind.word == LINK.word).then(|| api.get(&kind.path(&name)).ok()).flatten();
                 let answer = api.delete(&kind.path(&name))?;
                 if !api.json {
+                    if let Some(waiting) =
+                        link.and_then(|link| link["waiting"].as_u64()).filter(|count| *count > 0)
+                    {
+                        print::note(&format!(
+                            "messages that waited for this link are kept: {waiting}. 'postroad net stuck' lists them, and \
+                             'postroad broker retire' settles those of a broker that is gone"
+                        ));
+                    }
                     print::file_still_defines(&answer);
                 }
                 kind.done(api, &answer, "deleted")

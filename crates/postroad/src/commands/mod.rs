@@ -30,6 +30,7 @@ pub(crate) mod named_objects;
 pub(crate) mod network;
 pub(crate) mod operators;
 pub(crate) mod print;
+pub(crate) mod retire;
 pub(crate) mod scheduled;
 pub(crate) mod status;
 pub(crate) mod stores;

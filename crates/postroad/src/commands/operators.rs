@@ -18,6 +18,7 @@ use super::journal::JournalCommand;
 use super::members::MemberCommand;
 use super::named_objects::NamedObjectCommand;
 use super::network::{ExplainCommand, NetCommand};
+use super::retire::BrokerCommand;
 use super::status::StatusCommand;
 use super::stores::{ChannelCommand, QueueCommand};
 use super::topics::{StreamCommand, SubscriptionCommand, TopicCommand};
@@ -47,6 +48,7 @@ pub(crate) enum OperatorCommand {
     Authority(AuthorityCommand),
     Explain(ExplainCommand),
     Net(NetCommand),
+    Broker(BrokerCommand),
     Member(MemberCommand),
     Dlq(DeadLetterCommand),
     Config(ConfigCommand),
@@ -85,6 +87,7 @@ impl OperatorCommand {
             Self::Authority(command) => command.run(),
             Self::Explain(command) => command.run(),
             Self::Net(command) => command.run(),
+            Self::Broker(command) => command.run(),
             Self::Member(command) => command.run(),
             Self::Dlq(command) => command.run(),
             Self::Config(command) => command.run(),

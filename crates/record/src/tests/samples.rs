@@ -99,6 +99,8 @@ names! {
     Counted,
     Met,
     LoggedIn,
+    BrokerKnown,
+    FilterKept,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -204,6 +206,8 @@ pub(super) fn samples() -> Vec<Record> {
     let change = SessionChange::Since { filter: "cmd/#".into(), event: 5 };
     records.push(Record::Session { session: SessionKey(3), change });
     records.push(Record::LoggedIn { link: "l".into(), user: Some("u".into()) });
+    records.push(Record::BrokerKnown { id: PEER, name: "B".into(), former: vec!["A".into()], term: 1 });
+    records.push(Record::FilterKept { broker: PEER, filter: "#".into(), kept: true });
     records
 }
 

@@ -7,7 +7,7 @@ use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{DemandView, NetworkRequest, Request, Response};
+use postroad_api::{DemandView, Disposal, NetworkRequest, Request, Response, Retirement};
 use postroad_resolver::Intent;
 use serde::Deserialize;
 use serde_json::Value;
@@ -109,4 +109,46 @@ pub(super) async fn resting(
 /// The place in the list. Neither kinds nor names of brokers hold a blank.
 fn cursor(item: &DemandView) -> String {
     format!("{} {} {}", item.kind, item.name, item.broker)
+}
+
+/// `?to=&discard=&only_here=`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RetireParams {
+    to: Option<String>,
+    discard: Option<u64>,
+    only_here: bool,
+}
+
+/// What waits here for a broker that is gone.
+pub(super) async fn waiting(
+    State(app): State<App>,
+    Names(name): Names<String>,
+    Params(NoParams {}): Params<NoParams>,
+) -> ApiResult<Json<Value>> {
+    retirement(&app, Retirement { name, disposal: None, only_here: true }).await
+}
+
+/// Retires a broker for good.
+pub(super) async fn retire(
+    State(app): State<App>,
+    Names(name): Names<String>,
+    Params(RetireParams { to, discard, only_here }): Params<RetireParams>,
+) -> ApiResult<Json<Value>> {
+    let disposal = match (to, discard) {
+        (Some(_), Some(_)) => {
+            return Err(ApiError::bad_value("query", "discard", "give 'to' or 'discard', not both"));
+        }
+        (Some(to), None) => Disposal::Redirect(to),
+        (None, Some(most)) => Disposal::Discard(most),
+        (None, None) => Disposal::DeadLetters,
+    };
+    retirement(&app, Retirement { name, disposal: Some(disposal), only_here }).await
+}
+
+async fn retirement(app: &App, order: Retirement) -> ApiResult<Json<Value>> {
+    match app.admin.request(Request::Network(NetworkRequest::Retire(Box::new(order)))).await? {
+        Response::Retirement(view) => Ok(Json(serde_json::to_value(view).unwrap_or_default())),
+        _ => Err(ApiError::odd_answer()),
+    }
 }

@@ -169,6 +169,13 @@ fn of_network() -> Vec<Route> {
             "Streams of the network that mix, and where some are missing",
             get(streams::conflicts),
         ),
+        look(
+            "/network/brokers/{name}",
+            "Messages that wait here for a broker that is gone",
+            get(network::waiting),
+        )
+        .in_turns(),
+        change("POST", "/network/brokers/{name}/retire", "Retire broker {name}", post(network::retire)),
         look("/network/resting", "Messages that can't reach their consumers", get(network::resting))
             .in_turns(),
     ]

@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 19] = [
+pub(crate) const CODES: [&str; 20] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -22,6 +22,7 @@ pub(crate) const CODES: [&str; 19] = [
     "LINK_REFUSED",
     "LINK_WARNED",
     "XMITQ_UNSERVED",
+    "BROKER_ABSENT",
     "JOIN_WAITS",
     "CLIENT_STUCK",
     "MESSAGES_REFUSED",
@@ -61,6 +62,9 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.links().filter_map(warned));
     let unserved = table.status().into_iter().flat_map(|status| &status.unserved);
     alarms.extend(unserved.filter_map(|name| without_link(table.store(StoreKind::Queue, name)?, now)));
+    alarms.extend(
+        table.status().into_iter().flat_map(|status| &status.absent).filter_map(|broker| absent(broker, now)),
+    );
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
     alarms.extend(table.clients().filter_map(|client| stuck(client, now)));
     alarms.extend(table.stores().filter_map(|store| of_store(table, store, now)));
@@ -76,6 +80,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
         "XMITQ_UNSERVED" => format!("{object} has a link again, or is empty"),
         "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
+        "BROKER_ABSENT" => format!("Broker {object} is back, or was retired"),
         "JOIN_WAITS" => format!("Join {object} goes on"),
         "CLIENT_STUCK" => alarm.what.replace("stands still", "goes on, or has left"),
         "MESSAGES_REFUSED" => format!("{object} takes messages again"),
@@ -261,6 +266,24 @@ fn without_link(queue: &StoreLine, now: WallMs) -> Option<Alarm> {
             messages(count.depth)
         ),
         count: count.depth,
+        ..Alarm::default()
+    })
+}
+
+fn absent(broker: &postroad_api::AbsentView, now: WallMs) -> Option<Alarm> {
+    let name = &broker.name;
+    (now.saturating_sub(broker.oldest) >= STILL).then(|| Alarm {
+        code: "BROKER_ABSENT".into(),
+        severity: Severity::Warn,
+        noun: "broker".into(),
+        object: name.clone(),
+        since: broker.oldest,
+        what: format!("Messages wait for subscribers at {name}"),
+        why: format!(
+            "{} wait for that broker. If it is gone for good: 'postroad broker retire {name}'.",
+            messages(broker.waiting)
+        ),
+        count: broker.waiting,
         ..Alarm::default()
     })
 }

@@ -31,6 +31,9 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("XMITQ_UNSERVED", |(count, _), _| {
         counted(count, "transmission queue has", "transmission queues have", "messages and no link.")
     }),
+    ("BROKER_ABSENT", |(count, _), _| {
+        counted(count, "broker with subscribers is", "brokers with subscribers are", "away.")
+    }),
     ("JOIN_WAITS", |(count, _), _| {
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),

@@ -1,0 +1,352 @@
+//! Rosters: what this broker remembers on disk of each broker that it has heard of (docs/adr/0009).
+//!
+//! The network's table forgets a broker that is away. A roster stays: it has the broker's id, its present and former names, and the
+//! filters of its durable subscriptions. A filter ends on the word of its own broker, or when an operator retires that broker.
+
+use crate::link::Links;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::topic::kept::kept_queue;
+use postroad_model::id::{BrokerId, FlowKey};
+use postroad_network::{Key, MAX_BROKERS, MAX_TABLE, Value, Wanted};
+use postroad_record::Record;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The level of the records of rosters.
+const LEVEL: u8 = 2;
+/// A broker that keeps publications and gives receipts awaits the broker of this name, which none can have. Brokers of earlier versions pass
+/// such an entry on, and would drop one of a new kind.
+pub(crate) const KEEPS: &str = "$keeps";
+/// Brokers that are remembered, retired ones too.
+const MAX_ROSTERS: usize = 4 * MAX_BROKERS;
+/// Former names that are remembered of one broker.
+const MAX_FORMER: usize = 64;
+
+/// One broker.
+#[derive(Debug, Default)]
+pub(crate) struct Roster {
+    pub(crate) name: String,
+    /// Names that lead to it until another broker takes them, oldest first.
+    former: Vec<String>,
+    /// Rises when the broker is retired, and when it comes back all the same: it is odd while the broker is retired.
+    pub(crate) term: u32,
+    /// The filters of its durable subscriptions, by their names in the network.
+    pub(crate) filters: BTreeSet<Arc<str>>,
+}
+
+impl Roster {
+    pub(crate) const fn is_retired(&self) -> bool {
+        self.term % 2 == 1
+    }
+
+    fn record(&self, id: BrokerId) -> Record {
+        Record::BrokerKnown { id, name: self.name.clone(), former: self.former.clone(), term: self.term }
+    }
+}
+
+/// The meaning of a broker's name. Of several meanings the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Named {
+    Retired,
+    Former(BrokerId),
+    Present,
+}
+
+/// All rosters, this broker's own too. That one has no filters.
+#[derive(Debug, Default)]
+pub(crate) struct Rosters {
+    pub(crate) all: BTreeMap<BrokerId, Roster>,
+    names: BTreeMap<String, Named>,
+    /// The brokers that have each filter.
+    holders: BTreeMap<Arc<str>, BTreeSet<BrokerId>>,
+    /// Bytes of all filters.
+    bytes: usize,
+    /// This broker was set up anew, and the one that had its name is not retired.
+    pub(crate) has_predecessor: bool,
+    /// Rises with each change.
+    pub(crate) changes: u64,
+    /// The brokers in the network's table that keep publications and give receipts.
+    pub(crate) keepers: BTreeSet<BrokerId>,
+}
+
+impl Rosters {
+    /// The name that a broker has now, if this is a former one.
+    pub(crate) fn renamed(&self, name: &str) -> Option<&str> {
+        match self.names.get(name)? {
+            Named::Former(id) => Some(&self.all.get(id)?.name),
+            Named::Present | Named::Retired => None,
+        }
+    }
+
+    /// Whether a broker has this name, here or away.
+    pub(crate) fn is_present(&self, name: &str) -> bool {
+        self.names.get(name) == Some(&Named::Present)
+    }
+
+    /// Whether only retired brokers had this name.
+    pub(crate) fn is_retired(&self, name: &str) -> bool {
+        self.names.get(name) == Some(&Named::Retired)
+    }
+
+    /// Whether a roster has this filter for a broker of this name, present or former.
+    pub(crate) fn covers(&self, name: &str, filter: &str) -> bool {
+        let name = self.renamed(name).unwrap_or(name);
+        self.holders.get(filter).into_iter().flatten().any(|id| self.all[id].name == name)
+    }
+
+    /// The filters of all rosters.
+    pub(crate) fn filters(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.holders.keys()
+    }
+
+    /// The name of a broker; its id if it has no roster.
+    pub(crate) fn name_of(&self, id: BrokerId) -> String {
+        self.all.get(&id).map_or_else(|| id.to_string(), |roster| roster.name.clone())
+    }
+
+    /// For a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        for (&broker, roster) in &self.all {
+            visit(roster.record(broker));
+            for filter in &roster.filters {
+                visit(Record::FilterKept { broker, filter: filter.to_string(), kept: true });
+            }
+        }
+    }
+
+    /// Applies [`Record::BrokerKnown`].
+    pub(super) fn apply_known(&mut self, id: BrokerId, name: String, former: Vec<String>, term: u32) {
+        let is_new = !self.all.contains_key(&id);
+        let roster = self.all.entry(id).or_default();
+        (roster.name, roster.former, roster.term) = (name, former, term);
+        self.changes += 1;
+        if !is_new {
+            self.names.clear();
+        }
+        for (&id, roster) in if is_new { self.all.range(id..=id) } else { self.all.range(..) } {
+            let (own, former) = if roster.is_retired() {
+                (Named::Retired, Named::Retired)
+            } else {
+                (Named::Present, Named::Former(id))
+            };
+            for (name, meaning) in
+                roster.former.iter().map(|name| (name, former)).chain([(&roster.name, own)])
+            {
+                let known = self.names.entry(name.clone()).or_insert(meaning);
+                *known = meaning.max(*known);
+            }
+        }
+    }
+}
+
+impl Links {
+    /// Whether links connect a broker with this one now.
+    pub(crate) fn is_there(&mut self, broker: BrokerId) -> bool {
+        self.conn_to(broker).is_some()
+            || self.network.as_mut().is_some_and(|network| network.is_joined(broker))
+    }
+
+    /// The broker that is there under the name of one that is not: that one was set up anew.
+    pub(crate) fn heir_of(&mut self, broker: BrokerId) -> Option<BrokerId> {
+        if self.is_there(broker) {
+            return None;
+        }
+        self.network.as_mut()?.broker(&self.rosters.all.get(&broker)?.name)
+    }
+
+    /// Whether nothing can reach a neighbour under this name any more: its links were deleted, or it was renamed or retired.
+    pub(crate) fn is_left_behind(&self, neighbour: &str) -> bool {
+        let is_over = self.rosters.renamed(neighbour).is_some() || self.rosters.is_retired(neighbour);
+        !self.may_lead_to(neighbour) || (is_over && !self.is_connected(neighbour))
+    }
+}
+
+impl State {
+    /// Whether rosters can be written. The members of a cluster may not all read them yet.
+    pub(crate) const fn has_rosters(&self) -> bool {
+        self.level >= LEVEL
+    }
+
+    /// Notes whether a roster has this broker's name and another id.
+    pub(super) fn note_predecessor(&mut self) {
+        let (own, rosters) = (BrokerId(self.broker_id), &mut self.links.rosters);
+        let mut others = rosters.all.iter().filter(|(id, roster)| **id != own && !roster.is_retired());
+        rosters.has_predecessor = others.any(|(_, roster)| roster.name == self.settings.name);
+    }
+
+    /// Applies [`Record::FilterKept`].
+    pub(super) fn apply_filter_kept(&mut self, broker: BrokerId, filter: &str, kept: bool) {
+        let rosters = &mut self.links.rosters;
+        let Some(roster) = rosters.all.get_mut(&broker) else { return };
+        if roster.filters.contains(filter) == kept {
+            return;
+        }
+        let filter: Arc<str> = filter.into();
+        let holders = rosters.holders.entry(Arc::clone(&filter)).or_default();
+        if kept {
+            roster.filters.insert(Arc::clone(&filter));
+            holders.insert(broker);
+            rosters.bytes += filter.len();
+        } else {
+            roster.filters.remove(&filter);
+            holders.remove(&broker);
+            rosters.bytes -= filter.len();
+            if holders.is_empty() {
+                rosters.holders.remove(&filter);
+            }
+        }
+        rosters.changes += 1;
+        self.file_wanted(&filter, &kept_queue(broker), kept);
+    }
+}
+
+impl Storage {
+    /// Links have changed: remembers the brokers that are there, and tells them that this one keeps publications.
+    pub(crate) fn follow_brokers(&mut self) {
+        if !self.state.has_rosters() || self.state.links.table.is_empty() {
+            return;
+        }
+        let (own, now) = (BrokerId(self.state.broker_id), self.state.now.mono);
+        self.state.note_predecessor();
+        let links = &mut self.state.links;
+        let Some(network) = links.network.as_mut() else { return };
+        let keeps = Key::Awaited(KEEPS.into());
+        links.rosters.keepers = network.wanting(&keeps).iter().map(|demand| demand.broker).collect();
+        network.set(keeps, Some(Value::Wanted(Wanted::new(0, []))), now);
+        let mut there: Vec<BrokerId> = network.brokers().collect();
+        there.retain(|id| *id == own || network.is_joined(*id));
+        let named = there.into_iter().filter_map(|id| Some((id, Arc::clone(network.name(id)?))));
+        // A neighbour has said its name itself, and the table may still have its former one.
+        let named: Vec<_> = named.filter(|(_, name)| !name.is_empty()).collect();
+        for (id, name) in named {
+            let mut connected = self.state.links.table.values().filter(|link| link.conn.is_some());
+            let said = connected.find(|link| link.peer() == Some(id)).and_then(|link| link.neighbour_name());
+            let name = said.unwrap_or(&name).to_owned();
+            let is_neighbour = said.is_some();
+            self.meet(id, &name, is_neighbour);
+        }
+    }
+
+    /// A broker is there under this name.
+    pub(super) fn meet(&mut self, id: BrokerId, name: &str, is_neighbour: bool) {
+        if !self.state.has_rosters() {
+            return;
+        }
+        let links = &self.state.links;
+        let known = links.rosters.all.get(&id);
+        if known.is_some_and(|known| known.name == name && !known.is_retired()) {
+            return;
+        }
+        let mut met = links.table.values().filter_map(|link| link.met.as_ref());
+        let met = met.find(|(before, its_id)| *its_id == id && before != name).map(|(before, _)| before);
+        if met.is_some() && self.state.knows_users() && !is_neighbour {
+            // A login proves a name. Nobody further away gets the messages of a neighbour by naming its id.
+            return;
+        }
+        let before = known.map(|known| &known.name).or(met).filter(|before| *before != name).cloned();
+        let (mut former, term) = known.map_or((Vec::new(), 0), |known| (known.former.clone(), known.term));
+        if term % 2 == 1 {
+            tracing::warn!(broker = %name, "a broker that was retired is back");
+        }
+        former.retain(|former| former != name);
+        former.extend(before.clone());
+        self.remember(id, name, former, term.saturating_add(term % 2));
+        if let Some(before) = before {
+            tracing::warn!(broker = %name, %before, "a broker was renamed: its former name leads to it");
+            self.turn_flows(&before, name);
+        }
+    }
+
+    /// Writes a roster's head, unless there are too many.
+    pub(crate) fn remember(&mut self, id: BrokerId, name: &str, mut former: Vec<String>, term: u32) {
+        let all = &self.state.links.rosters.all;
+        if all.len() >= MAX_ROSTERS && !all.contains_key(&id) {
+            tracing::error!(broker = %name, limit = MAX_ROSTERS, "too many brokers are remembered: nothing is kept for another one");
+            return;
+        }
+        former.drain(..former.len().saturating_sub(MAX_FORMER));
+        self.record(Record::BrokerKnown { id, name: name.to_owned(), former, term }, true);
+        self.state.links.hearsay.tell_again(id);
+        self.state.topics.distant.look_at_all();
+        self.state.links.interest.look_at_all();
+    }
+
+    /// Sets the term of a broker that has a roster.
+    pub(crate) fn set_term(&mut self, id: BrokerId, term: u32) {
+        let Some(known) = self.state.links.rosters.all.get(&id).filter(|known| known.term != term) else {
+            return;
+        };
+        let (name, former) = (known.name.clone(), known.former.clone());
+        self.remember(id, &name, former, term);
+    }
+
+    /// The name of a retired broker leads to another one from now on.
+    pub(crate) fn pass_name(&mut self, name: &str, to: BrokerId) {
+        let Some(known) = self.state.links.rosters.all.get(&to) else { return };
+        if known.name != name && !known.former.iter().any(|former| former == name) {
+            let (own, term) = (known.name.clone(), known.term);
+            let former = known.former.iter().cloned().chain([name.to_owned()]).collect();
+            self.remember(to, &own, former, term);
+        }
+    }
+
+    /// Flows go on under a neighbour's new name. It knows them by their queues, and so can say what it has of the messages in doubt.
+    fn turn_flows(&mut self, before: &str, name: &str) {
+        let links = &self.state.links;
+        let flows = links.outflows.values().filter(|flow| *flow.to == *before && flow.line.is_none());
+        let flows = flows.filter(|flow| flow.target.is_some() || !flow.given.is_empty());
+        let flows: Vec<FlowKey> =
+            flows.filter(|flow| links.flow_of(flow.queue, name).is_none()).map(|flow| flow.key).collect();
+        for flow in flows {
+            let old = &self.state.links.outflows[flow];
+            let (queue, target, sent, told) = (old.queue, old.target.clone(), old.sent, old.told);
+            self.record(Record::FlowMade { flow, queue, to: name.to_owned(), target, sent, told }, true);
+        }
+        self.wake_links();
+    }
+
+    /// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.
+    pub(crate) fn follow_rosters(&mut self, filter: &Arc<str>) -> bool {
+        let (links, key) = (&mut self.state.links, Key::Topic(Arc::clone(filter)));
+        let Some(network) = links.network.as_mut() else { return true };
+        let durable = network.wanting(&key).into_iter().filter(|demand| demand.wanted.durable);
+        let durable: BTreeSet<BrokerId> = durable.map(|demand| demand.broker).collect();
+        let holders = links.rosters.holders.get(filter).cloned().unwrap_or_default();
+        let mut new: Vec<BrokerId> = durable.difference(&holders).copied().collect();
+        new.retain(|id| network.next_hop(*id, &[], Some(&key), 0).is_some());
+        let mut silent: Vec<BrokerId> = holders.difference(&durable).copied().collect();
+        silent.retain(|id| network.is_joined(*id));
+        let (mut ended, unsure): (Vec<_>, Vec<_>) =
+            silent.into_iter().partition(|id| network.is_complete(*id));
+        // A broker that was set up anew takes the filter over.
+        let is_taken_over = |id: &&BrokerId| links.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
+        ended.extend(holders.iter().filter(is_taken_over));
+        if self.state.disk_full {
+            return new.is_empty() && ended.is_empty() && unsure.is_empty();
+        }
+        new.into_iter().for_each(|broker| self.keep_filter(broker, filter));
+        ended.into_iter().for_each(|broker| self.end_filter(broker, filter));
+        unsure.is_empty()
+    }
+
+    /// From now on publications are kept for a filter of a broker.
+    pub(super) fn keep_filter(&mut self, broker: BrokerId, filter: &str) {
+        let rosters = &self.state.links.rosters;
+        let roster = rosters.all.get(&broker);
+        let Some(roster) = roster.filter(|it| !it.is_retired() && !it.filters.contains(filter)) else {
+            return;
+        };
+        if rosters.bytes + filter.len() > MAX_TABLE {
+            tracing::error!(broker = %roster.name, filter, "too many filters are remembered: retire the brokers that are gone");
+            return;
+        }
+        self.begin_keeping(broker);
+        self.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: true }, true);
+        self.state.links.hearsay.tell_again(broker);
+    }
+
+    pub(crate) fn end_filter(&mut self, broker: BrokerId, filter: &str) {
+        self.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
+    }
+}

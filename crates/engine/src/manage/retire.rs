@@ -1,0 +1,353 @@
+//! An operator retires a broker that is gone for good. What waits for it here is redirected, discarded, or becomes dead letters.
+
+use crate::admin::{AbsentView, Disposal, Response, Retirement, RetirementView};
+use crate::engine::Engine;
+use crate::join::Join;
+use crate::link::dead_end::WAY_QUEUE;
+use crate::state::State;
+use crate::store::dead_letter::Cause;
+use crate::store::event_log::Hold;
+use crate::store::origins::{Origins, Verdict};
+use crate::topic::kept::{REPEAT_QUEUE, kept_for, kept_queue, topic_of};
+use crate::work::Task;
+use postroad_model::definition::Noun;
+use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
+use postroad_model::name::{check_broker_name, shorten};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::DedupeSettings;
+use postroad_record::{Removal, StoredEvent};
+use std::collections::BTreeMap;
+
+/// Why a message waits for the broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reason {
+    Publication,
+    Addressed,
+    Joined,
+    /// The broker was given it, and may have passed it on.
+    InDoubt,
+    /// It is for a broker behind that one.
+    Passing,
+}
+
+/// The broker that is retired.
+struct Gone {
+    name: String,
+    /// The absent brokers of that name.
+    ids: Vec<BrokerId>,
+    /// No broker that is there has the name, so whatever waits for the name is meant too.
+    has_name: bool,
+}
+
+impl Engine {
+    /// Says what waits here for a broker; with a disposal it also retires that broker.
+    pub(super) fn retire(&mut self, order: &Retirement) -> Result<Response, Refusal> {
+        let gone = self.broker.storage.state.gone(&order.name)?;
+        let heir = match &order.disposal {
+            Some(Disposal::Redirect(to)) => Some(self.broker.storage.state.successor(to, &gone)?),
+            _ => None,
+        };
+        let Some(disposal) = &order.disposal else {
+            let state = self.state();
+            return Ok(Response::Retirement(Box::new(
+                state.retirement_view(&gone, &state.waiting_for(&gone)),
+            )));
+        };
+        if !self.state().has_rosters() {
+            let text = "a broker can be retired only at level 2: upgrade all members of this cluster";
+            return Err(Refusal::new(Code::IllegalState, gone.name, text));
+        }
+        self.state().check_disk(&gone.name)?;
+        let mut view = self.dispose(&gone, disposal, heir)?;
+        for link in std::mem::take(&mut view.links) {
+            let is_free = self.state().check_changeable(Noun::Link, &link).is_ok();
+            if is_free {
+                self.undefine(Noun::Link, &link);
+            }
+            (if is_free { &mut view.links_deleted } else { &mut view.links }).push(link);
+        }
+        for &id in gone.ids.iter().filter(|_| !order.only_here) {
+            let term = self.state().links.rosters.all[&id].term;
+            self.storage().set_term(id, term | 1);
+        }
+        if let Some(heir) = heir.filter(|_| gone.has_name) {
+            self.storage().pass_name(&gone.name, heir);
+        }
+        self.storage().work.schedule(Task::Talk);
+        Ok(Response::Retirement(Box::new(view)))
+    }
+
+    /// A broker was retired elsewhere. No operator was told what waits here, so that becomes dead letters.
+    pub(crate) fn follow_retirement(&mut self, id: BrokerId) {
+        let links = &self.state().links;
+        let name = links.rosters.name_of(id);
+        let has_name = links.rosters.is_retired(&name) && !links.is_connected(&name);
+        let gone = Gone { name, ids: vec![id], has_name };
+        if let Err(refusal) = self.dispose(&gone, &Disposal::DeadLetters, None) {
+            tracing::error!(broker = %gone.name, error = %refusal, "messages for a retired broker stay: retire it here, too");
+        }
+    }
+
+    fn dispose(
+        &mut self,
+        gone: &Gone,
+        disposal: &Disposal,
+        heir: Option<BrokerId>,
+    ) -> Result<RetirementView, Refusal> {
+        let joins: Vec<JoinKey> = self.state().joins_to(gone).map(|join| join.key).collect();
+        joins.iter().for_each(|join| self.broker.catch_up(*join));
+        let ways = self.state().topic_join(&gone.name).filter(|_| gone.has_name).map(|join| join.key);
+        if let Some(queue) = ways.and_then(|join| self.state().queue_of(join)) {
+            self.broker.rescue(queue);
+        }
+        self.broker.review_repeats(|_, broker| gone.ids.contains(&broker));
+        let waiting = self.state().waiting_for(gone);
+        let mut view = self.state().retirement_view(gone, &waiting);
+        let mut may_discard = if let Disposal::Discard(most) = disposal { *most } else { 0 };
+        for (queue, id, reason) in waiting {
+            let Some(event) = self.state().event_in(queue, id) else { continue };
+            if reason == Reason::Passing {
+                let to = event.destination().map(|to| to.broker.clone()).unwrap_or_default();
+                let way = self.storage().transmission_queue(&format!("{WAY_QUEUE}{to}"))?;
+                self.broker.readdress(queue, &event, &to, Some(way))?;
+            } else if heir.is_some_and(|heir| self.redirect(queue, &event, reason, heir)) {
+                view.redirected += 1;
+            } else if may_discard > 0 {
+                (may_discard, view.discarded) = (may_discard - 1, view.discarded + 1);
+                self.broker.take_out(queue, &[id], Removal::Purged);
+            } else {
+                self.dead_letter_for(gone, queue, &event, reason)?;
+                view.dead_lettered += 1;
+            }
+            self.storage().work.end_long_step();
+        }
+        self.forget(gone, heir.is_some());
+        let RetirementView { redirected, discarded, dead_lettered, .. } = view;
+        tracing::warn!(broker = %gone.name, redirected, discarded, dead_lettered, "a broker is retired");
+        Ok(RetirementView { retired: true, ..view })
+    }
+
+    /// Whether a message goes to the successor.
+    fn redirect(&mut self, queue: StoreKey, event: &StoredEvent, reason: Reason, heir: BrokerId) -> bool {
+        match reason {
+            Reason::Publication if self.state().is_wanted_at(heir, event) => {
+                let kept = self.storage().keep_for(heir);
+                self.broker.copy_publication(event, kept, None);
+                self.broker.take_out(queue, &[event.id], Removal::Forwarded);
+                self.broker.storage.state.topics.receipts.note_cut(heir);
+                true
+            }
+            Reason::Addressed => {
+                let name = self.state().links.rosters.name_of(heir);
+                self.broker.readdress(queue, event, &name, None).is_ok()
+            }
+            // The join follows the name, and its queue with it.
+            Reason::Joined => heir != BrokerId(self.state().broker_id),
+            Reason::Publication | Reason::InDoubt | Reason::Passing => false,
+        }
+    }
+
+    fn dead_letter_for(
+        &mut self,
+        gone: &Gone,
+        queue: StoreKey,
+        event: &StoredEvent,
+        reason: Reason,
+    ) -> Result<(), Refusal> {
+        let (state, name) = (self.state(), &gone.name);
+        let topic = topic_of(event).map(|topic| format!("topic://{}", state.topics.abroad.inward(topic)));
+        let dest = topic.or_else(|| event.destination().map(|to| to.store.clone()));
+        let dest = dest.unwrap_or_else(|| state.stores[queue].name.to_string());
+        let doubt = if reason == Reason::InDoubt { ", and may have got this message before" } else { "" };
+        let (text, component) = (format!("broker '{name}' was retired{doubt}"), format!("broker:{name}"));
+        let cause =
+            Cause { code: Code::BrokerRetired, text, component, named_object: None, annotations: None };
+        let letters = self.storage().dead_letter_queue();
+        if !self.broker.store_dead_letter(letters, queue, event, &dest, &cause) {
+            let text = format!(
+                "the dead-letter queue has no room for all that waits for broker '{name}': make room, and retire it again"
+            );
+            return Err(Refusal::new(Code::QueueFull, name.clone(), text));
+        }
+        self.broker.take_out(queue, &[event.id], Removal::DeadLettered);
+        Ok(())
+    }
+
+    /// Ends the filters of a broker, and the joins that were made for its subscribers.
+    fn forget(&mut self, gone: &Gone, is_redirected: bool) {
+        for &id in &gone.ids {
+            for filter in
+                self.state().links.rosters.all.get(&id).map(|it| it.filters.clone()).unwrap_or_default()
+            {
+                self.storage().end_filter(id, &filter);
+                self.storage().work.end_long_step();
+            }
+            if let Some(&queue) = self.state().queues.get(kept_queue(id).as_str()) {
+                self.broker.end_keeping(id, queue);
+            }
+        }
+        if !gone.has_name {
+            return;
+        }
+        self.storage().end_ways_of(&gone.name);
+        let state = self.state();
+        let is_over = |join: &&Join| {
+            join.interested.is_some() && (!is_redirected || Some(join.source) == state.topics.log)
+        };
+        for join in state.joins_to(gone).filter(is_over).map(|join| join.key).collect::<Vec<_>>() {
+            self.broker.end_join(join);
+        }
+    }
+}
+
+impl State {
+    /// The broker that a name or an id means, if it may be retired.
+    fn gone(&mut self, name: &str) -> Result<Gone, Refusal> {
+        check_broker_name(name)?;
+        let (own, links) = (BrokerId(self.broker_id), &mut self.links);
+        let named = links.rosters.all.iter().filter(|(_, roster)| roster.name == name);
+        let mut ids: Vec<BrokerId> = named.map(|(id, _)| *id).collect();
+        ids.retain(|id| *id != own && !links.is_there(*id));
+        let is_linked =
+            links.is_connected(name) || links.network.as_mut().is_some_and(|it| it.broker(name).is_some());
+        let gone = Gone { name: name.to_owned(), ids, has_name: !is_linked && name != self.settings.name };
+        let text = if let Some(now) = self.links.rosters.renamed(name).filter(|_| gone.ids.is_empty()) {
+            format!("'{name}' leads to broker '{now}', which gets what waits for that name")
+        } else if gone.ids.is_empty() && !gone.has_name {
+            format!("broker '{name}' is running and linked: stop it before you retire it")
+        } else if gone.ids.is_empty() && !self.knows_name(&gone) {
+            let text =
+                format!("broker {} has never heard of a broker '{}'", self.settings.name, shorten(name));
+            return Err(Refusal::new(Code::UnknownBroker, shorten(name), text));
+        } else {
+            return Ok(gone);
+        };
+        Err(Refusal::new(Code::IllegalState, name, text))
+    }
+
+    /// Whether something here refers to a broker that has no roster.
+    fn knows_name(&self, gone: &Gone) -> bool {
+        let name = gone.name.as_str();
+        let has_queue = self.queues.get(name).is_some_and(|key| self.stores[*key].is_transmission());
+        let has_way = self.links.lead_to(name) || self.links.ways.contains_key(name);
+        has_queue || has_way || self.topics.distant.awaits(name) || self.joins_to(gone).next().is_some()
+    }
+
+    /// The broker that is to get the messages of a retired one.
+    fn successor(&mut self, name: &str, gone: &Gone) -> Result<BrokerId, Refusal> {
+        let there = self.links.network.as_mut().and_then(|network| network.broker(name));
+        let mut known = self.links.rosters.all.iter();
+        let known = known.find(|(id, it)| it.name == name && !it.is_retired() && !gone.ids.contains(id));
+        there.or(known.map(|(id, _)| *id)).ok_or_else(|| {
+            let (own, name) = (&self.settings.name, shorten(name));
+            let text = format!(
+                "broker {own} knows no other broker '{name}' that could get the messages: link it first"
+            );
+            Refusal::new(Code::UnknownBroker, name, text)
+        })
+    }
+
+    /// The joins that lead to a broker, or keep publications for it.
+    fn joins_to<'a>(&'a self, gone: &'a Gone) -> impl Iterator<Item = &'a Join> {
+        self.joins.values().filter(|join| match join.keeps_for {
+            Some(id) => gone.ids.contains(&id),
+            None => {
+                let to = self.destination_away(&join.settings).and_then(|to| to.broker);
+                gone.has_name && to.as_ref() == Some(&gone.name)
+            }
+        })
+    }
+
+    /// The messages that wait here for a broker. A publication that waits in several queues counts once.
+    fn waiting_for(&self, gone: &Gone) -> Vec<(StoreKey, EventId, Reason)> {
+        let (mut waiting, mut counted) = (Vec::new(), Origins::default());
+        let joined: BTreeMap<StoreKey, &Join> =
+            self.joins_to(gone).filter_map(|join| Some((self.queue_of(join.key)?, join))).collect();
+        let flows = self.links.outflows.values().filter(|flow| gone.has_name && *flow.to == *gone.name);
+        let in_doubt: BTreeMap<_, _> = flows.map(|flow| (flow.key, flow.queue)).collect();
+        let kept = gone.ids.iter().filter_map(|id| self.queues.get(kept_queue(*id).as_str()));
+        let others = self.queues.iter().filter(|(name, _)| gone.has_name && kept_for(name).is_none());
+        for &key in kept.chain(others.map(|(_, key)| key)) {
+            let store = self.stores.peek(key);
+            let Some(store) =
+                store.filter(|it| it.is_transmission() || in_doubt.values().any(|queue| *queue == key))
+            else {
+                continue;
+            };
+            let join = joined.get(&key);
+            let is_of_topics =
+                self.join_of(key).is_some_and(|join| Some(self.joins[&join].source) == self.topics.log);
+            let is_kept = kept_for(&store.name).is_some();
+            if store.name.starts_with(REPEAT_QUEUE) || (is_of_topics && join.is_none()) {
+                continue;
+            }
+            let unkept = if is_of_topics { self.unkept_filters(&gone.name) } else { Vec::new() };
+            for entry in store.log.from(0) {
+                let (event, to) = (&entry.event, entry.event.destination().map(|to| &to.broker));
+                let reason = match entry.hold {
+                    _ if is_kept || is_of_topics => {
+                        let matches = |filter: &String| {
+                            topic_of(event).is_some_and(|it| {
+                                postroad_topics::matches(filter, &self.topics.abroad.inward(it))
+                            })
+                        };
+                        let is_its = is_kept
+                            || gone.ids.iter().any(|id| self.is_wanted_at(*id, event))
+                            || unkept.iter().any(matches);
+                        if !is_its
+                            || (!is_kept && counted.judge(store.origin_of(event)) == Verdict::Duplicate)
+                        {
+                            continue;
+                        }
+                        counted.take(store.origin_of(event), self.now.wall, &DedupeSettings::default());
+                        Reason::Publication
+                    }
+                    Hold::Given(flow) if in_doubt.contains_key(&flow) => Reason::InDoubt,
+                    Hold::Given(_) => continue,
+                    _ if join.is_some() => Reason::Joined,
+                    _ if !store.is_transmission() || self.join_of(key).is_some() => continue,
+                    _ if to == Some(&gone.name) => Reason::Addressed,
+                    _ if to.is_some() && *store.name == *gone.name => Reason::Passing,
+                    _ => continue,
+                };
+                waiting.push((key, event.id, reason));
+            }
+        }
+        waiting
+    }
+
+    fn retirement_view(&self, gone: &Gone, waiting: &[(StoreKey, EventId, Reason)]) -> RetirementView {
+        let count = |of: Reason| waiting.iter().filter(|(.., reason)| *reason == of).count() as u64;
+        let defined = self.joins_to(gone).filter(|join| join.interested.is_none());
+        RetirementView {
+            broker: self.settings.name.clone(),
+            name: gone.name.clone(),
+            publications: count(Reason::Publication),
+            messages: count(Reason::Addressed),
+            events: count(Reason::Joined),
+            in_doubt: count(Reason::InDoubt),
+            passing: count(Reason::Passing),
+            links: self.links.named_where(|link| gone.has_name && link.neighbour_name() == Some(&gone.name)),
+            joins: defined.map(|join| join.name.clone()).collect(),
+            ..RetirementView::default()
+        }
+    }
+
+    /// The brokers that are away, and for whose subscribers messages wait here.
+    pub(super) fn absent_brokers(&self) -> Vec<AbsentView> {
+        let kept = self.kept_queues().into_iter().filter(|(id, _)| self.topics.receipts.is_away(*id));
+        let kept = kept.map(|(id, queue)| (self.links.rosters.name_of(id), queue));
+        let left = self.joins.values().filter(|join| join.keeps_for.is_none()).filter_map(|join| {
+            let to = join.interested.as_deref().filter(|to| !self.links.may_lead_to(to))?;
+            Some((to.to_owned(), self.queue_of(join.key)?))
+        });
+        let mut all = BTreeMap::<String, AbsentView>::new();
+        for (name, queue) in kept.chain(left) {
+            let log = &self.stores[queue].log;
+            let Some(oldest) = log.first().map(|entry| entry.event.arrived) else { continue };
+            let view = all.entry(name.clone()).or_insert(AbsentView { name, waiting: 0, oldest });
+            (view.waiting, view.oldest) = (view.waiting + log.len(), view.oldest.min(oldest));
+        }
+        all.into_values().collect()
+    }
+}

@@ -1,0 +1,280 @@
+//! Publications wait at their entry broker for each broker with durable subscribers (HI-9, docs/adr/0009).
+//!
+//! The ways of `distant` bring nearly all publications, but they lose some when a link is deleted or a broker on them is replaced.
+//! So a join also copies each publication that enters the network here into the queue `$kept/ID` of each broker whose roster wants it.
+//! `receipts` asks that broker which of them it has. The others are *repeated*: they move to `$repeat/NEIGHBOUR` with the id of their
+//! broker as destination, and the neighbour puts them into its own `$kept/ID`. The last broker takes each origin once.
+
+use crate::broker::Broker;
+use crate::channel::reader::Who;
+use crate::client::publish::Facts;
+use crate::command::ConnId;
+use crate::join::Join;
+use crate::link::call::Link;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::origins::{Origins, Verdict};
+use crate::topic::TOPICS;
+use crate::topic::distant::join_name;
+use postroad_model::address::{Address, Kind};
+use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::{DedupeSettings, QueueSettings};
+use postroad_model::transit::{Destination, Transit};
+use postroad_record::{Extra, MadeBy, Record, Removal, StoreDefinition, StoredEvent};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Prefix of the queue in which publications wait for a receipt. The id of a broker follows.
+pub(crate) const KEPT_QUEUE: &str = "$kept/";
+/// Prefix of the transmission queue of repeated publications. The name of a neighbour follows.
+pub(crate) const REPEAT_QUEUE: &str = "$repeat/";
+
+/// The name of the queue in which publications wait for a broker.
+pub(crate) fn kept_queue(broker: BrokerId) -> String {
+    format!("{KEPT_QUEUE}{broker}")
+}
+
+fn id_in(text: &str) -> Option<BrokerId> {
+    uuid::Uuid::try_parse(text).ok().map(|id| BrokerId(id.into_bytes()))
+}
+
+/// The broker for which a queue keeps publications.
+pub(crate) fn kept_for(queue: &str) -> Option<BrokerId> {
+    id_in(queue.strip_prefix(KEPT_QUEUE)?)
+}
+
+/// The broker for which a publication is repeated.
+pub(crate) fn repeated_for(transit: &Transit) -> Option<BrokerId> {
+    id_in(&transit.destination.as_ref().filter(|to| to.store == TOPICS)?.broker)
+}
+
+/// The topic of a publication in a transmission queue, by its name in the network.
+pub(crate) fn topic_of(event: &StoredEvent) -> Option<&Arc<str>> {
+    event.extra.as_ref()?.topic.as_ref()
+}
+
+impl State {
+    /// The queues with a prefix, by the rest of their names.
+    pub(crate) fn queues_behind(&self, prefix: &str) -> Vec<(String, StoreKey)> {
+        let queues = self.queues.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        queues.map_while(|(name, key)| Some((name.strip_prefix(prefix)?.to_owned(), *key))).collect()
+    }
+
+    /// The brokers for which publications are kept, with their queues.
+    pub(crate) fn kept_queues(&self) -> Vec<(BrokerId, StoreKey)> {
+        self.queues_behind(KEPT_QUEUE).into_iter().filter_map(|(id, key)| Some((id_in(&id)?, key))).collect()
+    }
+
+    /// The join from `$topics` to a neighbour, or to a queue of kept publications.
+    pub(crate) fn topic_join(&self, to: &str) -> Option<&Join> {
+        self.joins.get(self.join_names.get(&join_name(to))?)
+    }
+
+    /// Whether a publication enters the network here. So does one from a broker that keeps none itself.
+    pub(super) fn enters_here(&self, extra: &Extra, recipient: BrokerId) -> bool {
+        let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
+        let is_kept_before = path.last().is_some_and(|last| self.links.rosters.keepers.contains(last));
+        extra.interest_hops == 0 || !(is_kept_before || path.contains(&recipient))
+    }
+
+    /// Whether the roster of a broker wants a publication of a transmission queue.
+    pub(crate) fn is_wanted_at(&self, broker: BrokerId, event: &StoredEvent) -> bool {
+        let (Some(join), Some(topic)) = (self.topic_join(&kept_queue(broker)), topic_of(event)) else {
+            return false;
+        };
+        self.topics.filters.has(&self.topics.abroad.inward(topic), &join.reader)
+    }
+
+    /// Whether a publication that a neighbour brings has no subscriber here and goes nowhere else. At a broker that was set up anew, it
+    /// may be for a subscriber that is not back yet.
+    pub(crate) fn comes_too_early(&self, conn: ConnId, store: StoreKey, event: &StoredEvent) -> bool {
+        let Some(topic) = topic_of(event).filter(|_| self.topics.log == Some(store)) else { return false };
+        let link = self.links.of_conn(conn);
+        let is_kept =
+            link.and_then(Link::peer).is_some_and(|peer| self.links.rosters.keepers.contains(&peer));
+        let passes_over = |join: &Join| match join.keeps_for {
+            Some(_) => is_kept,
+            None => join.interested.as_deref() == link.and_then(Link::neighbour_name),
+        };
+        let mut readers = Vec::new();
+        self.topics.filters.matches(topic, &mut readers);
+        readers
+            .iter()
+            .all(|key| matches!(self.readers[*key].who, Who::Join(join) if passes_over(&self.joins[&join])))
+    }
+
+    /// The ids of all events of a queue.
+    pub(crate) fn ids_in(&self, queue: StoreKey) -> Vec<EventId> {
+        self.store(queue)
+            .map(|store| store.log.from(0).map(|entry| entry.event.id).collect())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn event_in(&self, queue: StoreKey, id: EventId) -> Option<StoredEvent> {
+        Some(self.store(queue)?.log.get(id)?.event.clone())
+    }
+
+    /// The origins of all events of a queue.
+    pub(crate) fn origins_in(&self, queue: StoreKey) -> Origins {
+        let (mut origins, store) = (Origins::default(), &self.stores[queue]);
+        for entry in store.log.from(0) {
+            origins.take(store.origin_of(&entry.event), self.now.wall, &DedupeSettings::default());
+        }
+        origins
+    }
+}
+
+impl Storage {
+    /// A transmission queue of the broker's own, made now if it is not there.
+    fn own_queue(&mut self, name: &str) -> StoreKey {
+        self.state.queues.get(name).copied().unwrap_or_else(|| {
+            let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
+            self.create_store(name, StoreDefinition::Queue(settings), MadeBy::Broker, true)
+        })
+    }
+
+    /// The queue in which publications wait for a broker, made now if it is not there.
+    pub(crate) fn keep_for(&mut self, broker: BrokerId) -> StoreKey {
+        self.own_queue(&kept_queue(broker))
+    }
+
+    /// Makes the queue for a broker's publications, and the join that fills it.
+    pub(crate) fn begin_keeping(&mut self, broker: BrokerId) {
+        self.keep_for(broker);
+        let queue = kept_queue(broker);
+        self.make_topic_join(&queue, queue.clone());
+    }
+
+    /// The queue for publications that are repeated over a neighbour, with its flow.
+    pub(super) fn repeat_over(&mut self, neighbour: &str) -> StoreKey {
+        let queue = self.own_queue(&format!("{REPEAT_QUEUE}{neighbour}"));
+        if self.state.links.flow_of(queue, neighbour).is_none() {
+            let target = Address { name: TOPICS.to_owned(), kind: Some(Kind::Channel), ..Address::default() };
+            self.flow_to(queue, neighbour, Some(target.to_string()));
+            self.wake_links();
+        }
+        queue
+    }
+
+    /// Where a publication waits here that a neighbour repeats for a broker further on.
+    pub(crate) fn take_custody(&mut self, broker: BrokerId) -> Result<StoreKey, Refusal> {
+        let rosters = &self.state.links.rosters;
+        if rosters.all.get(&broker).is_none_or(crate::link::roster::Roster::is_retired) {
+            let name = rosters.name_of(broker);
+            let text = format!("the publication is for broker '{name}', which is retired or unknown here");
+            return Err(Refusal::new(Code::UnknownBroker, name, text));
+        }
+        Ok(self.keep_for(broker))
+    }
+
+    /// Frees the messages of a queue that are in doubt on flows without a connection.
+    pub(crate) fn take_back(&mut self, queue: StoreKey) {
+        let flows = self.state.links.outflows.of_queue(queue);
+        let flows = flows.filter(|flow| flow.line.is_none() && !flow.given.is_empty());
+        for (flow, stored) in flows.map(|flow| (flow.key, flow.told)).collect::<Vec<_>>() {
+            self.record(Record::Answered { flow, stored }, true);
+        }
+    }
+}
+
+impl Broker {
+    /// Copies a publication into a queue: one that keeps it, or with the broker for which it is repeated.
+    pub(crate) fn copy_publication(
+        &mut self,
+        event: &StoredEvent,
+        into: StoreKey,
+        repeated: Option<BrokerId>,
+    ) {
+        let own = BrokerId(self.storage.state.broker_id);
+        let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
+        let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
+        // The way may lead back. Only the first broker stays in the path: it has the publication for certain.
+        transit.path.truncate(1);
+        transit.path.retain(|first| *first != own);
+        transit.destination =
+            repeated.map(|to| Destination { store: TOPICS.to_owned(), broker: to.to_string() });
+        extra.transit = Some(Arc::new(transit));
+        self.store_event(into, event.body, &Facts::of(event), Some(Arc::new(extra)));
+    }
+
+    /// Forwards all that a join has yet to look at.
+    pub(crate) fn catch_up(&mut self, join: JoinKey) {
+        loop {
+            let before = self.storage.state.join_position(join);
+            if !self.run_join(join) || self.storage.state.join_position(join) == before {
+                return;
+            }
+            self.storage.work.end_long_step();
+        }
+    }
+
+    /// Copies the publications of a neighbour's queue to the brokers that want them, unless they are kept already. They may be from before
+    /// there were rosters, or their entry broker may be gone.
+    pub(crate) fn rescue(&mut self, queue: StoreKey) {
+        let ids = self.storage.state.ids_in(queue);
+        for (broker, kept) in self.storage.state.kept_queues().into_iter().filter(|_| !ids.is_empty()) {
+            let Some(join) = self.storage.state.topic_join(&kept_queue(broker)).map(|join| join.key) else {
+                continue;
+            };
+            self.catch_up(join);
+            let known = self.storage.state.origins_in(kept);
+            for &id in &ids {
+                let state = &self.storage.state;
+                let is_new = |event: &StoredEvent| {
+                    known.judge(state.stores[queue].origin_of(event)) != Verdict::Duplicate
+                };
+                if let Some(event) =
+                    state.event_in(queue, id).filter(|it| is_new(it) && state.is_wanted_at(broker, it))
+                {
+                    self.copy_publication(&event, kept, None);
+                    self.storage.work.end_long_step();
+                }
+            }
+            self.storage.state.topics.receipts.note_cut(broker);
+        }
+    }
+
+    /// Looks at the queues of repeated publications. An empty one goes. What waits for a neighbour that is away returns to its queue
+    /// if that neighbour is left behind, or if `returns` says so of its broker.
+    pub(crate) fn review_repeats(&mut self, returns: impl Fn(&mut State, BrokerId) -> bool) {
+        for (neighbour, queue) in self.storage.state.queues_behind(REPEAT_QUEUE) {
+            let links = &self.storage.state.links;
+            let is_left = links.is_left_behind(&neighbour);
+            let ids =
+                if links.is_cut_off(&neighbour) { self.storage.state.ids_in(queue) } else { Vec::new() };
+            for id in ids {
+                let Some(event) = self.storage.state.event_in(queue, id) else { continue };
+                let broker = event.extra.as_ref().and_then(|extra| repeated_for(extra.transit.as_ref()?));
+                let Some(broker) = broker.filter(|it| is_left || returns(&mut self.storage.state, *it))
+                else {
+                    continue;
+                };
+                // The neighbour may have it too. The last broker takes it once.
+                self.storage.take_back(queue);
+                let kept = self.storage.keep_for(broker);
+                self.copy_publication(&event, kept, None);
+                self.take_out(queue, &[id], Removal::Forwarded);
+                self.storage.state.topics.receipts.note_cut(broker);
+                self.storage.work.end_long_step();
+            }
+            if self.storage.state.stores[queue].taken() == 0 {
+                self.delete_store_now(queue);
+            }
+        }
+    }
+
+    /// Deletes the queue and the join of a broker, if its roster has no filters and nothing waits.
+    pub(crate) fn end_keeping(&mut self, broker: BrokerId, queue: StoreKey) {
+        let state = &self.storage.state;
+        let has_filters =
+            state.links.rosters.all.get(&broker).is_some_and(|roster| !roster.filters.is_empty());
+        if has_filters || state.stores[queue].taken() > 0 {
+            return;
+        }
+        if let Some(join) = state.topic_join(&kept_queue(broker)).map(|join| join.key) {
+            self.end_join(join);
+        }
+        self.delete_store_now(queue);
+    }
+}

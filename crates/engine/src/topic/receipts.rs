@@ -1,0 +1,448 @@
+//! Receipts: a broker asks another one which of the publications that it keeps for it have arrived, and repeats the others.
+//!
+//! A question goes from neighbour to neighbour on the shortest way, and its receipt comes back on the same one. Nobody in between
+//! remembers either: a question without a receipt is asked again.
+
+use crate::broker::Broker;
+use crate::command::ConnId;
+use crate::effect::Effect;
+use crate::link::hearsay::Word;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::origins::Verdict;
+use crate::topic::kept::{REPEAT_QUEUE, topic_of};
+use crate::work::Task;
+use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
+use postroad_network::{Control, Key};
+use postroad_record::{MadeBy, Removal};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Publications in one question: after a receipt for none, and at most.
+const BATCH: (usize, usize) = (256, 4_096);
+/// Bytes of topics in one question. JSON may take six times as many.
+const TOPIC_BYTES: usize = 64 * 1024;
+/// Repeated publications that may wait for one neighbour before the next question is asked.
+const WINDOW: u64 = 4_096;
+/// Milliseconds after which a question is asked again.
+const ASK_AGAIN_MS: u64 = 5_000;
+/// Milliseconds for which the oldest publication may be missing behind a backlog on its way.
+const BEHIND_MS: u64 = 30_000;
+/// Brokers that a question passes at most.
+const MAX_PATH: usize = 255;
+
+/// Which of some publications does a broker have?
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Question {
+    to: BrokerId,
+    number: u64,
+    /// The brokers that it has passed, from the one that asks.
+    path: Vec<BrokerId>,
+    /// Names in the network. One is empty beyond a link that it may not cross.
+    topics: Vec<String>,
+    /// The places in `topics` of those that can't reach the broker.
+    barred: BTreeSet<usize>,
+    stores: Vec<StoreUid>,
+    /// The publications: the places of their topic and of their origin store, the first event id there, and how many follow in a row.
+    runs: Vec<(usize, usize, EventId, u16)>,
+    /// Publications wait for a link on the way.
+    behind: bool,
+}
+
+/// The answer to a [`Question`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Receipt {
+    to: BrokerId,
+    number: u64,
+    /// The brokers that it has yet to pass, the next one last.
+    path: Vec<BrokerId>,
+    /// The publications that are missing, by their places in the question: the first, and how many follow in a row.
+    lacks: Vec<(usize, usize)>,
+    behind: bool,
+    /// A broker on the way gives no receipts, so nobody knows what is missing.
+    blind: bool,
+}
+
+/// A question without a receipt.
+#[derive(Debug)]
+struct Open {
+    number: u64,
+    conn: ConnId,
+    to: BrokerId,
+    ids: Vec<EventId>,
+    at: u64,
+}
+
+/// How far the publications for one broker are settled.
+#[derive(Debug, Default)]
+struct Progress {
+    open: Option<Open>,
+    /// The last publication at the two latest ticks. The ways had time to bring those up to the first.
+    ripe: (EventId, EventId),
+    /// Missing publications up to this one are repeated without waiting.
+    repeat_up_to: EventId,
+    /// The oldest missing publication, and since when it is that.
+    missing: (EventId, u64),
+    /// The latest receipt settled nothing, or all that was ripe: the next question waits for a tick.
+    rests: bool,
+    /// The latest receipt left publications missing, so the next question is short.
+    is_slow: bool,
+    /// No way led to the broker at the latest tick.
+    is_away: bool,
+    /// The ways have not been cut since the oldest publication was kept.
+    is_unbroken: bool,
+    /// A broker that was set up anew wants no publication up to this one, as long as the rosters have this count of changes.
+    unwanted: (EventId, u64),
+}
+
+/// The progress of each broker for which publications are kept.
+#[derive(Debug, Default)]
+pub(crate) struct Receipts {
+    all: BTreeMap<BrokerId, Progress>,
+    last_number: u64,
+}
+
+impl Receipts {
+    /// The ways may have lost publications that wait for a broker.
+    pub(crate) fn note_cut(&mut self, broker: BrokerId) {
+        self.all.entry(broker).or_default().is_unbroken = false;
+    }
+
+    /// Whether no way to a broker is known.
+    pub(crate) fn is_away(&self, broker: BrokerId) -> bool {
+        self.all.get(&broker).is_none_or(|progress| progress.is_away)
+    }
+
+    /// A neighbour has repeated a publication, which goes on as soon as possible.
+    pub(crate) fn note_repeated(&mut self, broker: BrokerId, id: EventId) {
+        let progress = self.all.entry(broker).or_default();
+        (progress.repeat_up_to, progress.rests) = (id, false);
+    }
+}
+
+impl Question {
+    fn add(&mut self, topic: usize, origin: Origin) {
+        let store = self.stores.iter().rposition(|store| *store == origin.store).unwrap_or_else(|| {
+            self.stores.push(origin.store);
+            self.stores.len() - 1
+        });
+        match self.runs.last_mut() {
+            Some((of, at, first, count))
+                if (*of, *at, first.checked_add(u64::from(*count))) == (topic, store, Some(origin.event)) =>
+            {
+                *count += 1;
+            }
+            _ => self.runs.push((topic, store, origin.event, 1)),
+        }
+    }
+
+    /// The publications, each with the place of its topic; `None` for one that a neighbour has named wrongly.
+    fn publications(&self) -> impl Iterator<Item = Option<(usize, Origin)>> {
+        let each = self.runs.iter().flat_map(move |&(topic, store, first, count)| {
+            (0..count).map(move |n| {
+                let origin = Origin { store: *self.stores.get(store)?, event: first.checked_add(n.into())? };
+                (topic < self.topics.len()).then_some((topic, origin))
+            })
+        });
+        each.take(BATCH.1)
+    }
+
+    /// The receipt, by what `lacks` says of each publication that is not barred.
+    fn receipt(self, blind: bool, lacks: impl Fn(&str, Origin) -> bool) -> Receipt {
+        let mut missing: Vec<(usize, usize)> = Vec::new();
+        for (at, publication) in self.publications().enumerate() {
+            if publication.is_none_or(|(topic, origin)| {
+                !self.barred.contains(&topic) && lacks(&self.topics[topic], origin)
+            }) {
+                match missing.last_mut() {
+                    Some((first, count)) if *first + *count == at => *count += 1,
+                    _ => missing.push((at, 1)),
+                }
+            }
+        }
+        Receipt {
+            to: self.to,
+            number: self.number,
+            path: self.path,
+            lacks: missing,
+            behind: self.behind,
+            blind,
+        }
+    }
+}
+
+impl State {
+    /// The connection and the neighbour on the shortest way to a broker, for a topic or for anything.
+    fn next_towards(
+        &mut self,
+        broker: BrokerId,
+        passed: &[BrokerId],
+        topic: Option<&str>,
+    ) -> Option<(ConnId, BrokerId, String)> {
+        let key = topic.map(|topic| Key::Topic(topic.into()));
+        let next = self.links.network.as_mut()?.next_hop(broker, passed, key.as_ref(), 0)?;
+        let link = self.links.sending_link(next)?;
+        Some((link.conn?, next, link.neighbour_name()?.to_owned()))
+    }
+
+    /// Whether messages can go from here to a broker now.
+    pub(crate) fn reaches(&mut self, broker: BrokerId) -> bool {
+        self.next_towards(broker, &[], None).is_some()
+    }
+
+    /// The neighbour that takes a topic towards a broker; `None` if a scope, a link or a right bars it.
+    fn next_for_topic(&mut self, broker: BrokerId, topic: &str) -> Option<String> {
+        let (.., neighbour) = self.next_towards(broker, &[], Some(topic))?;
+        let here = self.topics.abroad.inward(topic);
+        (self.goes_abroad(&here) && self.lets_topic_pass(&neighbour, &here)).then_some(neighbour)
+    }
+
+    /// Whether a publication has not arrived, though a subscriber here may want it. Its topic is empty if it is not known.
+    fn lacks(&self, topic: &str, origin: Origin) -> bool {
+        let here = self.topics.abroad.inward(topic);
+        let channel = self.channels.get(&here).and_then(|key| self.store(*key));
+        let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
+        let is_wanted = topic.is_empty() || channel.is_some() || self.topics.may_match(&here);
+        let is_in_channel =
+            channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
+        is_wanted && !self.has_publication(origin) && (!is_in_channel || self.topics.may_match(&here))
+    }
+}
+
+impl Storage {
+    /// A neighbour asks about publications, for itself or for a broker behind it.
+    pub(crate) fn hear_about_publications(&mut self, conn: ConnId, mut question: Question) {
+        let peer = self.state.links.of_conn(conn).and_then(crate::link::call::Link::peer);
+        if question.path.last() != peer.as_ref()
+            || question.path.len() > MAX_PATH
+            || question.topics.len() > BATCH.1
+        {
+            return;
+        }
+        for (at, topic) in question.topics.iter().enumerate().filter(|(_, topic)| !topic.is_empty()) {
+            // Such a publication is a dead letter here already.
+            if !self.state.may_bring_topic(conn, topic) {
+                question.barred.insert(at);
+            }
+        }
+        let receipt = if question.to == BrokerId(self.state.broker_id) {
+            Some(question.receipt(false, |topic, origin| self.state.lacks(topic, origin)))
+        } else {
+            self.pass_question(question)
+        };
+        if let Some(receipt) = receipt {
+            self.pass_receipt(receipt);
+        }
+    }
+
+    /// Sends a question to the next broker on its way. If that gives no receipts, this one answers in its place.
+    fn pass_question(&mut self, mut question: Question) -> Option<Receipt> {
+        let state = &mut self.state;
+        let (conn, next, neighbour) = state.next_towards(question.to, &question.path, None)?;
+        for (at, topic) in question.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_empty()) {
+            if state.next_for_topic(question.to, topic).is_none() {
+                question.barred.insert(at);
+            }
+            if question.barred.contains(&at)
+                || !state.lets_topic_pass(&neighbour, &state.topics.abroad.inward(topic))
+            {
+                topic.clear();
+            }
+        }
+        question.behind |=
+            state.topic_join(&neighbour).is_some_and(|join| state.waits_for_link(join.key) > 0);
+        if state.links.rosters.keepers.contains(&next) {
+            question.path.push(BrokerId(state.broker_id));
+            self.say(conn, &Word::Question(question));
+            return None;
+        }
+        state.links.network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| true))
+    }
+
+    /// Sends a receipt to the next broker on its way back, once all that it confirms is on disk.
+    fn pass_receipt(&mut self, mut receipt: Receipt) {
+        let Some(conn) = receipt.path.pop().and_then(|next| self.state.links.conn_to(next)) else { return };
+        let mut words = Vec::new();
+        Control::Keeping { text: Word::Receipt(receipt).text() }.encode(&mut words);
+        self.work.emit(self.work.latest_step(), Effect::Tell { conn, words: words.into() });
+    }
+}
+
+impl Broker {
+    /// Asks the brokers for which publications are kept, if their turn has come.
+    pub(crate) fn ask_for_receipts(&mut self, is_tick: bool) {
+        if is_tick {
+            self.review_repeats(State::reaches);
+            let kept = self.storage.state.kept_queues();
+            self.storage
+                .state
+                .topics
+                .receipts
+                .all
+                .retain(|id, _| kept.iter().any(|(broker, _)| broker == id));
+            for (broker, queue) in kept {
+                let state = &mut self.storage.state;
+                let (last, is_empty) = (state.stores[queue].last_id(), state.stores[queue].log.len() == 0);
+                let is_reached = state.reaches(broker);
+                let progress = state.topics.receipts.all.entry(broker).or_default();
+                progress.ripe = (progress.ripe.1, last);
+                (progress.rests, progress.is_away) = (is_empty, !is_reached);
+                progress.is_unbroken = is_reached && (is_empty || progress.is_unbroken);
+                self.end_keeping(broker, queue);
+            }
+        }
+        let due = self.storage.state.topics.receipts.all.iter().filter(|(_, progress)| !progress.rests);
+        for broker in due.map(|(broker, _)| *broker).collect::<Vec<_>>() {
+            self.ask(broker);
+        }
+    }
+
+    fn ask(&mut self, broker: BrokerId) -> Option<()> {
+        let state = &mut self.storage.state;
+        let (now, queue) = (state.now.mono, *state.queues.get(super::kept::kept_queue(broker).as_str())?);
+        let to = state.links.heir_of(broker).unwrap_or(broker);
+        let way = state.next_towards(to, &[], None);
+        let progress = state.topics.receipts.all.get_mut(&broker)?;
+        let Some((conn, _, neighbour)) = way else {
+            // No way has brought what comes until there is one again.
+            (progress.open, progress.is_unbroken, progress.ripe.0) = (None, false, progress.ripe.1);
+            return None;
+        };
+        if progress.open.as_ref().is_some_and(|open| open.conn == conn && now < open.at + ASK_AGAIN_MS) {
+            return None;
+        }
+        let repeats = state.queues.get(format!("{REPEAT_QUEUE}{neighbour}").as_str()).copied();
+        if let Some(full) =
+            repeats.and_then(|key| state.store_mut(key)).filter(|store| store.log.len() >= WINDOW)
+        {
+            full.waiting.insert(Task::Talk);
+            return None;
+        }
+        let (question, ids) = self.storage.state.question_for(broker, queue, to)?;
+        let open = Open { number: question.number, conn, to, ids, at: now };
+        self.storage.state.topics.receipts.all.get_mut(&broker)?.open = Some(open);
+        let own = self.storage.pass_question(question)?;
+        self.hear_receipt(conn, own);
+        Some(())
+    }
+
+    /// A neighbour brings a receipt, for this broker or for one behind it.
+    pub(crate) fn hear_receipt(&mut self, conn: ConnId, receipt: Receipt) {
+        if !receipt.path.is_empty() {
+            return self.storage.pass_receipt(receipt);
+        }
+        let is_its =
+            |open: &mut Open| (open.number, open.conn, open.to) == (receipt.number, conn, receipt.to);
+        let mut all = self.storage.state.topics.receipts.all.iter_mut();
+        let asked = all.find_map(|(broker, progress)| Some((*broker, progress.open.take_if(is_its)?)));
+        let Some((broker, Open { ids, .. })) = asked else { return };
+        let state = &mut self.storage.state;
+        let Some(&queue) = state.queues.get(super::kept::kept_queue(broker).as_str()) else { return };
+        let mut is_missing = vec![false; ids.len()];
+        for &(first, count) in receipt.lacks.iter().take(ids.len()) {
+            is_missing.iter_mut().skip(first).take(count).for_each(|missing| *missing = true);
+        }
+        let those = |missing: bool| {
+            ids.iter().zip(&is_missing).filter(move |(_, is)| **is == missing).map(|(id, _)| *id)
+        };
+        let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
+            (those(false).collect(), those(true).collect());
+        let Some(progress) = state.topics.receipts.all.get_mut(&broker) else { return };
+        progress.judge(&receipt, &settled, missing.first().copied(), state.now.mono);
+        let later = missing.split_off(missing.partition_point(|id| *id <= progress.repeat_up_to));
+        let is_trusted = receipt.blind && progress.is_unbroken;
+        progress.is_slow = !later.is_empty() && !is_trusted;
+        progress.rests = progress.is_slow;
+        settled.extend(later.into_iter().filter(|_| is_trusted));
+        settled.retain(|id| state.stores[queue].log.get(*id).is_some());
+        settled.sort_unstable();
+        self.take_out(queue, &settled, Removal::Forwarded);
+        self.repeat(queue, receipt.to, &missing);
+        self.storage.work.schedule(Task::Talk);
+    }
+
+    /// Moves kept publications to the queues of the next neighbours on their way to a broker.
+    fn repeat(&mut self, queue: StoreKey, to: BrokerId, ids: &[EventId]) {
+        if ids.is_empty() || !self.storage.state.reaches(to) {
+            return;
+        }
+        let broker = self.storage.state.links.rosters.name_of(to);
+        tracing::debug!(%broker, publications = ids.len(), "publications that a broker lacks are sent again");
+        for &id in ids {
+            let Some(event) = self.storage.state.event_in(queue, id) else { continue };
+            let next = topic_of(&event).and_then(|topic| self.storage.state.next_for_topic(to, topic));
+            if let Some(neighbour) = next {
+                let repeats = self.storage.repeat_over(&neighbour);
+                self.copy_publication(&event, repeats, Some(to));
+            }
+            self.take_out(queue, &[id], Removal::Forwarded);
+            self.storage.work.end_long_step();
+        }
+    }
+}
+
+impl Progress {
+    /// Decides by a receipt whether the ways have lost publications. They keep the order, so a gap is a loss.
+    fn judge(&mut self, receipt: &Receipt, settled: &[EventId], missing: Option<EventId>, now: u64) {
+        let Some(first) = missing else { return };
+        if self.missing.0 != first {
+            self.missing = (first, now);
+        }
+        let has_waited = !receipt.behind || now >= self.missing.1 + BEHIND_MS;
+        let up_to = match settled.last() {
+            _ if receipt.blind && self.is_unbroken => 0,
+            _ if receipt.blind && has_waited => {
+                self.is_unbroken = true;
+                self.ripe.1
+            }
+            _ if has_waited => self.ripe.0,
+            Some(&arrived) if !receipt.blind => arrived,
+            _ => 0,
+        };
+        self.repeat_up_to = self.repeat_up_to.max(up_to);
+    }
+}
+
+impl State {
+    /// The next question about what is kept for a broker, and the events that it is about. `to` is that broker, or its heir: then only the
+    /// publications count that its own roster wants.
+    fn question_for(
+        &mut self,
+        broker: BrokerId,
+        queue: StoreKey,
+        to: BrokerId,
+    ) -> Option<(Question, Vec<EventId>)> {
+        let (progress, changes) = (self.topics.receipts.all.get(&broker)?, self.links.rosters.changes);
+        let (ripe, most) =
+            (progress.ripe.0.max(progress.repeat_up_to), if progress.is_slow { BATCH.0 } else { BATCH.1 });
+        let mut unwanted =
+            if to != broker && progress.unwanted.1 == changes { progress.unwanted.0 } else { 0 };
+        let (mut question, mut ids) = (Question { to, ..Question::default() }, Vec::new());
+        let (mut topics, mut bytes) = (BTreeMap::<Arc<str>, usize>::new(), 0);
+        let store = &self.stores[queue];
+        for entry in store.log.from(unwanted + 1).take_while(|entry| entry.event.id <= ripe).take(most) {
+            if to != broker && !self.is_wanted_at(to, &entry.event) {
+                unwanted = if ids.is_empty() { entry.event.id } else { unwanted };
+                continue;
+            }
+            let topic = topic_of(&entry.event).cloned().unwrap_or_default();
+            let at = *topics.entry(topic).or_insert_with_key(|topic| {
+                bytes += topic.len();
+                question.topics.push(topic.to_string());
+                question.topics.len() - 1
+            });
+            question.add(at, store.origin_of(&entry.event));
+            ids.push(entry.event.id);
+            if bytes >= TOPIC_BYTES {
+                break;
+            }
+        }
+        let receipts = &mut self.topics.receipts;
+        let progress = receipts.all.get_mut(&broker)?;
+        (progress.unwanted, progress.rests) = ((unwanted, changes), ids.is_empty());
+        receipts.last_number += 1;
+        question.number = receipts.last_number;
+        (!ids.is_empty()).then_some((question, ids))
+    }
+}
