@@ -154,6 +154,27 @@ fn equal_ways_carry_equal_shares() {
 }
 
 #[test]
+fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
+    let mut confirmed = 0;
+    for seed in 1..=4 {
+        let outcome = network::run_operators(&Plan { seed, operations: 40, ..PLAN });
+        if let Some((violation, trace)) = outcome.violation {
+            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
+        }
+        confirmed += outcome.tally.confirmed;
+    }
+    assert!(confirmed > 40, "only {confirmed} messages were confirmed");
+}
+
+#[test]
+fn the_ledger_finds_publications_that_the_ways_have_lost() {
+    let plans =
+        (1..=20).map(|seed| Plan { seed, sabotage: Sabotage::NoReceipts, operations: 40, trace: 0, ..PLAN });
+    let mut found = plans.filter_map(|plan| network::run_operators(&plan).violation);
+    assert!(found.any(|(found, _)| found.rule == "ledger: kept"));
+}
+
+#[test]
 fn bugs_of_links_are_found() {
     let bugs = [
         (Sabotage::EarlyEffects, "numbers"),

@@ -7,12 +7,13 @@ use postroad_sim::{network, topics};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [--shares] [--topics] [--cluster] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [--shares] [--operators] [--topics] [--cluster] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
   --runs N         runs (default 1)
   --links          two brokers with links between them; --three: three in a row; --shares: five with three equal ways
+  --operators      four brokers that are renamed, replaced, restored, copied and retired; 100 operations are a long history
   --topics         users who publish to topics and subscribe to filters, while their rights change
   --cluster        three members in the place of the one broker
   --plain          without transactions and shared objects: the histories that seeds gave before there were any
@@ -20,7 +21,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [
   --keep-going     go on after a violation
   --trace N        lines of the trace to show for a violation (default 60)
   --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends; with --links
-                   early, freed, line, blocks; with --shares route; with --topics early, copies, rights; with --cluster leader, disk,
+                   early, freed, line, blocks; with --shares route; with --operators receipts; with --topics early, copies, rights; with --cluster leader, disk,
                    checkpoint, lease, forgetful, hasty, swept
 ";
 
@@ -129,6 +130,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--runs" => arguments.runs = number()?,
             "--trace" => arguments.trace = usize::try_from(number()?).unwrap_or(60),
             "--shares" => arguments.run = network::run_shares,
+            "--operators" => arguments.run = network::run_operators,
             "--links" => arguments.run = network::run,
             "--topics" => arguments.run = topics::run,
             "--cluster" => arguments.run = run_cluster,
@@ -145,6 +147,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                     Some("mark") => Sabotage::NoSentMark,
                     Some("freed") => Sabotage::FreedAtCut,
                     Some("line") => Sabotage::OldLineKept,
+                    Some("receipts") => Sabotage::NoReceipts,
                     Some("route") => Sabotage::NeglectedRoute,
                     Some("blocks") => Sabotage::NumbersInBlocks,
                     Some("leader") => Sabotage::EarlyLeader,

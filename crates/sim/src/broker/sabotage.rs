@@ -20,6 +20,8 @@ pub enum Sabotage {
     OldLineKept,
     /// A flow reserves a block of numbers, and takes them all for given after a start.
     NumbersInBlocks,
+    /// Brokers give no receipts for publications, so none is repeated that the ways have lost.
+    NoReceipts,
     /// One of several equal routes counts as longer.
     NeglectedRoute,
     /// What a commit takes from queues is recorded a step after what it puts there.

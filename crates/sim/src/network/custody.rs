@@ -5,6 +5,7 @@
 //! - **path**: a message has come through no broker twice.
 
 use super::Network;
+use super::ledger::Ledger;
 use crate::broker::{Broker, Made, Start};
 use crate::check::Violation;
 use crate::check::recovery::{Checkpoints, check_start};
@@ -27,6 +28,8 @@ pub(super) struct Account {
     held: BTreeMap<(StoreKey, EventId), (u64, Option<FlowKey>)>,
     /// The step that first stored each message.
     arrived: BTreeMap<u64, u64>,
+    /// The name of each store.
+    stores: BTreeMap<StoreKey, String>,
     /// The queue of each flow, and the last number that it gave.
     flows: BTreeMap<FlowKey, (StoreKey, u64)>,
 }
@@ -60,6 +63,37 @@ impl Account {
         self.arrived.len() as u64
     }
 
+    /// The messages in the stores that have such names.
+    pub(super) fn numbers_in(&self, is_meant: impl Fn(&str) -> bool) -> BTreeSet<u64> {
+        let held = self
+            .held
+            .iter()
+            .filter(|((store, _), _)| self.stores.get(store).is_some_and(|name| is_meant(name)));
+        held.map(|(_, (number, _))| *number).collect()
+    }
+
+    /// The disk was damaged: no step is on it for certain.
+    pub(super) const fn doubt(&mut self) {
+        self.durable = 0;
+    }
+
+    /// Tells the ledger of the messages that a record ends without a consumer.
+    fn enter(&self, record: &Record, ledger: &mut Ledger) {
+        match record {
+            Record::Stored { event, .. }
+                if event.extra.as_ref().is_some_and(|extra| extra.dead.is_some()) =>
+            {
+                self.number_of(event).into_iter().for_each(|number| ledger.note_dead_letter(number));
+            }
+            Record::Removed { store, ids, why: Removal::Purged, .. } => {
+                let gone =
+                    ids.iter().flat_map(|&(first, last)| self.held.range((*store, first)..=(*store, last)));
+                gone.for_each(|(_, (number, _))| ledger.note_discard(*number));
+            }
+            _ => {}
+        }
+    }
+
     fn add(&mut self, payload: Vec<u8>) -> Result<Vec<Record>, Violation> {
         let records = postroad_record::decode_step(&payload);
         self.written.push(payload);
@@ -86,6 +120,8 @@ impl Account {
                 let is_named = |id| ids.iter().any(|&(first, last)| (first..=last).contains(&id));
                 self.held.retain(|(of, id), _| of != store || !is_named(*id));
             }
+            Record::StoreCreated { store, name, .. } => drop(self.stores.insert(*store, name.clone())),
+            Record::StoreDeleted { store } => self.held.retain(|(of, _), _| of != store),
             Record::FlowMade { flow, queue, .. } => drop(self.flows.insert(*flow, (*queue, 0))),
             Record::Given { flow, number, event } => {
                 let Some((queue, last)) = self.flows.get_mut(flow) else { return };
@@ -162,11 +198,14 @@ impl Account {
 /// Checks a step of one broker, and enters it in its account. After a restore the neighbours' records no longer agree.
 pub(super) fn check_step(network: &mut Network, at: usize, payload: Vec<u8>) -> Result<(), Violation> {
     let is_row = network.names != super::shares::NAMES;
-    let Network { accounts, messages, restores, .. } = network;
+    let Network { accounts, messages, restores, ledger, .. } = network;
     for record in accounts[at].add(payload)? {
         let own = &accounts[at];
-        own.check(&record)?;
-        if is_row && restores.is_empty() {
+        match ledger {
+            Some(ledger) => own.enter(&record, ledger),
+            None => own.check(&record)?,
+        }
+        if is_row && ledger.is_none() && restores.is_empty() {
             accounts[..at].last().map_or(Ok(()), |sender| own.check_taken(&record, sender))?;
             accounts.get(at + 1).map_or(Ok(()), |receiver| own.check_given(&record, receiver))?;
         }

@@ -3,12 +3,14 @@
 //!
 //! `node` is a broker with its disk, `wire` a connection between two; `history` is what happens and what must come of it;
 //! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
-//! `shares` is another network, with equal ways.
+//! `shares` is another network, with equal ways. `operators` is one whose brokers are renamed, replaced and retired, with a `ledger` of all messages.
 
 mod copies;
 mod custody;
 mod history;
+mod ledger;
 pub(crate) mod node;
+mod operators;
 mod sabotage;
 mod shares;
 mod wire;
@@ -28,8 +30,11 @@ use history::WAYS;
 use node::Node;
 use postroad_adapter_amqp::{Adapter, Dialled};
 use postroad_amqp::InitiateSasl;
+use postroad_amqp_codec::state::DeliveryState;
 use postroad_durable::Dial;
+use postroad_engine::admin::Response;
 use postroad_engine::{Command, Now};
+use postroad_model::refusal::Refusal;
 use sabotage::Distortion;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -66,6 +71,10 @@ struct Network {
     received: [Vec<u64>; WAYS.len()],
     /// Brokers that were restored from old copies.
     restores: Vec<Restore>,
+    /// Present in histories of operators. Brokers may refuse requests and messages there.
+    ledger: Option<ledger::Ledger>,
+    /// The answers to those operators.
+    answers: Vec<Result<Response, Refusal>>,
     distortion: Distortion,
     tally: Tally,
     digest: u64,
@@ -83,6 +92,12 @@ pub fn run(plan: &Plan) -> Outcome {
 #[must_use]
 pub fn run_shares(plan: &Plan) -> Outcome {
     run_on(plan, shares::NAMES, shares::play)
+}
+
+/// The same for four brokers and their operator.
+#[must_use]
+pub fn run_operators(plan: &Plan) -> Outcome {
+    run_on(plan, operators::NAMES, operators::play)
 }
 
 type Play = fn(&mut Network, &Plan) -> Result<(), Violation>;
@@ -109,6 +124,8 @@ fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines:
         confirmed: Default::default(),
         received: Default::default(),
         restores: Vec::new(),
+        ledger: None,
+        answers: Vec::new(),
         distortion: Distortion::new(plan.sabotage),
         tally: Tally::default(),
         digest: plan.seed,
@@ -177,7 +194,9 @@ impl Network {
         let fresh = std::mem::take(&mut broker.fresh);
         let ready = std::mem::take(&mut broker.ready);
         let (answers, dials) = (std::mem::take(&mut broker.answers), std::mem::take(&mut broker.dials));
-        if let Some(refusal) = answers.into_iter().find_map(Result::err) {
+        if self.ledger.is_some() {
+            self.answers.extend(answers);
+        } else if let Some(refusal) = answers.into_iter().find_map(Result::err) {
             return Err(Violation::new("definitions", refusal.to_string()));
         }
         for payload in fresh {
@@ -287,12 +306,25 @@ impl Network {
         while let Some(saw) = self.seats[at].live.as_mut().and_then(|(client, _)| client.poll()) {
             match saw {
                 Saw::Confirmed { number, store } => self.confirmed(number, &store),
+                Saw::Refused { .. } if self.ledger.is_some() => {}
                 Saw::Refused { number } => {
                     return Err(Violation::new("sending", format!("message {number} is refused")));
                 }
-                Saw::Delivered { link, payload, .. } => {
+                Saw::Delivered { link, payload, delivery, .. } => {
                     let number =
                         self.messages.read(&payload).map_err(|text| Violation::new("content", text))?;
+                    if let (Some(ledger), Some((client, _))) = (&mut self.ledger, &mut self.seats[at].live) {
+                        let accepted = client.amqp.settle_incoming(
+                            link,
+                            delivery,
+                            delivery,
+                            Some(DeliveryState::Accepted),
+                            true,
+                        );
+                        accepted.map_err(|error| Violation::new("clients", error.to_string()))?;
+                        self.tally.delivered += 1;
+                        ledger.consume(number.number, at)?;
+                    }
                     let client = self.seats[at].live.as_ref().map(|(client, _)| client);
                     let way = client.and_then(|client| client.receivers.iter().position(|r| r.link == link));
                     if let Some(received) = way.and_then(|way| self.received.get_mut(way)) {

@@ -21,6 +21,15 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// How the violation begins when a folder can't be opened.
+    pub(crate) const NO_START: &'static str = "a broker does not start";
+
+    /// The broker has another name from its next start.
+    pub(crate) fn rename(&mut self, name: &str) {
+        name.clone_into(&mut self.config.settings.name);
+        self.adapter = Arc::new(AdapterConfig { broker: name.to_owned(), ..AdapterConfig::default() });
+    }
+
     /// A broker with an empty disk that does not run yet.
     pub(crate) fn new(name: &str, sabotage: Sabotage, random: &mut Random) -> Self {
         let settings = BrokerSettings { name: name.to_owned(), ..BrokerSettings::default() };
@@ -50,7 +59,7 @@ impl Node {
                 // A crash that strikes while the journal is being opened.
                 Err(error) if error.is_of_the_disk() => self.die(random),
                 Err(error) => {
-                    return Err(Violation::new("recovery", format!("a broker does not start: {error}")));
+                    return Err(Violation::new("recovery", format!("{}: {error}", Self::NO_START)));
                 }
             }
         }

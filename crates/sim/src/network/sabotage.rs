@@ -1,8 +1,13 @@
 //! Bugs of links that are put back on purpose, where commands reach the engine: each must be found.
 
 use crate::broker::Sabotage;
+use bytes::Bytes;
 use postroad_engine::{Command, ConnId, Effect, FlowEvent, LinkNo, ProducerKey};
 use std::collections::BTreeMap;
+
+/// How a control message about kept publications begins, and a message that every broker ignores.
+const KEEPING: &[u8] = &[0, 0x53, 6];
+const UNKNOWN: &[u8] = &[0, 0x53, 99, 0x45];
 
 /// Distorts what the engines of two brokers hear.
 #[derive(Debug, Default)]
@@ -36,6 +41,9 @@ impl Distortion {
                 (Sabotage::OldLineKept, Command::Arrive { producer, .. }) => {
                     let name = self.names.get(&(node, *producer)).cloned().unwrap_or_default();
                     *producer = self.latest.get(&(node, name)).copied().unwrap_or(*producer);
+                }
+                (Sabotage::NoReceipts, Command::Hear { words, .. }) if words.starts_with(KEEPING) => {
+                    *words = Bytes::from_static(UNKNOWN);
                 }
                 _ => {}
             }

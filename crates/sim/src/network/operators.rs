@@ -1,0 +1,422 @@
+//! An operator's days in a network of four brokers: links are deleted and made, brokers are renamed, replaced, restored, copied and
+//! retired, and journals lose their tails. Each broker has a durable subscriber and a queue. The `ledger` accounts for every message.
+
+use super::Network;
+use super::history::{connect, queue, settle, wait};
+use super::ledger::{Kind, Ledger};
+use super::node::Node;
+use crate::broker::Input;
+use crate::check::Violation;
+use crate::client::{Place, Wanted};
+use crate::run::Plan;
+use postroad_engine::admin::{Disposal, NetworkRequest, Request, Response, Retirement, RetirementView};
+use postroad_journal::{Disk, MemDisk};
+use postroad_model::definition::{Backoff, Definition, LinkSettings, Noun};
+use postroad_model::refusal::Refusal;
+use postroad_model::settings::{ChannelSettings, JoinSettings};
+use std::ops::Range;
+
+/// The machines, by their addresses. A broker has its machine's name until it is renamed.
+pub(super) const NAMES: &[&str] = &["A", "B", "C", "D", "Z"];
+/// The queue of each site. Queues of one name would share their messages.
+const MAIL: [&str; 4] = ["mail-A", "mail-B", "mail-C", "mail-D"];
+const SITES: Range<usize> = 0..4;
+/// The machine on which a copied folder is started.
+const SPARE: usize = 4;
+/// The ends of the join.
+const JOIN: (usize, usize) = (0, 3);
+
+/// The operator, and what he knows.
+struct Operator<'a> {
+    network: &'a mut Network,
+    /// The names that each site has had, the present one last.
+    names: Vec<Vec<String>>,
+    /// Whether each site has heard of all subscriptions since it lost its disk.
+    has_heard: [bool; SITES.end],
+    /// The name of a site that was replaced is also that of the broker before, and so is not passed on.
+    was_replaced: [bool; SITES.end],
+    has_join: bool,
+    retired: Option<usize>,
+}
+
+/// A whole history.
+pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
+    network.ledger = Some(Ledger::default());
+    let names = NAMES.iter().map(|name| vec![(*name).to_owned()]).collect();
+    let mut operator = Operator {
+        network,
+        names,
+        has_heard: [false; SITES.end],
+        was_replaced: [false; SITES.end],
+        has_join: true,
+        retired: None,
+    };
+    operator.heal(6)?;
+    let join =
+        JoinSettings { source: "events".into(), destination: "mail-D@D".into(), ..JoinSettings::default() };
+    let channel = Request::PutChannel { name: "events".into(), settings: ChannelSettings::default() };
+    for request in [channel, Request::CreateJoin { name: None, settings: join }] {
+        operator
+            .ask(JOIN.0, request)?
+            .map_err(|refusal| Violation::new("definitions", refusal.to_string()))?;
+    }
+    while operator.network.tally.operations < plan.operations {
+        operator.network.tally.operations += 1;
+        operator.something(plan)?;
+    }
+    operator.finish()
+}
+
+impl Operator<'_> {
+    fn sites(&self) -> Vec<usize> {
+        SITES.filter(|at| self.retired != Some(*at)).collect()
+    }
+
+    fn runs(&self, at: usize) -> bool {
+        self.network.nodes[at].broker.is_some()
+    }
+
+    fn name(&self, at: usize) -> String {
+        self.names[at].last().cloned().unwrap_or_default()
+    }
+
+    fn ledger(&mut self) -> &mut Ledger {
+        self.network.ledger.get_or_insert_default()
+    }
+
+    fn something(&mut self, plan: &Plan) -> Result<(), Violation> {
+        let sites = self.sites();
+        let [at, other] = [0; 2].map(|_| sites[self.network.random.index(sites.len())]);
+        let choice = self.network.random.below(100);
+        self.network.note(|| format!("choice {choice} for {} and {}", NAMES[at], NAMES[other]));
+        match choice {
+            0..=27 => self.publish(at),
+            28..=37 => {
+                let name = self.network.random.pick(&self.names[other]).cloned().unwrap_or_default();
+                self.send(at, &format!("{}@{name}", MAIL[other]), &[other], Kind::Message)
+            }
+            38..=41 if self.has_join && self.retired != Some(JOIN.1) => {
+                self.send(JOIN.0, "events", &[JOIN.1], Kind::Message)
+            }
+            42..=46 => self.consume(at),
+            47..=54 => {
+                let half_seconds = 1 << self.network.random.below(4);
+                wait(self.network, half_seconds)
+            }
+            55..=60 => self.start(at),
+            61..=66 => self.kill(at),
+            67..=72 => self.unlink(at, other),
+            73..=78 => self.link(at, other),
+            79..=81 => {
+                let (wire, ms) =
+                    (self.network.random.index(self.network.wires.len()), self.network.random.below(4_000));
+                self.network
+                    .wires
+                    .iter_mut()
+                    .skip(wire)
+                    .take(1)
+                    .for_each(|it| it.stalled = self.network.now.mono + ms);
+                Ok(())
+            }
+            82..=84 if !self.was_replaced[at] => self.rename(at),
+            85..=88 => self.replace(at),
+            89..=90 => {
+                self.network.back_up(at);
+                Ok(())
+            }
+            91..=92 => self.restore(at),
+            93..=94 => self.damage_tail(at),
+            95 => self.copy_folder(at, other, plan),
+            96 if self.retired.is_none() && at != other => self.retire(at, other),
+            97..=99 => self.heal(8),
+            _ => Ok(()),
+        }
+    }
+
+    /// The answer of a broker that runs.
+    fn ask(&mut self, at: usize, request: Request) -> Result<Result<Response, Refusal>, Violation> {
+        self.network.answers.clear();
+        self.network.nodes[at].push(Input::Admin(Box::new(request)));
+        settle(self.network)?;
+        self.network
+            .answers
+            .pop()
+            .ok_or_else(|| Violation::new("operators", format!("{} does not answer", NAMES[at])))
+    }
+
+    /// Starts a broker, and its programs: they make their queue and their subscription if these are not there.
+    fn start(&mut self, at: usize) -> Result<(), Violation> {
+        if self.runs(at) {
+            return Ok(());
+        }
+        // A start takes time, so no two of one broker have the same number.
+        wait(self.network, 1)?;
+        self.network.start(at)?;
+        self.attach(at)
+    }
+
+    fn attach(&mut self, at: usize) -> Result<(), Violation> {
+        connect(self.network, at);
+        self.ask(at, queue(MAIL[at]))?
+            .map_err(|refusal| Violation::new("definitions", refusal.to_string()))?;
+        let subscription = Place::Object("topic://news/#".into(), Some(format!("client-{at}")), "all".into());
+        if let Some((client, _)) = &mut self.network.seats[at].live {
+            for place in [subscription.clone(), Place::Queue(MAIL[at].into())] {
+                let (presettled, second, from_oldest, no_local) = (false, false, false, false);
+                client.attach_receiver(Wanted {
+                    place,
+                    colour: None,
+                    presettled,
+                    second,
+                    from_oldest,
+                    no_local,
+                });
+            }
+        }
+        settle(self.network)
+    }
+
+    fn kill(&mut self, at: usize) -> Result<(), Violation> {
+        if self.runs(at) {
+            self.network.kill(at);
+        }
+        settle(self.network)
+    }
+
+    fn publish(&mut self, at: usize) -> Result<(), Violation> {
+        let owed = if self.has_heard[at] { self.sites() } else { vec![at] };
+        self.send(at, "topic://news/x", &owed, Kind::Publication)
+    }
+
+    /// Sends a message. If it is confirmed, it is owed to these sites.
+    fn send(&mut self, at: usize, address: &str, owed: &[usize], kind: Kind) -> Result<(), Violation> {
+        let network = &mut *self.network;
+        network.seats[at].live.iter_mut().for_each(|(client, _)| client.attach_sender(Some(address)));
+        settle(network)?;
+        let Some((client, _)) =
+            network.seats[at].live.as_mut().filter(|(client, _)| !client.senders.is_empty())
+        else {
+            return Ok(());
+        };
+        let ((number, bytes), before) = (network.messages.plain(0, true), network.tally.confirmed);
+        client.send(0, number, address, bytes, false);
+        settle(network)?;
+        network.seats[at].live.iter_mut().for_each(|(client, _)| client.detach_sender(0));
+        if network.tally.confirmed > before {
+            owed.iter().for_each(|to| self.ledger().owe(number, *to, kind));
+        }
+        settle(self.network)
+    }
+
+    /// The programs of a site take all that is there, and then nothing more.
+    fn consume(&mut self, at: usize) -> Result<(), Violation> {
+        for credit in [10_000, 0] {
+            if let Some((client, _)) = &mut self.network.seats[at].live {
+                (0..client.receivers.len()).for_each(|receiver| client.credit(receiver, credit, false));
+            }
+            settle(self.network)?;
+        }
+        Ok(())
+    }
+
+    /// Of two machines the first one calls. The link names no broker, so it outlives a new name.
+    fn link(&mut self, one: usize, other: usize) -> Result<(), Violation> {
+        let (from, to) = if one == SPARE { (one, other) } else { (one.min(other), one.max(other)) };
+        if from == to || !self.runs(from) {
+            return Ok(());
+        }
+        let backoff = Backoff { first: 50, max: 400, ..Backoff::default() };
+        let settings = LinkSettings {
+            address: vec![format!("amqp://{}", NAMES[to])],
+            backoff,
+            ..LinkSettings::default()
+        };
+        let (name, definition) = (format!("to-{}", NAMES[to]), Definition::Link(Box::new(settings)));
+        let made = self.ask(from, Request::PutDefinition { name, definition })?;
+        made.map(drop).map_err(|refusal| Violation::new("definitions", refusal.to_string()))
+    }
+
+    /// Deletes a link at both ends. A broker refuses that while messages are in doubt, and then the link stays.
+    fn unlink(&mut self, one: usize, other: usize) -> Result<(), Violation> {
+        let (from, to) = (one.min(other), one.max(other));
+        let called = self.names[from].iter().map(|name| (to, format!("{name}.to-{}", NAMES[to])));
+        for (at, name) in [(from, format!("to-{}", NAMES[to]))].into_iter().chain(called).collect::<Vec<_>>()
+        {
+            if self.runs(at) {
+                let answer = self.ask(at, Request::DeleteDefinition { noun: Noun::Link, name })?;
+                self.network.note(|| format!("{}: {answer:?}", NAMES[at]));
+            }
+        }
+        Ok(())
+    }
+
+    fn rename(&mut self, at: usize) -> Result<(), Violation> {
+        // The others learn a new name by the id, so they must have met this broker.
+        self.heal(8)?;
+        self.kill(at)?;
+        self.traffic()?;
+        let name = format!("{}{}", NAMES[at], self.names[at].len());
+        self.network.nodes[at].rename(&name);
+        self.names[at].push(name);
+        self.start(at)?;
+        self.heal(8)
+    }
+
+    /// Each site that runs publishes, and sends to another one.
+    fn traffic(&mut self) -> Result<(), Violation> {
+        let sites = self.sites();
+        for &at in &sites {
+            let to = sites[self.network.random.index(sites.len())];
+            self.publish(at)?;
+            self.send(at, &format!("{}@{}", MAIL[to], self.name(to)), &[to], Kind::Message)?;
+        }
+        Ok(())
+    }
+
+    fn lose_disk(&mut self, at: usize) -> Result<(), Violation> {
+        self.kill(at)?;
+        let Network { ledger, accounts, .. } = &mut *self.network;
+        ledger.get_or_insert_default().lose_disk(at, &accounts[at]);
+        self.has_heard[at] = false;
+        Ok(())
+    }
+
+    fn replace(&mut self, at: usize) -> Result<(), Violation> {
+        self.lose_disk(at)?;
+        self.traffic()?;
+        let network = &mut *self.network;
+        (network.nodes[at].disk, network.accounts[at], network.copies[at]) =
+            (MemDisk::new(), Default::default(), None);
+        self.has_join &= at != JOIN.0;
+        self.was_replaced[at] = true;
+        self.start(at)?;
+        self.sites().into_iter().filter(|to| to.abs_diff(at) == 1).try_for_each(|to| self.link(at, to))
+    }
+
+    fn restore(&mut self, at: usize) -> Result<(), Violation> {
+        if self.network.copies[at].is_none() {
+            return Ok(());
+        }
+        self.lose_disk(at)?;
+        self.network.restore(at)?;
+        self.attach(at)
+    }
+
+    /// The last bytes of a journal become zeros. The broker starts on what is left, or says that the folder is damaged and is replaced.
+    fn damage_tail(&mut self, at: usize) -> Result<(), Violation> {
+        self.lose_disk(at)?;
+        wait(self.network, 1)?;
+        let (disk, bytes) = (&self.network.nodes[at].disk, 1 + self.network.random.index(300));
+        let mut files = disk.list().map_err(|error| Violation::new("damage", error.to_string()))?;
+        files.sort_unstable();
+        let written = |name: &String| {
+            let content = disk.content(name)?;
+            let end = content.iter().rposition(|byte| *byte != 0).filter(|end| *end > 1_024)?;
+            Some((name.clone(), content, end))
+        };
+        if let Some((name, mut content, end)) = files.iter().rev().find_map(written) {
+            content[end - bytes..=end].fill(0);
+            disk.put(&name, content);
+        }
+        self.network.accounts[at].doubt();
+        self.network.tally.damages += 1;
+        self.has_join &= at != JOIN.0;
+        match self.network.start(at) {
+            Ok(()) => self.attach(at),
+            Err(violation) if violation.text.starts_with(Node::NO_START) => self.replace(at),
+            Err(violation) => Err(violation),
+        }
+    }
+
+    /// A copy of a running broker's folder is started under another name, and calls a site.
+    fn copy_folder(&mut self, at: usize, called: usize, plan: &Plan) -> Result<(), Violation> {
+        self.heal(8)?;
+        let network = &mut *self.network;
+        network.nodes[SPARE] = Node::new(NAMES[SPARE], plan.sabotage, &mut network.random);
+        (network.nodes[SPARE].disk, network.accounts[SPARE]) =
+            (network.nodes[at].disk.copy(), network.accounts[at].clone());
+        wait(network, 1)?;
+        network.start(SPARE)?;
+        self.link(SPARE, called)?;
+        wait(self.network, 4)?;
+        self.traffic()?;
+        wait(self.network, 4)?;
+        self.kill(SPARE)
+    }
+
+    fn retire(&mut self, gone: usize, at: usize) -> Result<(), Violation> {
+        self.heal(8)?;
+        self.lose_disk(gone)?;
+        self.traffic()?;
+        // Its neighbours notice that it is dead.
+        self.network.wires.iter_mut().for_each(|wire| wire.half_open = false);
+        wait(self.network, 2)?;
+        self.retired = Some(gone);
+        self.has_join &= gone != JOIN.0;
+        let shown = self.order(at, gone, None)?.unwrap_or_default();
+        let count = shown.publications + shown.messages + shown.events + shown.in_doubt;
+        let disposal =
+            if self.network.random.one_in(2) { Disposal::Discard(count) } else { Disposal::DeadLetters };
+        let done = self.order(at, gone, Some(disposal))?.unwrap_or_default();
+        if done.discarded + done.dead_lettered != count {
+            return Err(Violation::new(
+                "ledger: discards",
+                format!("an operator was shown {shown:?}, and then told {done:?}"),
+            ));
+        }
+        self.ledger().check_told(done.discarded)
+    }
+
+    /// Asks about a broker that is gone; `None` if it is not known there.
+    fn order(
+        &mut self,
+        at: usize,
+        gone: usize,
+        disposal: Option<Disposal>,
+    ) -> Result<Option<RetirementView>, Violation> {
+        let order = Retirement { name: self.name(gone), disposal, only_here: false };
+        let answer = self.ask(at, Request::Network(NetworkRequest::Retire(Box::new(order))))?;
+        self.network.note(|| format!("{}: {answer:?}", NAMES[at]));
+        Ok(if let Ok(Response::Retirement(view)) = answer { Some(*view) } else { None })
+    }
+
+    /// All sites run, and are linked in a row besides the links that they have.
+    fn heal(&mut self, half_seconds: u32) -> Result<(), Violation> {
+        let sites = self.sites();
+        self.network.wires.iter_mut().for_each(|wire| (wire.half_open, wire.stalled) = (false, 0));
+        sites.iter().try_for_each(|at| self.start(*at))?;
+        sites.windows(2).try_for_each(|pair| self.link(pair[0], pair[1]))?;
+        wait(self.network, half_seconds)?;
+        self.has_heard.fill(true);
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<(), Violation> {
+        self.heal(24)?;
+        let sites = self.sites();
+        // Messages that wait for a link to a dead machine, or in doubt for one, are an operator's to settle.
+        for (&at, gone) in sites.iter().flat_map(|at| Some(at).zip(self.retired)).collect::<Vec<_>>() {
+            self.order(at, gone, Some(Disposal::DeadLetters))?;
+        }
+        for (&one, &other) in
+            sites.iter().flat_map(|one| sites.iter().map(move |other| (one, other))).filter(|(a, b)| a < b)
+        {
+            self.link(one, other)?;
+        }
+        // The network remembers the namesake of a replaced broker for a minute. Most histories are over long before.
+        for _ in 0..16 {
+            wait(self.network, 10)?;
+            sites.iter().try_for_each(|at| self.consume(*at))?;
+            let retired = self.retired;
+            if self.ledger().close(retired).is_ok() {
+                break;
+            }
+        }
+        // Nothing comes twice afterwards.
+        wait(self.network, 8)?;
+        sites.iter().try_for_each(|at| self.consume(*at))?;
+        let retired = self.retired;
+        self.ledger().check_told(0)?;
+        self.ledger().close(retired)
+    }
+}
