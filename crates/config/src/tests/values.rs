@@ -100,6 +100,7 @@ fn every_key_of_the_broker_arrives() {
         memory: 6 << 20,
         client_memory: 5 << 20,
         cache: 7 << 20,
+        max_connections: 1,
         max_topic_bytes: 512,
         max_levels: 16,
         keep_deleted: 86_400_000,

@@ -317,14 +317,12 @@ mod tests {
     }
 
     #[test]
-    fn definitions_read_back_from_json_and_from_the_journal() {
+    fn definitions_read_back_from_json_as_the_journal_keeps_them() {
         for (name, definition) in all() {
             definition.check(name).unwrap();
             let json = serde_json::to_value(&definition).unwrap();
             assert!(json.get(definition.noun().as_str()).is_some(), "{json}");
             assert_eq!(serde_json::from_value::<Definition>(json).unwrap(), definition);
-            let bytes = postcard::to_allocvec(&definition).unwrap();
-            assert_eq!(postcard::from_bytes::<Definition>(&bytes).unwrap(), definition);
         }
     }
 
