@@ -25,7 +25,8 @@ def keep_offers(make_broker, kept):
     # The statistics follow within seconds.
     eventually(lambda: any(store["name"] == "jobs" and store["depth"] == 3 for store in a.api.must("GET", "stores")["items"]))
     found = {*offers.of_program(a.folder), *offers.of_broker(a)}
-    untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith("member ")}
+    found.update(offers.of_cluster(Cluster(lambda words: make_broker(arguments=words))))
+    untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith(("member ", "cluster "))}
     with open(kept / "offers.txt", "x") as file:
         file.writelines(f"{offer}\n" for offer in sorted(found - untyped))
 

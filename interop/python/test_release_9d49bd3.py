@@ -136,5 +136,7 @@ def test_the_flags_of_the_release_are_taken(broker):
         assert (answer.returncode, broker.show_object("a", name)["persistent"]) == (0, persistent), answer.stderr
     assert broker.cli("join", "create", "--name", "j", "--archive", "a", "--allow-missing", "b").returncode == 0
     assert [broker.show_join("j")[setting] for setting in ["archive", "allow_missing"]] == [True, True]
+    assert "'--typo'" in broker.cli("join", "create", "--archive", "a", "b", "--typo").stderr
+    assert broker.cli("join", "create", "--archive", "a", "b", "--help").returncode == 0
     refused = broker.cli("queue", "create", "q", "--exclusive", "yes")
     assert refused.returncode == 2 and "invalid value 'yes'" in refused.stderr

@@ -17,9 +17,10 @@ def test_everything_that_a_release_offered_is_offered(kept, make_broker):
     sites.define(a, b)
     sites.fill(a)
     gone = set((kept / "offers.txt").read_text().splitlines()).difference(offers.of_program(a.folder))
+    cluster = Cluster(lambda words: make_broker(arguments=words))
 
     def still_gone():
-        gone.difference_update(offers.of_broker(a))
+        gone.difference_update(offers.of_broker(a), offers.of_cluster(cluster))
         return sorted(gone)
 
     eventually(still_gone, [])

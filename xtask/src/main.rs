@@ -116,7 +116,8 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         }
         _ => {}
     }
-    let mut report = Report::new(&workspace, command)?;
+    let mut report =
+        Report::new(&workspace, if command == "ci" && rest.len() > 1 { "stage" } else { command })?;
     match command {
         "verify" => rust::verify(&workspace, rest, &mut report)?,
         "tidy" => report.step("tidy", tidy::run(&workspace)?),

@@ -16,6 +16,16 @@ const LAST: &str = "115e5c04";
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
 const BESIDE: [&str; 2] = ["test_cluster_upgrade.py", "test_link_upgrade.py"];
 
+/// Files that assert nothing, and that the release's tests get in today's form: they let the tests run beside each other, and
+/// with Debian's Go and Node.
+const SCAFFOLDING: [&str; 5] = [
+    "interop/python/harness/broker.py",
+    "interop/python/harness/ports.py",
+    "interop/go/broker_test.go",
+    "interop/console/package.json",
+    "interop/console/package-lock.json",
+];
+
 /// Builds the release, and runs both kinds of tests.
 pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let sources = sources(workspace)?;
@@ -28,7 +38,12 @@ pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
     beside.args(BESIDE).env("POSTROAD_BEFORE", sources.join("target/debug/postroad"));
     report.suite("beside the last release", Runner::Pytest, &mut beside)?;
 
-    let corrected = corrected(&workspace.root().join("interop/python/releases").join(LAST))?;
+    for file in SCAFFOLDING {
+        std::fs::copy(workspace.root().join(file), sources.join(file)).map_err(|e| format!("{file}: {e}"))?;
+    }
+    let list = workspace.root().join("interop/python/releases").join(LAST).join("corrected.txt");
+    let corrected =
+        read_list(&list)?.iter().map(|line| corrected(line, &sources)).collect::<Result<_, _>>()?;
     let released = today.with_tests_of(&sources, corrected);
     SUITES.iter().try_for_each(|suite| released.run(suite, report))
 }
@@ -36,25 +51,34 @@ pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
 /// The folder with the release's sources; made when it is missing.
 fn sources(workspace: &Workspace) -> Result<PathBuf, String> {
     let folder = workspace.output().join("releases").join(LAST);
-    if folder.join("Cargo.toml").exists() {
+    if folder.exists() {
         return Ok(folder);
     }
-    std::fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
-    let archive = folder.with_extension("tar");
+    let (archive, partial) = (folder.with_extension("tar"), folder.with_extension("partial"));
+    std::fs::create_dir_all(&partial).map_err(|e| format!("{}: {e}", partial.display()))?;
     let mut git = Command::new("git");
     git.args(["archive", LAST, "--output"]).arg(&archive).current_dir(workspace.root());
     if !run::status(&mut git)? {
         return Err(format!("this clone lacks the commit {LAST}: run `git fetch --unshallow`"));
     }
-    run::must(Command::new("tar").arg("--extract").arg("--file").arg(&archive).current_dir(&folder))?;
+    run::must(Command::new("tar").arg("--extract").arg("--file").arg(&archive).current_dir(&partial))?;
+    std::fs::rename(&partial, &folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     Ok(folder)
 }
 
-/// The release's Python tests that assert a fault which has been corrected.
-fn corrected(kept: &Path) -> Result<Vec<String>, String> {
-    let test = |line: String| match line.strip_prefix("python/").and_then(|line| line.split_once(": ")) {
-        Some((test, _reason)) => Ok(test.to_owned()),
-        None => Err(format!("corrected.txt: write `python/FILE::TEST: the reason`, not `{line}`")),
+/// The test that a line of `corrected.txt` names, as pytest calls it. pytest leaves out every test whose name begins so.
+fn corrected(line: &str, sources: &Path) -> Result<String, String> {
+    let test =
+        line.strip_prefix("python/").and_then(|line| line.split_once(": ")).map(|(test, _reason)| test);
+    let Some((file, name)) = test.and_then(|test| test.split_once("::")) else {
+        return Err(format!("corrected.txt: write `python/FILE::TEST: the reason`, not `{line}`"));
     };
-    read_list(&kept.join("corrected.txt"))?.into_iter().map(test).collect()
+    let code = std::fs::read_to_string(sources.join("interop/python").join(file));
+    let code = code.map_err(|e| format!("corrected.txt: {file}: {e}"))?;
+    let function =
+        name.split_once('[').map_or_else(|| name.to_owned(), |(function, _)| format!("{function}("));
+    match code.matches(&format!("def {function}")).count() {
+        1 => Ok(format!("{file}::{name}")),
+        count => Err(format!("corrected.txt: {count} tests of {file} begin with `{name}`; name exactly one")),
+    }
 }

@@ -57,6 +57,8 @@ def of_file(folder):
 
     for table in keys(""):
         yield from (f"setting {table} {key}" for key in keys(f"[{table}]") or keys(f"[[{table}]]"))
+    for table in keys("[defaults]"):
+        yield from (f"setting defaults.{table} {key}" for key in keys(f"[defaults.{table}]"))
     yield from (f"setting channel.named_object {key}" for key in keys("[[channel]]\n[[channel.named_object]]"))
 
 
@@ -85,11 +87,22 @@ def of_broker(broker):
     for method, request, body in [
         ("PUT", "queues/spare", {}), ("PATCH", "queues/spare", {"capacity": 1}), ("POST", "queues/spare/purge", {}),
         ("DELETE", "queues/spare", None), ("GET", "queues/spare", None), ("PUT", "queues/spare", {"capacity": "no"}),
+        ("PUT", "channels/spare", {}), ("PUT", "channels/spare/named-objects/o", {}), ("POST", "channels/spare/named-objects/o/pause", {}),
+        ("POST", "channels/spare/named-objects/o/purge", {}), ("DELETE", "channels/spare/named-objects/o", None),
+        ("POST", "joins", {"name": "spare", "source": "spare", "destination": "eu"}), ("POST", "joins/spare/pause", {}),
+        ("DELETE", "joins/spare", None), ("POST", "channels/spare/purge", {}), ("DELETE", "channels/spare", None),
+        ("PUT", "users/spare", {"password": "spare"}), ("DELETE", "users/spare", None),
+        ("PUT", "links/spare", {"to": "spare", "initiate": "never"}), ("DELETE", "links/spare", None),
     ]:
         answer = broker.api.raw(method, f"/api/v1/{request}", body)
         yield from members(answer.body, f"member {method} {request} {answer.status} ")
     for series in broker.metrics():
         yield from (f"label {series.partition('{')[0]} {label}" for label in re.findall(r'[{,](\w+)="', series))
+
+
+def of_cluster(cluster):
+    """The JSON members that only a cluster has."""
+    return members(cluster.listed(), "cluster GET members .items")
 
 
 def of_program(folder):

@@ -37,6 +37,11 @@ def _is_free(port):
 _OWN = itertools.cycle(itertools.chain.from_iterable(itertools.islice(_blocks(), MOST_BLOCKS)))
 
 
+def await_port(port):
+    """Waits until no other process of these tests uses a port below the blocks. It is this one's from then on."""
+    fcntl.lockf(LOCKS, fcntl.LOCK_EX, 1, port)
+
+
 def free_ports(count):
     """Ports that nobody listens on, and that no other test gets."""
     ports = list(itertools.islice(filter(_is_free, itertools.islice(_OWN, MOST_BLOCKS * BLOCK)), count))

@@ -4,6 +4,7 @@ import tarfile
 
 from harness.machines import Machine
 from harness.mqtt import Device
+from harness.ports import await_port
 from harness.rest import Rest
 from harness.waiting import eventually
 
@@ -39,6 +40,7 @@ def make_sites(make_broker):
 
 def make_members(make_broker):
     """Three members, not started."""
+    await_port(MEMBER_PORT)
     members = [make_broker(machine=Machine(host), start=False) for host in MEMBERS]
     for member in members:
         member.http_port, member.api = MEMBER_PORT, Rest(MEMBER_PORT, member.machine.host)

@@ -3,7 +3,7 @@
 use super::failure::Outcome;
 use super::values::key_value;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 use postroad_model::fields::{Field, Kind, Members, Settings};
 use serde_json::Value;
@@ -109,7 +109,12 @@ pub(crate) fn parse<P: Parser>(mut words: Vec<OsString>) -> Result<P, clap::Erro
     };
     let Some(at) = flag_before_argument(&error, &words) else { return Err(error) };
     words[at].push("=true");
-    parse(words).map_err(|_| error)
+    // A word too many was meant as the flag's value after all.
+    let is_surplus = |second: &clap::Error| {
+        second.kind() == ErrorKind::UnknownArgument
+            && second.get(ContextKind::InvalidArg).is_some_and(|word| !word.to_string().starts_with('-'))
+    };
+    parse(words).map_err(|second| if is_surplus(&second) { error } else { second })
 }
 
 /// The place of the flag for a truth value that has taken another word for its value, if that is the error.

@@ -15,7 +15,7 @@ pub(super) fn merge<S: Described>(owner: &str, object: &str, base: &S, body: &Me
         Some(fault) => refusal(owner, object, fault),
         None => ApiError::bad_value(object, "body", format!("{owner} can't be read")),
     })?;
-    S::fields().warnings(body).iter().for_each(|doubt| warnings::warn(doubt.sentence(owner)));
+    S::fields().warnings(body).iter().for_each(|doubt| warnings::warn(&doubt.sentence(owner)));
     Ok(merged)
 }
 

@@ -13,11 +13,16 @@ tokio::task_local! {
     static WARNINGS: RefCell<Vec<String>>;
 }
 
-/// Warns the sender of the request that is being handled, and the operator: a program seldom reads warnings.
-pub(super) fn warn(text: String) {
-    tracing::warn!(warning = text, "a request was taken with a warning");
-    // Outside a request the log is the only reader.
-    let _ = WARNINGS.try_with(|warnings| warnings.borrow_mut().push(text));
+/// Warns the sender of the request that is being handled.
+pub(super) fn warn(text: &str) {
+    if WARNINGS.try_with(|warnings| warnings.borrow_mut().push(text.to_owned())).is_err() {
+        log(text);
+    }
+}
+
+/// A program seldom reads warnings, so the operator gets them too.
+fn log(text: &str) {
+    tracing::warn!(warning = text, "a request was answered with a warning");
 }
 
 /// Runs a handler, and adds its warnings to an answer that is a JSON object.
@@ -26,6 +31,9 @@ pub(super) async fn add(request: Request, next: Next) -> Response {
     let (response, warnings) = WARNINGS.scope(RefCell::default(), handled).await;
     if warnings.is_empty() || !response.status().is_success() {
         return response;
+    }
+    for warning in &warnings {
+        log(warning);
     }
     let (mut parts, body) = response.into_parts();
     let Ok(bytes) = to_bytes(body, usize::MAX).await else { return ApiError::odd_answer().into_response() };
