@@ -244,7 +244,7 @@ fn a_wrong_member_is_named_with_the_nearest_right_one() {
     for (body, field, code) in [
         (json!({ "capacity": -1 }), "capacity", "BAD_CAPACITY"),
         (json!({ "ttl": "soon" }), "ttl", "BAD_VALUE"),
-        (json!({ "ttl": 5000 }), "ttl", "BAD_VALUE"),
+        (json!({ "ttl": -5000 }), "ttl", "BAD_VALUE"),
         (json!({ "colour": "red" }), "colour", "UNKNOWN_KEY"),
         (json!({ "dedupe": { "late": "never" } }), "dedupe.late", "BAD_VALUE"),
         (json!({ "name": "other" }), "name", "BAD_VALUE"),
