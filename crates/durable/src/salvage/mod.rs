@@ -133,7 +133,7 @@ impl Replay {
                 }
                 KIND_ENTRY => self.found.entry(postcard::from_bytes(&frame.payload).map_err(unreadable)?),
                 KIND_STEP if !self.found.step(&frame.payload, place_of(&frame.location)) => {
-                    self.step(&frame)?
+                    self.step(&frame)?;
                 }
                 _ => {}
             }
