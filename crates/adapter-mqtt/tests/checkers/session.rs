@@ -121,7 +121,6 @@ impl History {
 
     fn crash(&mut self) {
         self.world.crash();
-        self.retained.retain(|kept| kept.qos > QoS::AtMostOnce);
         for session in self.sessions.values_mut() {
             session.lose(self.world.now);
             session.will = session.will.map(|(delay, _)| (delay, self.world.now + delay.max(GRACE_MS)));
