@@ -39,6 +39,8 @@ pub(crate) struct Piece {
     name: String,
     term: u32,
     filters: Vec<String>,
+    /// A broker that is not retired has this name, or had it. The neighbour may not have heard of that one yet.
+    name_lives: bool,
 }
 
 /// How far a neighbour was told a roster.
@@ -107,7 +109,8 @@ impl Storage {
             }
         }
         told.insert(conn, end);
-        Some(Piece { id, name: roster.name.clone(), term: roster.term, filters })
+        let name_lives = !links.rosters.is_retired(&roster.name);
+        Some(Piece { id, name: roster.name.clone(), term: roster.term, filters, name_lives })
     }
 }
 
@@ -132,7 +135,7 @@ impl Engine {
         }
     }
 
-    fn hear_roster(&mut self, conn: ConnId, Piece { id, name, term, filters }: Piece) {
+    fn hear_roster(&mut self, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
         let state = &mut self.broker.storage.state;
         let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
         if !is_others || !state.has_rosters() || state.links.is_there(id) {
@@ -151,7 +154,7 @@ impl Engine {
             None => self.storage().remember(id, &name, Vec::new(), term),
         }
         if term % 2 == 1 && known != Some(term) {
-            self.follow_retirement(id);
+            self.follow_retirement(id, name_lives);
         }
         if name == self.state().settings.name {
             // Its subscribers come back here, if at all.

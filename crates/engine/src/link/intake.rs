@@ -373,7 +373,10 @@ impl Storage {
         let transit = carried.transit.as_deref().cloned().unwrap_or_default();
         let further = repeated_for(&transit).filter(|broker| broker.0 != self.state.broker_id);
         let store = match further {
-            Some(broker) if carried.topic.is_some() => self.take_custody(broker)?,
+            // A cluster with a member of an earlier release has no rosters. It passes the publication on by the ways.
+            Some(broker) if carried.topic.is_some() && self.state.has_rosters() => {
+                self.take_custody(broker)?
+            }
             _ => topics,
         };
         Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })

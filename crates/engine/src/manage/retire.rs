@@ -78,10 +78,10 @@ impl Engine {
     }
 
     /// A broker was retired elsewhere. No operator was told what waits here, so that becomes dead letters.
-    pub(crate) fn follow_retirement(&mut self, id: BrokerId) {
+    pub(crate) fn follow_retirement(&mut self, id: BrokerId, name_lives: bool) {
         let links = &self.state().links;
         let name = links.rosters.name_of(id);
-        let has_name = links.rosters.is_retired(&name) && !links.is_connected(&name);
+        let has_name = !name_lives && links.rosters.is_retired(&name) && !links.is_connected(&name);
         let gone = Gone { name, ids: vec![id], has_name };
         if let Err(refusal) = self.dispose(&gone, &Disposal::DeadLetters, None) {
             tracing::error!(broker = %gone.name, error = %refusal, "messages for a retired broker stay: retire it here, too");
