@@ -9,6 +9,7 @@ import pytest
 
 from harness import Refused, eventually, proves
 from harness.broker import BINARY
+from harness.mqtt import Device
 
 
 @pytest.fixture
@@ -45,6 +46,23 @@ def test_the_name_of_a_temporary_queue_is_no_right(secure):
     assert spy.receiver("q").accept(1) == ["question"]
     spy.sender(replies.address).send("answer")
     assert replies.accept(2) == ["own", "answer"]
+
+
+def test_a_device_answers_a_request_and_a_retained_one_of_its_own_gives_no_right(secure):
+    broker = secure(app=[], press=[])
+    for user in ("app", "press"):
+        broker.api.must("PUT", "authorities", user, body={"who": f"user:{user}", "topic": "ask", "allow": ["send", "receive"]})
+    app, press = login(broker, "app"), Device(broker.mqtt_port, "press", user="press", password="press")
+    replies = app.receiver(None, dynamic=True)
+    press.connect()
+    press.publish("ask/old", "own", retain=True, ResponseTopic=f"$queue/{replies.address}")
+    press.subscribe("ask/#")
+    assert press.take(1) == ["own"]
+    with pytest.raises(Refused, match="temporary"):
+        login(broker, "press").sender(replies.address)
+    app.sender("ask/new", capability="topic").send("question", reply_to=replies.address)
+    press.publish(press.receive().properties.ResponseTopic, "answer")
+    assert bytes(replies.receive().body) == b"answer"
 
 
 def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secure):

@@ -131,7 +131,7 @@ impl Broker {
         self.storage.prove_identity(key);
         let body = self.storage.state.bodies.take_in(sent);
         if let Some(name) = retained {
-            self.retain(&name, body, &facts);
+            self.retain(&name, body, &facts, report);
         }
         if is_wanted && !(may_skip_log && self.storage.fill_directly(key, body, &facts, &mut extra)) {
             self.store_event(key, body, &facts, extra);

@@ -142,7 +142,9 @@ impl SessionKeeper<'_> {
     /// Attaches a client to the queue of its session, if that has one.
     pub(super) fn consume(&mut self, conn: ConnId, key: SessionKey) {
         let Some(queue) = self.queue_of(key) else { return };
-        let consumer = self.broker.insert_consumer(Consumer::new(conn, LINK, queue, Source::Queue), 0);
+        let mut consumer = Consumer::new(conn, LINK, queue, Source::Queue);
+        consumer.user = self.state().knows_users().then(|| self.broker.user_of(conn).into());
+        let consumer = self.broker.insert_consumer(consumer, 0);
         if let Some(session) = self.session(key) {
             session.consumer = Some(consumer);
         }

@@ -12,6 +12,7 @@ use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::report::ReportOptions;
 use postroad_model::settings::{ChannelSettings, StoreType, TopicReader};
 use postroad_record::{Extra, Removal, StoredEvent};
 use std::ops::Bound;
@@ -43,12 +44,12 @@ impl Broker {
         self.storage.state.charge_search(searched, "queued commands have", filter)
     }
 
-    /// Keeps a publication in place of the one that its topic has now.
-    pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts) {
+    /// Keeps a publication in place of the one that its topic has now. It keeps the marks of `report`, which say who may answer it.
+    pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts, report: ReportOptions) {
         let key = self.storage.retained_log();
         let before = self.storage.state.topics.kept.get(topic).copied();
         self.storage.prove_identity(key);
-        let extra = Extra { topic: Some(topic.clone()), ..Extra::default() };
+        let extra = Extra { topic: Some(topic.clone()), report: report.only_marks(), ..Extra::default() };
         // A retained state outlives a restart, whatever its QoS.
         let facts =
             Facts { stays_on_disk: facts.stays_on_disk || !self.storage.state.disk_full, ..facts.clone() };
