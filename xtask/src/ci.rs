@@ -50,13 +50,15 @@ const TESTS: &[Lane] = &[
     ],
 ];
 
-/// Stages that no clock can disturb. The first has a folder of its own in `target`, so `cargo test` never waits for its lock.
-const BACKGROUND: Lane = &[
-    stage("instructions", |workspace, report| instructions::run(workspace, &[], report)),
-    stage("clippy", |workspace, report| rust::clippy(workspace, &[], report)),
-    stage("fuzz targets", fuzz::check),
-    stage("lint", lint::run),
-    stage("deny", rust::deny),
+/// Stages that no clock can disturb. Clippy is not the first of its lane: `cargo test` would wait for its lock on `target/debug`.
+const BACKGROUND: &[Lane] = &[
+    &[stage("instructions", |workspace, report| instructions::run(workspace, &[], report))],
+    &[
+        stage("lint", lint::run),
+        stage("deny", rust::deny),
+        stage("clippy", |workspace, report| rust::clippy(workspace, &[], report)),
+        stage("fuzz targets", fuzz::check),
+    ],
 ];
 
 /// Stages of `--long`. They measure how long clients wait, so they run alone.
@@ -85,7 +87,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Repo
 }
 
 fn only(workspace: &Workspace, name: &str, report: &mut Report) -> Result<(), String> {
-    let stages = || PREPARE.iter().chain(TESTS).chain([&BACKGROUND, &LONG]).flat_map(|lane| lane.iter());
+    let stages = || PREPARE.iter().chain(TESTS).chain(BACKGROUND).chain([&LONG]).flat_map(|lane| lane.iter());
     let Some(stage) = stages().find(|stage| stage.name == name) else {
         let names: Vec<&str> = stages().map(|stage| stage.name).collect();
         return Err(format!("there is no stage `{name}`; there are: {}", names.join(", ")));
@@ -132,9 +134,9 @@ impl Runner {
         Ok(Self { program, logs, ids: report.raw_ids().to_owned() })
     }
 
-    /// Runs lanes beside each other, and one more at the lowest priority.
-    fn lanes(&self, lanes: &[Lane], background: Lane, is_built: bool) -> Vec<Outcome> {
-        let lanes = lanes.iter().map(|lane| (*lane, "0")).chain([(background, "19")]);
+    /// Runs lanes beside each other, and further ones at the lowest priority.
+    fn lanes(&self, lanes: &[Lane], background: &[Lane], is_built: bool) -> Vec<Outcome> {
+        let lanes = lanes.iter().map(|lane| (*lane, "0")).chain(background.iter().map(|lane| (*lane, "19")));
         std::thread::scope(|scope| {
             let run = |(lane, nice): (Lane, &'static str)| {
                 scope.spawn(move || -> Vec<Outcome> {
