@@ -83,8 +83,8 @@ refuses "would reach the new queue" postroad queue create orders
 refuses "--cascade" postroad queue delete orders.archive
 refuses "--discard" postroad queue delete orders.archive --cascade
 refuses "--redefine" postroad receive orders --durable billing --client-id billing --selector "region = 'US'" --timeout 1s
-sed 's/ttl = "7d"/ttl = 3600/' postroad.toml > wrong.toml
-refuses "unit" postroad check wrong.toml
+sed 's/ttl = "7d"/ttl = "7 days"/' postroad.toml > wrong.toml
+refuses "ms, s, m, h or d" postroad check wrong.toml
 until_depth orders.archive 3
 
 step "A consumer that returns its message for ever does not keep the broker busy"
