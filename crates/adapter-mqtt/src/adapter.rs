@@ -240,12 +240,10 @@ impl Adapter {
     }
 
     /// The last word to a client, as far as its version has one.
-    pub(crate) fn say_goodbye(&mut self, reason: u8, text: Option<String>) {
+    pub(crate) fn say_goodbye(&mut self, reason: u8, text: Option<&str>) {
         if self.stage.is_connected() && self.version == Version::V5 {
-            let properties = Properties {
-                reason_string: text.as_deref().map(postroad_mqtt::made_safe),
-                ..Properties::default()
-            };
+            let properties =
+                Properties { reason_string: text.map(postroad_mqtt::made_safe), ..Properties::default() };
             self.send(&Packet::Disconnect(Disconnect { reason, properties: properties.boxed() }));
         }
     }

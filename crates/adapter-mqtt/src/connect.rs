@@ -226,7 +226,7 @@ impl Adapter {
     pub(crate) fn hung_up(&mut self, refusal: &Refusal, commands: &mut Vec<Command>) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::info!(%peer, %client, code = %refusal.code, error = %refusal, "a connection was ended");
-        self.say_goodbye(reason_of(refusal.code), Some(refusal.message.clone()));
+        self.say_goodbye(reason_of(refusal.code), Some(&refusal.message));
         self.leave(commands);
     }
 
