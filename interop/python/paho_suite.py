@@ -15,7 +15,7 @@ import tempfile
 from harness import Broker
 
 CONFIG = '[[topic]]\nname = "closed"\ntopic_string = "test/nosubscribe"\nsubscribe = "disabled"'
-# The tests that fail; docs/behaviour/mqtt.md says why.
+# The tests that fail; docs/conformance.md says why.
 EXPLAINED = {("client_test5.py", f"test_{name}") for name in ("server_keep_alive", "subscribe_failure", "flow_control2")}
 
 

@@ -1,4 +1,4 @@
-"""TLS as docs/behaviour/tls.md shows it: its commands make the certificates, and its file configures the broker."""
+"""TLS with the certificates of `postroad init`, and with those that OpenSSL makes as docs/behaviour/tls.md shows it."""
 
 import pathlib
 import re
@@ -9,6 +9,15 @@ import pytest
 from harness import proves
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "behaviour" / "tls.md"
+CONFIG = """
+broker = { name = "hamburg" }
+tls = { certificate = "tls/broker.pem", key = "tls/broker.key", ca = "tls/ca.pem" }
+listener = [
+    { protocol = "amqp", address = "127.0.0.1:5671", tls = true },
+    { protocol = "http", address = "127.0.0.1:8161", tls = true },
+]
+queue = [{ name = "orders" }]
+"""
 
 
 def blocks(language):
@@ -18,16 +27,16 @@ def blocks(language):
 
 @pytest.fixture(params=["the broker's own authority", "OpenSSL"])
 def encrypted(make_broker, request):
-    """A broker with the page's certificates and the page's file, but for its ports; it has no listeners without TLS."""
+    """A broker that has no listeners without TLS."""
     broker = make_broker(name="hamburg")
     broker.stop()
-    text = blocks("toml")[0].replace(":5671", f":{broker.amqp_port}").replace(":8161", f":{broker.http_port}")
+    text = CONFIG.replace(":5671", f":{broker.amqp_port}").replace(":8161", f":{broker.http_port}")
     if request.param == "OpenSSL":
         made = broker.shell(blocks("sh")[-1])
         text = text.replace("tls/broker", "hamburg").replace("tls/ca", "ca")
         broker.ca = "ca.pem"
     else:
-        made = broker.shell(blocks("sh")[0])
+        made = broker.shell("postroad init hamburg.toml --host hamburg.example.org")
         broker.ca = "tls/ca.pem"
     assert made.returncode == 0, made.stderr
     broker.config.write_text(text)
@@ -48,8 +57,10 @@ def test_proton_speaks_amqps(encrypted):
     proves("TLS-1")
 
 
-def test_the_commands_of_the_page_work(encrypted):
-    commands = blocks("sh")[1].split("export ", 1)[1].replace(":8161", f":{encrypted.http_port}").replace("tls/ca.pem", encrypted.ca)
-    answer = encrypted.shell("export " + commands)
+def test_the_command_line_speaks_https_and_amqps(encrypted):
+    answer = encrypted.shell(
+        f"export POSTROAD_CA={encrypted.ca} POSTROAD_URL=https://localhost:{encrypted.http_port}\n"
+        "postroad status && postroad send orders hello && postroad receive orders --count 1"
+    )
     assert answer.returncode == 0, answer.stderr
     assert "hello" in answer.stdout
