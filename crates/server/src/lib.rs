@@ -12,53 +12,29 @@
 //! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files), `link_files` (secrets of invitations),
 //! `stats` (the table of statistics and alarms), `observe` (histograms and traces), [`logging`], [`http`] (REST).
 
-mod adapter;
-mod broker;
-mod buffer;
-mod certificates;
+mod auth;
 mod clock;
 mod cluster;
-mod connection;
-mod define;
-mod dial;
 mod engine_loop;
-mod entrance;
-mod files;
-mod guesses;
+mod handoff;
 pub mod http;
-mod intake;
-mod keepalive;
-mod link_files;
-mod listener;
-mod loader;
 pub mod logging;
-mod login;
-mod mailbox;
-mod newcomers;
 mod observe;
-mod offline;
-mod pace;
-mod passwords;
-mod pieces;
+mod reactor;
 mod salvage;
-mod secured;
-mod starting;
+mod startup;
 mod stats;
-mod storage;
-mod stream;
-mod tls;
-mod websocket;
-mod wire;
 
-pub use broker::Broker;
-pub use certificates::check_certificates;
+pub use crate::auth::certificates::check_certificates;
+pub use crate::auth::login::{Caller, LoginError, Logins, Users, Via};
+pub use crate::startup::broker::Broker;
+pub use crate::startup::offline::{check_data, leave_cluster, separate};
+pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 pub use cluster::MemberError;
-pub use login::{Caller, LoginError, Logins, Users, Via};
-pub use offline::{check_data, leave_cluster, separate};
 pub use salvage::{SalvageError, salvage};
-pub use storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 
-use broker::{bind_all, setup};
+use crate::startup::broker::{bind_all, setup};
+use crate::startup::storage::Storage;
 use clock::Clock;
 use postroad_api::Reload;
 use postroad_config::{Config, Diagnostic, Listener, Options, SecurityMode, Severity};
@@ -66,7 +42,6 @@ use postroad_durable::Reading;
 use postroad_model::name::check_broker_name;
 use postroad_model::refusal::Refusal;
 use std::path::PathBuf;
-use storage::Storage;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
@@ -179,20 +154,22 @@ pub enum ServeError {
 /// [`ServeError`] says why it could not start or had to end.
 pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let mut config = configuration(options)?;
-    secured::check(&config, options)?;
-    config.limits.max_connections = files::raise_limit(config.limits.max_connections);
+    crate::auth::secured::check(&config, options)?;
+    config.limits.max_connections = crate::startup::files::raise_limit(config.limits.max_connections);
     config.broker.max_connections = config.limits.max_connections;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Thread)?;
     // Before anything is served: a signal that comes right after the start must not end the process unheard.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signal)?;
     let clock = Clock::new();
-    let mut reading =
-        starting::answer_during(&config, || Storage::read(&config.data_dir, setup(&config, clock)))?;
+    let mut reading = crate::startup::starting::answer_during(&config, || {
+        Storage::read(&config.data_dir, setup(&config, clock))
+    })?;
     let mut bound = None;
     let places = if options.join.is_empty() { &config.cluster.join } else { &options.join };
-    let is_recovered =
-        options.join.is_empty() && !reading.is_empty() && config.data_dir.join(storage::RECOVERED).exists();
+    let is_recovered = options.join.is_empty()
+        && !reading.is_empty()
+        && config.data_dir.join(crate::startup::storage::RECOVERED).exists();
     if !places.is_empty() && !reading.is_member() && is_recovered {
         tracing::warn!("this broker was recovered from a cluster's member: `join` in [cluster] is ignored");
     } else if !places.is_empty() && !reading.is_member() {
@@ -213,7 +190,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         bound = Some(sockets);
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     }
-    secured::note(&config)?;
+    crate::auth::secured::note(&config)?;
     if !reading.is_member() {
         match serve_alone(&config, options, &runtime, &mut signals, (reading, clock))? {
             End::Stop => return Ok(()),
@@ -241,7 +218,7 @@ pub fn recover(options: &ServeOptions) -> Result<(), ServeError> {
     if !reading.is_member() {
         return Err(MemberError::NoMember(config.data_dir.display().to_string()).into());
     }
-    storage::mark_recovered(&config.data_dir)?;
+    crate::startup::storage::mark_recovered(&config.data_dir)?;
     Ok(reading.leave_cluster().map(drop).map_err(MemberError::from)?)
 }
 
@@ -441,6 +418,6 @@ async fn reload(broker: &Broker, options: &ServeOptions) -> Result<Reload, Strin
         }
         error.to_string()
     })?;
-    config.limits.max_connections = files::raise_limit(config.limits.max_connections);
+    config.limits.max_connections = crate::startup::files::raise_limit(config.limits.max_connections);
     broker.redefine(&config).await
 }

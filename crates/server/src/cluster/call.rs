@@ -1,7 +1,7 @@
 //! Requests to other members, over their HTTP listeners.
 
-use crate::tls::Certificates;
-use crate::wire::Wire;
+use crate::reactor::socket::Wire;
+use crate::reactor::tls::Certificates;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;

@@ -1,8 +1,8 @@
 //! Settings, users and secrets that all members have in common. They are replicated as JSON, and change by entries of the log.
 
 use crate::ServeError;
+use crate::auth::passwords::{is_kept_as, keep};
 use crate::cluster::Secrets;
-use crate::passwords::{is_kept_as, keep};
 use postroad_config::{Config, DeadLetterSettings, SecurityMode, User};
 use postroad_model::definition::UserSettings;
 use postroad_model::settings::BrokerSettings;
@@ -36,7 +36,7 @@ impl Common {
     /// The first member brings its own settings.
     pub(crate) fn founded(config: &Config) -> Result<Self, ServeError> {
         let settings = Settings::read(config, &config.broker.name, &BTreeMap::new())?;
-        let link_files = crate::link_files::LinkFiles::of(config).read();
+        let link_files = crate::auth::link_files::LinkFiles::of(config).read();
         let link_files = link_files
             .map_err(|source| crate::StorageError::Folder { folder: config.data_dir.clone(), source })?;
         Ok(Self { settings, link_files, secrets: Secrets::default() }.amended(Amendment::AddSecret))
@@ -76,7 +76,7 @@ impl Settings {
                 Some(known) if is_kept_as(&known.password, &clear) => known.password.clone(),
                 _ => keep(&clear),
             };
-            let password = crate::login::read_password(user)?.map(code).unwrap_or_default();
+            let password = crate::auth::login::read_password(user)?.map(code).unwrap_or_default();
             let (certificate, groups, brokers) = (user.certificate, user.groups.clone(), user.speaks_for());
             Ok((user.name.clone(), UserSettings { password, certificate, groups, brokers, invited_until: 0 }))
         };

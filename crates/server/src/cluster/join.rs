@@ -1,12 +1,12 @@
 //! How a member gets its state: all of it, from the leader, over a connection of its own.
 
-use crate::broker::{Bound, journal_options};
 use crate::cluster::call::{self, MEMBER, SECRET};
 use crate::cluster::relay::turning_away;
 use crate::cluster::state::{END, STATE, take_piece};
 use crate::cluster::{MemberError, MemberInfo};
 use crate::http::{Joined, Joining};
-use crate::tls::Certificates;
+use crate::reactor::tls::Certificates;
+use crate::startup::broker::{Bound, journal_options};
 use crate::{ServeError, StorageError};
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, Uri, header};

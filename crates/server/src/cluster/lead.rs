@@ -6,7 +6,7 @@ use crate::cluster::requests::{Change, Changed, Requests};
 use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, Common};
 use crate::engine_loop::EngineLoopError;
-use crate::mailbox::EffectSender;
+use crate::handoff::mailbox::EffectSender;
 use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Position, Progress, TICK_MS};
 use postroad_durable::DurableEngine;

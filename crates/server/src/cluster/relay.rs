@@ -1,15 +1,16 @@
 //! Clients of a follower: each is passed on to the leader, whatever it speaks.
 
 use crate::ServeError;
-use crate::broker::Bound;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
-use crate::connection::Arrival;
-use crate::entrance::Entrance;
 use crate::http::{Limits, MemberGate, Origin, Places, Visitor, member_routes};
-use crate::listener::Connections;
-use crate::tls::{self, Certificates};
-use crate::wire::Wire;
+use crate::reactor::connection::Arrival;
+use crate::reactor::entrance::Entrance;
+use crate::reactor::listener::Connections;
+use crate::reactor::socket::Wire;
+use crate::reactor::tls;
+use crate::reactor::tls::Certificates;
+use crate::startup::broker::Bound;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};

@@ -2,7 +2,7 @@
 //!
 //! A refusal says that nothing was changed. A request whose outcome this member does not know gets no answer.
 
-use crate::mailbox::EffectSender;
+use crate::handoff::mailbox::EffectSender;
 use postroad_cluster::{MemberId, Unchanged};
 use postroad_durable::DurableEngine;
 use std::collections::VecDeque;

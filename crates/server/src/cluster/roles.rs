@@ -1,6 +1,7 @@
 //! The roles of a member, one after the other: it follows, leads, fetches the state, and begins again on its folder.
 
-use crate::broker::{Begun, Bound, Broker, Leading, setup};
+use crate::auth::link_files::LinkFiles;
+use crate::auth::login::Users;
 use crate::clock::Clock;
 use crate::cluster::call::hex;
 use crate::cluster::common::Settings;
@@ -11,11 +12,10 @@ use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, join};
 use crate::engine_loop::EngineLoopError;
 use crate::http::MemberGate;
-use crate::link_files::LinkFiles;
-use crate::listener::Connections;
-use crate::login::Users;
-use crate::storage::{Storage, refused, start_writer};
-use crate::tls::Certificates;
+use crate::reactor::listener::Connections;
+use crate::reactor::tls::Certificates;
+use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};
+use crate::startup::storage::{Storage, refused, start_writer};
 use crate::{End, ServeError, ServeOptions, Signals, StorageError, watch};
 use postroad_cluster::{Fault, Vote};
 use postroad_config::{Config, Protocol};

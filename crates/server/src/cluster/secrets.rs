@@ -18,7 +18,7 @@ impl std::fmt::Debug for Secrets {
 
 impl Secrets {
     pub(super) fn add(&mut self) {
-        self.0.insert(0, crate::passwords::random());
+        self.0.insert(0, crate::auth::passwords::random());
     }
 
     pub(super) fn drop_old(&mut self) {

@@ -2,14 +2,14 @@
 //! that it has made, and the other end says now and then that packets arrive. What is lost is sent again by who wrote it.
 
 use crate::ServeError;
+use crate::auth::link_files::LinkFiles;
 use crate::cluster::Common;
 use crate::cluster::call::{self, INFO, MEMBER, PROCESS, SECRET};
 use crate::cluster::info::MemberInfo;
 use crate::cluster::lead::FromMember;
 use crate::cluster::twins::{Process, Processes};
-use crate::link_files::LinkFiles;
-use crate::tls::Certificates;
-use crate::websocket::Upgraded;
+use crate::reactor::tls::Certificates;
+use crate::reactor::websocket::Upgraded;
 use bytes::{Bytes, BytesMut};
 use postroad_cluster::{MemberId, Packet};
 use std::cell::RefCell;

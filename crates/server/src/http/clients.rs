@@ -5,7 +5,7 @@ use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
-use crate::login::Caller;
+use crate::auth::login::Caller;
 use crate::stats::{ClientLine, Table};
 use axum::extract::State;
 use axum::{Extension, Json};

@@ -5,11 +5,12 @@
 //! are more than that, and never have to be: newcomers that send their request at once always get their answer.
 
 use super::Origin;
-use crate::entrance::Entrance;
-use crate::newcomers::{GiveWay, Newcomer, Newcomers};
-use crate::tls::{self, Certificates};
-use crate::websocket::Upgraded;
-use crate::wire::Wire;
+use crate::reactor::entrance::Entrance;
+use crate::reactor::socket::Wire;
+use crate::reactor::tls;
+use crate::reactor::tls::Certificates;
+use crate::reactor::unauthenticated::{GiveWay, Newcomer, Newcomers};
+use crate::reactor::websocket::Upgraded;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
@@ -125,7 +126,7 @@ impl Places {
             };
             let Ok((stream, peer)) = accepted else {
                 // An error such as too many open files may pass.
-                tokio::time::sleep(crate::listener::REST).await;
+                tokio::time::sleep(crate::reactor::listener::REST).await;
                 continue;
             };
             let checks_user_id = listener.options.check_user_id;

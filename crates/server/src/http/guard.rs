@@ -4,7 +4,7 @@ use super::connections::Visitor;
 use super::errors::ApiError;
 use super::session;
 use super::{App, Origin};
-use crate::login::{Caller, Logins, Via};
+use crate::auth::login::{Caller, Logins, Via};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, header};
 use axum::middleware::Next;

@@ -1,6 +1,6 @@
 //! How handlers reach the engine: a bounded queue of requests, each with the place for its answer.
 
-use crate::define::ReadFile;
+use crate::startup::define::ReadFile;
 use postroad_api::{Reload, Request, Response};
 use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};

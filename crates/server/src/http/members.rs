@@ -7,7 +7,7 @@ use crate::cluster::{
     Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberInfo, MemberView, PACKETS, PROCESS,
     RELAY, SECRET, SPEAKS, STATE, TWIN, Transport, send_state,
 };
-use crate::websocket::Upgraded;
+use crate::reactor::websocket::Upgraded;
 use axum::body::Body;
 use axum::extract::{FromRequest, Path, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};

@@ -3,7 +3,7 @@
 use super::body::Params;
 use super::errors::ApiResult;
 use super::{App, ServerInfo};
-use crate::login::Caller;
+use crate::auth::login::Caller;
 use crate::observe::{Histogram, Timings};
 use crate::stats::{CODES, Details, LinkLine, Table};
 use axum::Extension;

@@ -66,7 +66,7 @@ pub(crate) use streams::compare_streams;
 pub(crate) use upgrade::websocket_routes;
 pub(crate) use users::keep_accepted;
 
-use crate::login::{Logins, Users};
+use crate::auth::login::{Logins, Users};
 use crate::stats::Statistics;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;

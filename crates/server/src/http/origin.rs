@@ -1,8 +1,8 @@
 //! The facts of a client's connection, on their way to the login. In a cluster the connection may end at a follower. The follower
 //! passes the facts on in a header, signed with the cluster's secret.
 
+use crate::auth::login::Certified;
 use crate::cluster::{Secrets, Transport};
-use crate::login::Certified;
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 use super::errors::{ApiError, ApiResult};
 use super::handle::AdminHandle;
 use super::{App, rights, routes};
-use crate::login::Caller;
+use crate::auth::login::Caller;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;

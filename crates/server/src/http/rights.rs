@@ -3,7 +3,7 @@
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
-use crate::login::Caller;
+use crate::auth::login::Caller;
 use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request as HttpRequest, State};

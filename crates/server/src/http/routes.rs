@@ -11,7 +11,7 @@ use super::{
     deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
     scheduled, send, session, status, stores, streams, topics, trace, users,
 };
-use crate::login::Caller;
+use crate::auth::login::Caller;
 use axum::Json;
 use axum::Router;
 use axum::extract::rejection::RawPathParamsRejection;

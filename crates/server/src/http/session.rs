@@ -8,7 +8,7 @@ use super::body::{JsonBody, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::guard::{foreign_page, is_foreign};
 use super::origin::Origin;
-use crate::login::{Caller, Via};
+use crate::auth::login::{Caller, Via};
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};

@@ -2,7 +2,7 @@
 
 use super::handle::AdminCall;
 use super::{AdminHandle, ServerInfo, router};
-use crate::login::Logins;
+use crate::auth::login::Logins;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, request};

@@ -3,7 +3,7 @@
 use super::ServerInfo;
 use super::errors::ApiError;
 use super::guard::{is_foreign, strange_host};
-use crate::websocket::Upgraded;
+use crate::reactor::websocket::Upgraded;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};

@@ -4,7 +4,7 @@
 
 use super::history::Recorder;
 use super::otlp::Exporter;
-use crate::login::since_1970;
+use crate::auth::login::since_1970;
 use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_engine::{
     Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, ProducerTarget,

@@ -5,9 +5,9 @@
 
 mod report;
 
-use crate::broker::setup;
 use crate::clock::Clock;
-use crate::storage::{BACKUP, StorageError, refused};
+use crate::startup::broker::setup;
+use crate::startup::storage::{BACKUP, StorageError, refused};
 use postroad_config::Config;
 use postroad_durable::{OpenError, Salvage, Setup};
 use postroad_journal::{Error, FileDisk, verify};
@@ -119,7 +119,7 @@ fn build(salvage: &mut Salvage, folder: &Path, work: &Path, report: &str) -> io:
         return written;
     }
     if salvage.findings.was_member {
-        crate::storage::mark_recovered(work).map_err(io::Error::other)?;
+        crate::startup::storage::mark_recovered(work).map_err(io::Error::other)?;
     }
     sync(work)?;
     fs::write(work.join(REPORT), format!("{report}\n"))?;

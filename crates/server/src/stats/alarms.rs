@@ -2,7 +2,7 @@
 
 use super::headline::grouped;
 use super::table::{ClientLine, JoinLine, LinkLine, StoreLine, Table};
-use crate::certificates::Health;
+use crate::auth::certificates::Health;
 use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 

@@ -20,7 +20,7 @@ pub(crate) use headline::{Situation, headline};
 pub(crate) use notices::Notices;
 pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
-use crate::certificates::Certificates;
+use crate::auth::certificates::Certificates;
 use crate::clock::Clock;
 use crate::http::{AdminError, AdminHandle, compare_streams};
 use postroad_api::{

@@ -139,7 +139,7 @@ pub(crate) struct Table {
     pub(super) noted: tokio::sync::watch::Sender<u64>,
     /// The details of this round, if somebody has asked for them.
     pub(super) details: Option<Arc<super::Details>>,
-    pub(crate) certificates: crate::certificates::Health,
+    pub(crate) certificates: crate::auth::certificates::Health,
     /// All messages that were stored, delivered, and wait.
     pub(crate) stored: Series,
     pub(crate) delivered: Series,

@@ -1,8 +1,8 @@
 //! Logins for all protocols: the configured users, and limits for those who guess passwords.
 
 use crate::ServeError;
-use crate::guesses::Guesses;
-use crate::passwords::{Code, Password};
+use crate::auth::passwords::{Code, Password};
+use crate::auth::throttle::Guesses;
 use postroad_config::{Config, Protocol, SecurityMode};
 use postroad_model::definition::UserSettings;
 use postroad_tls::Revocations;
@@ -478,7 +478,7 @@ mod tests {
     async fn an_invitation_ends_and_one_that_is_accepted_is_told() {
         let logins = logins(SecurityMode::Secure);
         let user = |invited_until| {
-            let password = crate::passwords::keep("secret");
+            let password = crate::auth::passwords::keep("secret");
             ("munich".to_owned(), UserSettings { password, invited_until, ..UserSettings::default() })
         };
         logins.know(Users::made([user(1)]));
@@ -494,7 +494,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_refusal_takes_the_same_time_for_every_name() {
         let logins = logins(SecurityMode::Secure);
-        let made = UserSettings { password: crate::passwords::keep("secret"), ..UserSettings::default() };
+        let made =
+            UserSettings { password: crate::auth::passwords::keep("secret"), ..UserSettings::default() };
         logins.know(Users::made([("made".to_owned(), made)]));
         for (address, user) in (1..).zip(["jo", "made", "nobody"]) {
             let began = Instant::now();

@@ -1,8 +1,8 @@
 //! TLS of the running broker: handshakes at both ends, and the encrypted connection as a stream.
 
-pub(crate) use crate::certificates::Certificates;
-use crate::login::Certified;
-use crate::stream::Stream;
+pub(crate) use crate::auth::certificates::Certificates;
+use crate::auth::login::Certified;
+use crate::reactor::stream::Stream;
 use bytes::BytesMut;
 use postroad_model::definition::LinkAuth;
 use postroad_tls::{Facts, FileError, Identity, ServerName, Trust};

@@ -3,8 +3,8 @@
 //! The library keeps a message in memory until it is whole, before any login and outside all limits. Where a message ends means
 //! nothing to our protocols. So their adapters get the bytes as they come, and apply their own limits.
 
-use crate::stream::Stream;
-use crate::wire::Wire;
+use crate::reactor::socket::Wire;
+use crate::reactor::stream::Stream;
 use bytes::{Buf, BufMut, BytesMut};
 use std::io::{self, Cursor};
 use std::pin::Pin;

@@ -1,6 +1,6 @@
 //! A connection with or without TLS, for HTTP and WebSocket.
 
-use crate::tls::{Certificates, Tls};
+use crate::reactor::tls::{Certificates, Tls};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -24,7 +24,10 @@ impl Wire {
     }
 
     /// The client's certificate.
-    pub(crate) fn certified(&self, certificates: Option<&Certificates>) -> Option<crate::login::Certified> {
+    pub(crate) fn certified(
+        &self,
+        certificates: Option<&Certificates>,
+    ) -> Option<crate::auth::login::Certified> {
         if let Self::Tls(stream) = self { certificates?.certified(stream) } else { None }
     }
 

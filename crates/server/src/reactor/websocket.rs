@@ -1,12 +1,13 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
-use crate::adapter::Adapter;
-use crate::connection::{self, Shared};
-use crate::listener::{Connections, keep_backlog_out};
-use crate::pieces::{PIECE, Pieces};
-use crate::stream::Stream;
-use crate::wire::{Detached, Wire};
+use crate::reactor::connection;
+use crate::reactor::connection::Shared;
+use crate::reactor::listener::{Connections, keep_backlog_out};
+use crate::reactor::protocols::Adapter;
+use crate::reactor::socket::{Detached, Wire};
+use crate::reactor::stream::Stream;
+use crate::reactor::websocket_frames::{PIECE, Pieces};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Sink, Stream as Messages};
 use postroad_config::Protocol;

@@ -1,12 +1,16 @@
 //! The engine loop: one task that drives engine and journal. Commands come in batches, effects go out once what
 //! they promise is durable.
 
+pub(crate) mod loader;
+pub(crate) mod scheduler;
+
 use crate::clock::{self, Clock};
 use crate::cluster::LeaderTasks;
+use crate::engine_loop::loader::Loader;
+use crate::engine_loop::scheduler;
+use crate::engine_loop::scheduler::{Intake, Worker};
+use crate::handoff::mailbox::{Brake, EffectSender};
 use crate::http::AdminCall;
-use crate::intake::{self, Intake, Worker};
-use crate::loader::Loader;
-use crate::mailbox::{Brake, EffectSender};
 use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
@@ -348,7 +352,7 @@ impl EngineLoop {
             inputs.extend(self.inbox.try_recv().ok());
         }
         let mut spent = Duration::ZERO;
-        while spent < intake::TURN
+        while spent < scheduler::TURN
             && let Ok(call) = self.admin.try_recv()
         {
             spent += self.admin_call(call);

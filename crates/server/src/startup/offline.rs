@@ -1,9 +1,9 @@
 //! Work on a data folder while no broker runs on it.
 
 use crate::ServeError;
-use crate::broker::setup;
 use crate::clock::Clock;
-use crate::storage::{Storage, StorageError, refused};
+use crate::startup::broker::setup;
+use crate::startup::storage::{Storage, StorageError, refused};
 use postroad_api::{Request, Response, StatusView};
 use postroad_config::Config;
 use postroad_durable::StopMark;
@@ -44,11 +44,11 @@ pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>),
 pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
     let config = Config { data_dir: folder.to_owned(), ..Config::development("restore") };
     let reading = Storage::read(folder, setup(&config, Clock::new()))?;
-    crate::storage::mark_recovered(folder)?;
+    crate::startup::storage::mark_recovered(folder)?;
     let settings = reading.leave_cluster().map_err(crate::MemberError::from)?;
     let common: crate::cluster::Common =
         serde_json::from_slice(&settings).map_err(crate::MemberError::from)?;
-    let written = crate::link_files::LinkFiles::of(&config).write(&common.link_files);
+    let written = crate::auth::link_files::LinkFiles::of(&config).write(&common.link_files);
     written.map_err(|source| StorageError::Folder { folder: config.data_dir, source })?;
     Ok(())
 }

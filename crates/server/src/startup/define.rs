@@ -1,10 +1,10 @@
 //! The definitions of the configuration file: applied at a start, on SIGHUP and by `config reload`, always in the same way.
 
 use crate::ServeError;
+use crate::auth::link_files::LinkFiles;
+use crate::auth::login::Users;
+use crate::handoff::mailbox::EffectSender;
 use crate::http::{AdminError, AdminHandle};
-use crate::link_files::LinkFiles;
-use crate::login::Users;
-use crate::mailbox::EffectSender;
 use postroad_api::{Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing};
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;

@@ -1,16 +1,17 @@
 //! One connection, of a client or a neighbour broker: a stream, a protocol adapter, and the way to the engine loop and back. Reading,
 //! writing, effects and time-outs go on side by side, so a peer that does not read never stops us from reading.
 
-use crate::adapter::{Adapter, Adapters};
-use crate::buffer;
+use crate::auth::login::{Caller, Certified, LoginError, Logins, Users, Via};
 use crate::clock::Clock;
 use crate::engine_loop::Input;
-use crate::login::{Caller, Certified, LoginError, Logins, Users, Via};
-use crate::mailbox::{Inbox, mailbox};
-use crate::newcomers::{GiveWay, Newcomer};
-use crate::pace::{self, Pace};
-use crate::stream::Stream;
-use crate::tls::Certificates;
+use crate::handoff::mailbox::{Inbox, mailbox};
+use crate::reactor::buffer;
+use crate::reactor::protocols::{Adapter, Adapters};
+use crate::reactor::scheduler;
+use crate::reactor::scheduler::Pace;
+use crate::reactor::stream::Stream;
+use crate::reactor::tls::Certificates;
+use crate::reactor::unauthenticated::{GiveWay, Newcomer};
 use bytes::{Buf, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::{Farewell, Login};
@@ -52,7 +53,7 @@ pub(crate) struct Shared {
     /// The line of connections that have much to write.
     pub pace: Pace,
     /// Secrets of accepted invitations.
-    pub link_files: Arc<crate::link_files::LinkFiles>,
+    pub link_files: Arc<crate::auth::link_files::LinkFiles>,
     /// Knows the other members, if this is one of a cluster.
     pub transport: Option<crate::cluster::Transport>,
     /// The clocks.
@@ -313,7 +314,7 @@ impl<S: Stream> Connection<S> {
                     self.blocked = None;
                     Box::pin(self.write_in_line(Vec::new())).await?;
                 }
-                Woken::Effects(Some(effects)) if pace::is_bulk(&effects) => {
+                Woken::Effects(Some(effects)) if scheduler::is_bulk(&effects) => {
                     Box::pin(self.write_in_line(effects)).await?;
                 }
                 Woken::Effects(Some(effects)) => self.take_effects(effects),
@@ -479,10 +480,10 @@ impl<S: Stream> Connection<S> {
             let began = Instant::now();
             loop {
                 // Each piece goes to the socket while its bytes are in the processor's cache.
-                let piece = pace::piece(effects.as_slice());
+                let piece = scheduler::piece(effects.as_slice());
                 self.take_effects(effects.by_ref().take(piece));
                 self.write()?;
-                if effects.len() == 0 || began.elapsed() >= pace::SLICE {
+                if effects.len() == 0 || began.elapsed() >= scheduler::SLICE {
                     break;
                 }
             }

@@ -1,10 +1,11 @@
 //! Listeners: sockets that are bound before anything else is promised, and the loops that accept from them.
 
-use crate::adapter::Adapter;
-use crate::connection::{Arrival, Connection, Shared};
-use crate::entrance::Entrance;
-use crate::newcomers::Newcomers;
-use crate::tls::{self, Tls};
+use crate::reactor::connection::{Arrival, Connection, Shared};
+use crate::reactor::entrance::Entrance;
+use crate::reactor::protocols::Adapter;
+use crate::reactor::tls;
+use crate::reactor::tls::Tls;
+use crate::reactor::unauthenticated::Newcomers;
 use postroad_config::Protocol;
 use postroad_durable::ConnIds;
 use postroad_engine::ConnId;

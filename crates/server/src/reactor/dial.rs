@@ -1,13 +1,15 @@
 //! Calls to neighbour brokers: the addresses of a link in their order, a connection, a login.
 
-use crate::adapter::Adapter;
-use crate::connection::{self, Shared};
 use crate::engine_loop::Input;
-use crate::listener::Connections;
-use crate::stream::Stream;
-use crate::tls::{Certificates, Tls};
-use crate::websocket::{self, WebSocket};
-use crate::wire::Wire;
+use crate::reactor::connection;
+use crate::reactor::connection::Shared;
+use crate::reactor::listener::Connections;
+use crate::reactor::protocols::Adapter;
+use crate::reactor::socket::Wire;
+use crate::reactor::stream::Stream;
+use crate::reactor::tls::{Certificates, Tls};
+use crate::reactor::websocket;
+use crate::reactor::websocket::WebSocket;
 use postroad_adapter_amqp::{Adapter as Caller, Dialled};
 use postroad_amqp::InitiateSasl;
 use postroad_config::Password;
@@ -124,7 +126,7 @@ async fn connect(
         let stream = TcpStream::connect((host.as_str(), port)).await.map_err(|error| error.to_string())?;
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        crate::listener::keep_backlog_out(&stream, postroad_config::Protocol::Amqp);
+        crate::reactor::listener::keep_backlog_out(&stream, postroad_config::Protocol::Amqp);
         let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
         let wire = if tls {
             Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)

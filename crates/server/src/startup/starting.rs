@@ -1,9 +1,9 @@
 //! Health checks during a long recovery: without an answer, a supervisor would take the process for dead and kill it.
 
 use crate::ServeError;
-use crate::broker::bind_one;
 use crate::http::{Limits, Places};
-use crate::tls::Certificates;
+use crate::reactor::tls::Certificates;
+use crate::startup::broker::bind_one;
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
@@ -44,7 +44,7 @@ async fn answer(config: &Config, mut over: watch::Receiver<bool>) -> Result<(), 
             .map_err(|source| ServeError::Bind { address: listener.address(), source })?;
         let certificates = listener.tls.then(|| certificates.clone());
         tokio::task::spawn_local(places.clone().serve(
-            crate::entrance::Entrance::new(socket, listener.options),
+            crate::reactor::entrance::Entrance::new(socket, listener.options),
             certificates,
             routes(),
             over.clone(),

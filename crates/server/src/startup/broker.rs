@@ -3,28 +3,29 @@
 //! Start: read the journal, apply the configuration, bind every socket, and only then accept. Stop: tell the clients,
 //! finish what is on its way to the disk, mark the clean stop.
 
-use crate::adapter::Adapters;
+use crate::auth::link_files::LinkFiles;
+use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
 use crate::cluster::{Amendment, LeaderTasks};
-use crate::connection::{Shared, Turns};
-use crate::define::{define, exchange_users, localise_links, redefine};
-use crate::dial::answer_dials;
+use crate::engine_loop::loader::Loader;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
-use crate::entrance::Entrance;
 use crate::http::{
     AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Origin, Places, Reach, ReloadCall,
     ServerInfo,
 };
-use crate::keepalive::watch_peers;
-use crate::link_files::LinkFiles;
-use crate::listener::{Connections, accept, bind};
-use crate::loader::Loader;
-use crate::login::{Logins, Users};
 use crate::observe::Observer;
+use crate::reactor::connection::{Shared, Turns};
+use crate::reactor::dial::answer_dials;
+use crate::reactor::entrance::Entrance;
+use crate::reactor::keepalive::watch_peers;
+use crate::reactor::listener::{Connections, accept, bind};
+use crate::reactor::protocols::Adapters;
+use crate::reactor::tls::Certificates;
+use crate::reactor::websocket;
+use crate::reactor::websocket::Upgraded;
+use crate::startup::define::{define, exchange_users, localise_links, redefine};
+use crate::startup::storage::Storage;
 use crate::stats::Notices;
-use crate::storage::Storage;
-use crate::tls::Certificates;
-use crate::websocket::{self, Upgraded};
 use crate::{EngineThread, ServeError};
 use postroad_api::Reload;
 use postroad_config::{Config, Listener, Protocol};
@@ -170,7 +171,7 @@ impl Broker {
             certificates: certificates.clone(),
             engine: to_engine.clone(),
             turns: Turns::default(),
-            pace: crate::pace::Pace::default(),
+            pace: crate::reactor::scheduler::Pace::default(),
             link_files: Arc::new(LinkFiles::of(config)),
             transport: gate.as_ref().map(|gate| gate.transport().clone()),
             clock,

@@ -1,6 +1,6 @@
 //! The files of `[tls]` in a running broker: read at the start, and again whenever their content changes (TLS-2).
 
-use crate::login::Logins;
+use crate::auth::login::Logins;
 use postroad_config::TlsSettings;
 use postroad_model::id::WallMs;
 use postroad_tls::{ClientAuthorities, Facts, FileError, Identity, Revocations, ServerConfig, Trust};

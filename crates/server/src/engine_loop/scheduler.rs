@@ -5,7 +5,7 @@
 //!
 //! A client that comes back relies on what it did before, so its new connection waits behind the commands of its old one.
 
-use crate::mailbox::Brake;
+use crate::handoff::mailbox::Brake;
 use postroad_engine::{Command, ConnId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -235,7 +235,7 @@ impl Intake {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mailbox::{Inbox, mailbox};
+    use crate::handoff::mailbox::{Inbox, mailbox};
 
     /// Microseconds from which on the engine of these tests calls a command costly.
     const COSTLY: u64 = 1_000;

@@ -1,6 +1,6 @@
 //! The broker's start in its data folder: engine and journal in their engine, and the threads that write.
 
-use crate::mailbox::EffectSender;
+use crate::handoff::mailbox::EffectSender;
 use postroad_durable::{DurableEngine, OpenError, Opened, Reading, Setup};
 use postroad_journal::{
     BatchWriter, Error, Event, FileDisk, FreeError, Keeper, Lsn, Operation, Reader, Recovered, Writer,

@@ -1,0 +1,8 @@
+//! The wiring: how a broker starts in its data folder, takes its definitions, and stops.
+
+pub(crate) mod broker;
+pub(crate) mod define;
+pub(crate) mod files;
+pub(crate) mod offline;
+pub(crate) mod starting;
+pub(crate) mod storage;
