@@ -8,7 +8,7 @@ pub(crate) struct Workspace {
     root: PathBuf,
 }
 
-/// One crate under `crates/`.
+/// One crate under `crates/` or `tools/`.
 pub(crate) struct Member {
     /// The folder's name, which is the package's name without its prefix.
     pub(crate) name: String,
@@ -51,11 +51,13 @@ impl Workspace {
         }
     }
 
-    /// The crates under `crates/`, in order of name.
+    /// The crates under `crates/` and `tools/`, in order of path.
     pub(crate) fn members(&self) -> Result<Vec<Member>, String> {
-        let crates = self.root.join("crates");
-        let entries = std::fs::read_dir(&crates).map_err(|e| format!("{}: {e}", crates.display()))?;
-        let mut folders: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        let mut folders = Vec::new();
+        for parent in ["crates", "tools"].map(|name| self.root.join(name)) {
+            let entries = std::fs::read_dir(&parent).map_err(|e| format!("{}: {e}", parent.display()))?;
+            folders.extend(entries.flatten().map(|entry| entry.path()));
+        }
         folders.retain(|folder| folder.join("Cargo.toml").is_file());
         folders.sort();
         folders.into_iter().map(Member::read).collect()

@@ -15,7 +15,7 @@ struct Rules {
     impure: BTreeSet<String>,
 }
 
-/// Checks every crate under `crates/`.
+/// Checks every crate under `crates/` and `tools/`.
 pub(super) fn check(workspace: &Workspace) -> Result<Vec<String>, String> {
     let rules = Rules::read(workspace)?;
     let members = workspace.members()?;
@@ -29,7 +29,7 @@ pub(super) fn check(workspace: &Workspace) -> Result<Vec<String>, String> {
             let lints = std::fs::read_to_string(member.folder.join("clippy.toml")).ok();
             if lints.is_none() || lints != pure_lints {
                 findings.push(format!(
-                    "crates/{}/clippy.toml: must be the same in every pure crate",
+                    "{}/clippy.toml: must be the same in every pure crate",
                     member.name
                 ));
             }
@@ -70,11 +70,11 @@ impl Rules {
         for dependency in dependencies(&member.manifest, &["dependencies", "build-dependencies"]) {
             match dependency.strip_prefix(PREFIX) {
                 Some(other) if !uses.contains(other) => {
-                    findings.push(format!("crates/{name}: may not use `{other}` (deps.toml)"));
+                    findings.push(format!("{name}: may not use `{other}` (deps.toml)"));
                 }
                 None if self.is_pure(name) && self.impure.contains(&dependency) => {
                     findings.push(format!(
-                        "crates/{name}: is pure, so it may not use `{dependency}` (deps.toml)"
+                        "{name}: is pure, so it may not use `{dependency}` (deps.toml)"
                     ));
                 }
                 _ => {}
@@ -85,7 +85,7 @@ impl Rules {
                 && !uses.contains(other)
                 && !in_tests.contains(other)
             {
-                findings.push(format!("crates/{name}: may not use `{other}`, not even in tests (deps.toml)"));
+                findings.push(format!("{name}: may not use `{other}`, not even in tests (deps.toml)"));
             }
         }
     }
@@ -120,7 +120,7 @@ fn opening_page(member: &Member, findings: &mut Vec<String>) {
         if page < 3 {
             let file = root.file_name().unwrap_or_default().to_string_lossy();
             findings.push(format!(
-                "crates/{}/src/{file}: must open with a page (`//!`) on the crate",
+                "{}/src/{file}: must open with a page (`//!`) on the crate",
                 member.name
             ));
         }
@@ -132,7 +132,7 @@ fn shared_lints(member: &Member, findings: &mut Vec<String>) {
     let lints =
         member.manifest.get("lints").and_then(|lints| lints.get("workspace")).and_then(Value::as_bool);
     if lints != Some(true) {
-        findings.push(format!("crates/{}/Cargo.toml: must say `[lints] workspace = true`", member.name));
+        findings.push(format!("{}/Cargo.toml: must say `[lints] workspace = true`", member.name));
     }
 }
 
