@@ -4,17 +4,17 @@ use crate::broker::Broker;
 use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Output, Step};
-use crate::link::intake;
+use crate::link::flow::receive;
 use crate::manage::rules::Rules;
 use crate::message::Reads;
 use crate::report::Reporter;
+use crate::scheduler::{Now, Task, Work};
 use crate::session::SessionKeeper;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, unused};
 use crate::transaction::Transactions;
 use crate::transaction::coordinator::Coordinator;
-use crate::work::{Now, Task, Work};
 use postroad_model::id::{BodyId, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::BrokerSettings;
@@ -67,8 +67,8 @@ impl Engine {
         self.storage().watch_indexes();
         let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
         key_memory.count(stores, *now);
-        self.state().bodies.begin_turn();
-        let left_out = self.state().bodies.take_left_out();
+        self.state().turn.begin_turn();
+        let left_out = self.state().turn.take_left_out();
         if left_out > 0 {
             tracing::warn!(
                 left_out,
@@ -89,7 +89,7 @@ impl Engine {
     fn run_tasks(&mut self, budget: usize) {
         for _ in 0..budget {
             let Storage { state, work } = self.storage();
-            if state.bodies.is_turn_over() {
+            if state.turn.is_turn_over() {
                 return;
             }
             let Some(task) = work.tasks.pop_front() else { return };
@@ -109,11 +109,11 @@ impl Engine {
         if work.round > 0 && !work.tasks.is_empty() {
             return;
         }
-        state.bodies.begin_turn();
+        state.turn.begin_turn();
         for _ in 0..budget {
             let Some(task) = self.storage().work.costly.pop_front() else { break };
             self.do_piece(task, false);
-            if self.state().bodies.is_turn_over() {
+            if self.state().turn.is_turn_over() {
                 break;
             }
         }
@@ -122,19 +122,19 @@ impl Engine {
 
     fn do_piece(&mut self, task: Task, is_quick: bool) {
         self.storage().work.queued.remove(&task);
-        self.state().bodies.set_quick(is_quick);
+        self.state().turn.set_quick(is_quick);
         let more = self.run_task(task);
         let Storage { state, work } = self.storage();
         // All publications on topics share one task, so that never waits with the costly ones.
         let is_shared = matches!(task, Task::FanOut(store) if state.topics.log == Some(store));
         let is_costly =
-            state.bodies.have_looked_enough() && !is_shared && (more || work.queued.contains(&task));
+            state.turn.have_looked_enough() && !is_shared && (more || work.queued.contains(&task));
         if is_costly {
             work.put_off(task);
         } else if more {
             work.schedule(task);
         }
-        state.bodies.set_quick(false);
+        state.turn.set_quick(false);
         // Messages that were read for a task stay in memory until it could look at them.
         if !(is_quick && is_costly) {
             self.broker.had_its_turn(task);
@@ -282,7 +282,7 @@ impl Engine {
             Command::CallFailed { call, reason } => self.storage().call_failed(&call, &reason),
             Command::OpenFlow { conn, link, request } => self.open_flow(conn, link, &request),
             Command::ForgetFlow { producer } => self.forget_flow(producer),
-            Command::Arrive { producer, messages } => intake::take(self, producer, messages),
+            Command::Arrive { producer, messages } => receive::take(self, producer, messages),
             Command::Flow { conn, attach, event } => self.flow_event(conn, attach, event),
             Command::Hear { conn, words } => self.hear(conn, &words),
             Command::Loaded { loaded } => {
@@ -291,7 +291,7 @@ impl Engine {
             }
             Command::Session { conn, ask } => SessionKeeper::new(&mut self.broker).perform(conn, *ask),
             Command::Admin { reply, request } => {
-                self.state().bodies.begin_turn();
+                self.state().turn.begin_turn();
                 self.take_request(reply, *request);
             }
         }

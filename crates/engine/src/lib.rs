@@ -17,36 +17,34 @@
 //! `manage` carries out what operators ask.
 
 mod access;
-mod alike;
 mod broker;
 mod channel;
 mod client;
+mod collections;
 mod command;
-mod costly;
 mod effect;
 mod engine;
+mod ingest;
 mod join;
 mod link;
 mod manage;
 mod message;
 mod queue;
-mod ranges;
 mod report;
+mod scheduler;
 mod session;
-mod slots;
 mod state;
 mod storage;
 mod store;
-mod table;
 #[cfg(test)]
 mod tests;
 mod topic;
 mod transaction;
 mod view;
-mod work;
 
 pub use postroad_api as admin;
 
+pub use crate::scheduler::Now;
 pub use command::{
     Arriving, Call, Caller, Client, CloseMode, Command, ConnId, ConsumerKey, ConsumerSource, ConsumerSpec,
     Expiry, FlowAttach, FlowEvent, IfOther, Leftover, Lifetime, LinkNo, Neighbour, ProducerKey,
@@ -66,4 +64,3 @@ pub use state::references::BrokenReference;
 pub use state::salvage::{Mended, Mending, SalvagedStore};
 pub use state::snapshot::PIECE as SNAPSHOT_PIECE;
 pub use topic::TOPICS;
-pub use work::Now;

@@ -1,8 +1,8 @@
 //! Storage: the durable state with the step that changes it, and the work that waits. Its methods know no client: who sends
 //! and who consumes is decided above it.
 
+use crate::scheduler::Work;
 use crate::state::State;
-use crate::work::Work;
 
 /// Everything that is stored, and the step under way.
 #[derive(Debug)]

@@ -28,10 +28,7 @@ pub(super) fn check(workspace: &Workspace) -> Result<Vec<String>, String> {
         if rules.is_pure(&member.name) {
             let lints = std::fs::read_to_string(member.folder.join("clippy.toml")).ok();
             if lints.is_none() || lints != pure_lints {
-                findings.push(format!(
-                    "{}/clippy.toml: must be the same in every pure crate",
-                    member.name
-                ));
+                findings.push(format!("{}/clippy.toml: must be the same in every pure crate", member.name));
             }
         }
     }
@@ -73,9 +70,7 @@ impl Rules {
                     findings.push(format!("{name}: may not use `{other}` (deps.toml)"));
                 }
                 None if self.is_pure(name) && self.impure.contains(&dependency) => {
-                    findings.push(format!(
-                        "{name}: is pure, so it may not use `{dependency}` (deps.toml)"
-                    ));
+                    findings.push(format!("{name}: is pure, so it may not use `{dependency}` (deps.toml)"));
                 }
                 _ => {}
             }
@@ -119,10 +114,7 @@ fn opening_page(member: &Member, findings: &mut Vec<String>) {
         let page = text.lines().take_while(|line| line.starts_with("//!")).count();
         if page < 3 {
             let file = root.file_name().unwrap_or_default().to_string_lossy();
-            findings.push(format!(
-                "{}/src/{file}: must open with a page (`//!`) on the crate",
-                member.name
-            ));
+            findings.push(format!("{}/src/{file}: must open with a page (`//!`) on the crate", member.name));
         }
     }
 }

@@ -5,7 +5,7 @@
 use super::Subject;
 use super::neighbours::Party;
 use crate::command::ConnId;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
 use crate::state::State;
 use postroad_access::{On, way_of_queue};
 use postroad_model::definition::{Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules};

@@ -17,7 +17,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
-use crate::link::identity::check_login;
+use crate::link::peer::identity::check_login;
 use crate::state::State;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};

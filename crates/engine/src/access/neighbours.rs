@@ -9,7 +9,7 @@ use super::{Subject, refuse_unless};
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::join::Join;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
 use postroad_access::{Person, Verdict};
@@ -311,6 +311,6 @@ impl Broker {
             self.leave_wrong_link(flow);
         }
         self.storage.wake_links();
-        self.storage.work.schedule(crate::work::Task::Talk);
+        self.storage.work.schedule(crate::scheduler::Task::Talk);
     }
 }

@@ -4,7 +4,7 @@
 //! A request counts only if its own sender could have answered it. Else somebody who knows the name could send a request to himself.
 
 use super::Subject;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
 use postroad_access::Person;

@@ -6,7 +6,7 @@
 use super::Subject;
 use super::neighbours::Party;
 use crate::command::ConnId;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
 use crate::state::State;
 use postroad_access::{On, Verdict};
 use postroad_model::definition::{Operators, Right};

@@ -3,9 +3,9 @@
 use crate::channel::named_object::ObjectName;
 use crate::channel::page_counts::PageCounts;
 use crate::channel::reader::{ReaderKey, Who};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::IdRange;

@@ -6,8 +6,8 @@
 use crate::admin::{ObjectView, Response};
 use crate::broker::Broker;
 use crate::channel::reader::{Position, Reader};
+use crate::scheduler::Task;
 use crate::state::State;
-use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::PAGE as SLOTS;
@@ -163,7 +163,7 @@ impl Broker {
             if selective && !self.load_or_wait_up_to(store, id, page_end, Task::BacklogCount(number)) {
                 return Progress::Reading;
             }
-            *looks = if self.storage.state.bodies.have_looked_enough() { 0 } else { *looks - 1 };
+            *looks = if self.storage.state.turn.have_looked_enough() { 0 } else { *looks - 1 };
             count.owed += u64::from(self.storage.state.is_pending_for(reader, id));
             count.at = id + 1;
         }

@@ -5,7 +5,7 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::{ReaderKey, Who};
 use crate::command::ConnId;
-use crate::work::Task;
+use crate::scheduler::Task;
 use postroad_model::id::ObjectKey;
 use postroad_model::settings::ExpiryPolicy;
 use postroad_record::{MadeBy, Owner};

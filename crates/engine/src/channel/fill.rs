@@ -6,11 +6,11 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::{Position, ReaderKey};
 use crate::effect::Step;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
-use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{FilterBinding, NamedObjectSettings, ObjectType, QueueSettings};
@@ -70,7 +70,7 @@ impl Broker {
                     return false;
                 }
             }
-            if self.storage.state.bodies.have_looked_enough() {
+            if self.storage.state.turn.have_looked_enough() {
                 break;
             }
         }
@@ -140,7 +140,7 @@ impl Storage {
         let store = &mut self.state.stores[queue];
         store.last_after = store.last_after.max(after);
         let leaves = store.leaves_at(&event);
-        self.state.bodies.note_copy(&event);
+        self.state.turn.note_copy(&event);
         self.record(Record::Stored { store: queue, event }, durable);
         if leaves != 0 {
             self.watch_expiry(queue, leaves);

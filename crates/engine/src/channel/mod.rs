@@ -16,15 +16,15 @@ use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
 use crate::message::bodies::Sight;
-use crate::message::looked::CHEAP;
 use crate::queue::dispatch::DAMAGED;
 use crate::report::Reporter;
+use crate::scheduler::Task;
+use crate::scheduler::budget::CHEAP;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::view::View;
-use crate::work::Task;
 use postroad_model::id::{EventId, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::Code;
 use postroad_model::settings::{ChannelSettings, Retention, StoreType};
@@ -124,7 +124,7 @@ impl Broker {
             }
             if store.is_hidden {
                 self.offer_to_topics(key, id);
-                if self.storage.state.bodies.is_turn_over() {
+                if self.storage.state.turn.is_turn_over() {
                     return true;
                 }
                 continue;
@@ -135,16 +135,16 @@ impl Broker {
             }
             let store = &self.storage.state.stores[key];
             let (Some(channel), Some(entry)) = (store.channel(), store.log.get(id)) else { return false };
-            let (bodies, filtered) = (&self.storage.state.bodies, &channel.readers.filtered);
+            let (State { bodies, turn, .. }, filtered) = (&self.storage.state, &channel.readers.filtered);
             wanting.clear();
             slow.clear();
             let view = bodies.get(entry.event.body).map(|message| View { message, event: &entry.event });
             let cost = view.map_or(0, |view| view.cost(filtered.weight(&view, view.weight_for(CHEAP))));
-            if may_wait && bodies.puts_off(|| cost) {
+            if may_wait && turn.puts_off(|| cost) {
                 return true;
             }
             match view {
-                Some(view) if bodies.may_cost(cost) => filtered.matches(&view, &mut wanting),
+                Some(view) if turn.may_cost(cost) => filtered.matches(&view, &mut wanting),
                 // Each looks for itself, in a piece of work of its own.
                 Some(_) => filtered.keys(&mut slow),
                 None => filtered.keys(&mut wanting),
@@ -158,7 +158,7 @@ impl Broker {
             for &reader in &slow {
                 self.storage.look_later(reader, id);
             }
-            if self.storage.state.bodies.is_turn_over() {
+            if self.storage.state.turn.is_turn_over() {
                 break;
             }
         }
@@ -168,7 +168,7 @@ impl Broker {
     /// Offers an event of `$topics` to the readers at the tail whose filters match its topic.
     fn offer_to_topics(&mut self, key: StoreKey, id: EventId) {
         let wanting = self.storage.state.readers_of_topic(key, id);
-        if crate::topic::run::offer(&mut self.storage, key, id, &wanting) {
+        if crate::topic::fanout::batch::offer(&mut self.storage, key, id, &wanting) {
             return;
         }
         self.storage.state.note_offer(key, id);
@@ -180,7 +180,7 @@ impl Broker {
                 continue;
             }
             self.storage.state.clear_reader(reader);
-            if self.storage.work.is_step_long() || self.storage.state.bodies.have_looked_enough() {
+            if self.storage.work.is_step_long() || self.storage.state.turn.have_looked_enough() {
                 self.storage.look_later(reader, id);
             } else if self.storage.state.found_reader_wants(reader, id) {
                 self.offer(reader, id);
@@ -206,7 +206,7 @@ impl Broker {
         if let Some(queue) = reader.backlog {
             let is_decided = reader.filter.is_none() || self.storage.state.is_here(reader.store, id);
             if is_decided
-                && !self.storage.state.bodies.has_copied_too_much()
+                && !self.storage.state.turn.has_copied_too_much()
                 && !self.storage.waits_for_memory(key, queue)
             {
                 self.storage.fill(key, queue, id);
@@ -298,7 +298,7 @@ impl Broker {
             let (consumer, is_paused) =
                 reader.map_or((None, false), |reader| (reader.consumer, reader.is_paused));
             match (next, consumer) {
-                (Next::Looked, _) if self.storage.state.bodies.have_looked_enough() => return true,
+                (Next::Looked, _) if self.storage.state.turn.have_looked_enough() => return true,
                 (Next::Looked, _) => {}
                 (Next::Gone(id), _) => self.storage.finish_undelivered(key, id),
                 (Next::New(id) | Next::Again(id), Some(consumer))
@@ -592,7 +592,8 @@ impl State {
         if reader.filter_of(id).is_some() && self.is_unread(reader.store, id) {
             return Next::Unread(id);
         }
-        if self.bodies.puts_off_selector(reader.filter_of(id), &self.stores[reader.store].log, id) {
+        if self.turn.puts_off_selector(reader.filter_of(id), &self.bodies, &self.stores[reader.store].log, id)
+        {
             return Next::Looked;
         }
         let wanted = !self.is_expired(reader.store, id)

@@ -5,15 +5,15 @@ use crate::admin::{ConsumerView, ObjectView};
 use crate::broker::Broker;
 use crate::channel::page_counts::PageCounts;
 use crate::channel::reader::{Pending, Position, Reader, ReaderKey, Who};
+use crate::collections::ranges::push_id;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::Effect;
-use crate::ranges::push_id;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::store::sent_marks::SentMarks;
-use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{AckPolicy, NamedObjectSettings, ObjectType, Start};
@@ -602,7 +602,7 @@ impl State {
         let owed =
             matches!(reader.pending().get(&id), Some(Pending::Returned(_))) || reader.passed.contains(id);
         // Readers by the thousand may have to be asked. A count of what they missed is not worth that others wait.
-        let matches = || self.bodies.have_looked_enough() || self.reader_matches(key, id);
+        let matches = || self.turn.have_looked_enough() || self.reader_matches(key, id);
         (waits && matches() && !self.is_own(key, id)) || owed
     }
 
@@ -682,7 +682,7 @@ impl State {
         let Some(filter) = reader.filter_of(event.id) else { return true };
         // Where the message is not in memory only those come here who can't wait for it: it counts as wanted.
         let Some(message) = self.bodies.get(event.body) else { return true };
-        self.bodies.passes(filter, &crate::view::View { message, event })
+        self.turn.passes(filter, &crate::view::View { message, event })
     }
 }
 

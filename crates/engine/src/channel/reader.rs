@@ -7,10 +7,10 @@
 //! sleep.
 
 use crate::access::Clearance;
+use crate::collections::ranges::{RangeSet, push_id};
 use crate::command::ConsumerKey;
 use crate::effect::Step;
 use crate::message::outcome_annotations::OutcomeAnnotations;
-use crate::ranges::{RangeSet, push_id};
 use postroad_model::id::{EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_record::IdRange;

@@ -4,10 +4,10 @@
 use crate::channel::named_object::Object;
 use crate::channel::reader::{Pending, ReaderKey};
 use crate::effect::Step;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::capacity::is_full;
-use crate::work::Task;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Owner, Record, StoredEvent};

@@ -5,7 +5,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::withheld::Withheld;
 use crate::command::{ConnId, LinkNo};
 use crate::effect::Step;
-use crate::link::detour::Detour;
+use crate::link::routing::detour::Detour;
 use crate::queue::ready::PRIORITIES;
 use crate::queue::rings::Turn;
 use postroad_model::definition::Right;

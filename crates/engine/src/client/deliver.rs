@@ -5,11 +5,11 @@ use crate::client::consumer::Consumer;
 use crate::command::ConsumerKey;
 use crate::effect::{Delivery, Effect, Step};
 use crate::queue::browse::ttl_left;
+use crate::scheduler::Work;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
-use crate::work::Work;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_record::Place;
@@ -145,7 +145,7 @@ impl State {
             annotations: self.annotations(store, &entry.event, from),
         });
         work.emit(consumer.after, Effect::Deliver(delivery));
-        self.bodies.note_delivery();
+        self.turn.note_delivery();
         delivery_count > 0
     }
 

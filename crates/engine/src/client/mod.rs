@@ -1,6 +1,5 @@
 //! Clients: their connections, producers and consumers. Nothing of it outlives the broker's process.
 
-pub(crate) mod admit;
 pub(crate) mod budget;
 pub(crate) mod consume;
 pub(crate) mod consumer;
@@ -8,7 +7,6 @@ pub(crate) mod deliver;
 pub(crate) mod holdings;
 pub(crate) mod outgoing;
 pub(crate) mod place;
-pub(crate) mod post;
 pub(crate) mod producer;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
@@ -20,8 +18,8 @@ pub(crate) mod withheld;
 
 use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
+use crate::collections::slots::Slots;
 use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
-use crate::slots::Slots;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
@@ -41,7 +39,7 @@ pub(crate) struct Clients {
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
     /// The extra facts of the latest message that had none of its own.
-    latest_extra: Option<Arc<Extra>>,
+    pub(crate) latest_extra: Option<Arc<Extra>>,
     /// Bytes of messages on the way to all connections.
     pub(crate) on_the_way: i64,
     /// Producers that get no credit because the messages held take as much memory as they may.

@@ -5,7 +5,7 @@ use crate::broker::Broker;
 use crate::client::consumer::{Consumer, Source};
 use crate::client::{Clients, Conn};
 use crate::command::{ConnId, ConsumerKey};
-use crate::work::Task;
+use crate::scheduler::Task;
 
 /// Bytes of messages that may be on the way to one connection before its consumers are held: enough to keep a fast
 /// reader busy while the next turn is made.

@@ -3,11 +3,11 @@
 
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::settings::TopicPlace;
-use crate::work::Task;
 use postroad_amqp_codec::message::Header;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Definition, Noun, is_command_queue};

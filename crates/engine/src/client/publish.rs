@@ -6,11 +6,11 @@ use crate::client::place::Placed;
 use crate::command::{ConnId, ProducerKey};
 use crate::effect::{Effect, Publication, Step};
 use crate::report::Reporter;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
-use crate::work::Task;
 use postroad_model::address::{Kind, Options};
 use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
@@ -218,7 +218,7 @@ impl Broker {
             Reporter::new(self).arrived(key, id, asked);
         }
         if self.storage.state.topics.log == Some(key) {
-            crate::topic::ahead::offer(&mut self.storage, key, id);
+            crate::topic::fanout::bypass::offer(&mut self.storage, key, id);
         } else if !is_queue && !self.storage.state.topics.filters.is_empty() {
             self.copy_to_topics(key, id);
         }

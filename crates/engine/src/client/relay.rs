@@ -73,7 +73,7 @@ impl Broker {
     /// # Errors
     /// The refusal itself for other clients, and where the client sends the message again. `QUEUE_FULL` if the dead letter has no room.
     #[cold]
-    pub(super) fn keep_refused(
+    pub(crate) fn keep_refused(
         &mut self,
         conn: ConnId,
         message: &Incoming,

@@ -2,15 +2,15 @@
 
 use crate::broker::Broker;
 use crate::channel::reader::Position;
+use crate::ingest::arrive::Arrival;
 use crate::join::{Forwarded, Stop};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
-use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::store::job::Match;
 use crate::topic::copy::first_name;
 use crate::view::View;
-use crate::work::Task;
 use postroad_model::id::{EventId, JoinKey, Origin, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_model::transit::Transit;
@@ -96,7 +96,7 @@ impl Broker {
                 reader.position = Position::Behind(event.id + 1);
             }
             dirty |= needs_cursor;
-            left = if self.storage.state.bodies.have_looked_enough() { 0 } else { left - 1 };
+            left = if self.storage.state.turn.have_looked_enough() { 0 } else { left - 1 };
         }
         self.storage.list_need(reader);
         let settled = self.storage.state.join_position(key).saturating_sub(1);
@@ -359,7 +359,7 @@ impl State {
         let Some(filter) = self.filter_for(key, number) else { return true };
         // A message that can't be read any more goes on, for somebody to see.
         let Some(message) = self.bodies.get(event.body) else { return true };
-        self.bodies.passes(filter, &View { message, event })
+        self.turn.passes(filter, &View { message, event })
     }
 
     /// Whether the message of an event must be looked at to tell if it crosses a join, or what it replaces where it

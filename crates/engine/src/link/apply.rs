@@ -1,12 +1,12 @@
 //! Applying records about links and flows.
 
-use crate::link::call::{Link, Login};
 use crate::link::flow::{Inflow, Outflow};
+use crate::link::peer::connect::{Link, Login};
 use crate::link::{LinkKey, Links};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::event_log::Hold;
-use crate::work::Task;
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
 use postroad_record::{MadeBy, Record};

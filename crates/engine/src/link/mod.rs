@@ -18,36 +18,18 @@
 //! - `roster`: what is remembered of other brokers, and `hearsay`: how neighbours pass that on.
 
 pub(crate) mod apply;
-pub(crate) mod ask;
-pub(crate) mod call;
-mod channel_wait;
-pub(crate) mod dead_end;
-pub(crate) mod demand;
-pub(crate) mod detour;
 pub(crate) mod flow;
-pub(crate) mod give;
-pub(crate) mod hearsay;
-pub(crate) mod identity;
-pub(crate) mod intake;
-pub(crate) mod interest;
-pub(crate) mod joins;
-pub(crate) mod plan;
-pub(crate) mod remote;
-pub(crate) mod resting;
+pub(crate) mod peer;
 pub(crate) mod roster;
-mod stranded;
-pub(crate) mod switches;
-pub(crate) mod take;
-pub(crate) mod talk;
-pub(crate) mod transfer;
+pub(crate) mod routing;
 
 use crate::command::{ConnId, FlowAttach};
-use crate::link::call::{Concern, Link};
-use crate::link::demand::Demand;
-use crate::link::detour::Home;
+use crate::link::flow::send::Onward;
 use crate::link::flow::{Inflow, Outflows};
-use crate::link::interest::Interest;
-use crate::link::transfer::Onward;
+use crate::link::peer::connect::{Concern, Link};
+use crate::link::routing::demand::Demand;
+use crate::link::routing::detour::Home;
+use crate::link::routing::interest::Interest;
 use postroad_model::id::{BrokerId, FlowKey, InflowKey, StoreKey};
 use postroad_network::Network;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,9 +64,9 @@ pub(crate) struct Links {
     pub(crate) inflow_names: BTreeMap<(BrokerId, String), InflowKey>,
     next_inflow: u64,
     /// Questions to neighbours.
-    pub(crate) questions: ask::Questions,
+    pub(crate) questions: crate::link::peer::explain::Questions,
     /// Requests of operators to other brokers, and from there.
-    pub(crate) remote: remote::RemoteRequests,
+    pub(crate) remote: crate::link::peer::admin::RemoteRequests,
     /// The table of the network; `None` before the start is complete.
     pub(crate) network: Option<Network>,
     /// Which state of all links the ways and routes are made for.
@@ -118,9 +100,9 @@ pub(crate) struct Links {
     /// What is remembered of each broker.
     pub(crate) rosters: roster::Rosters,
     /// Which rosters the neighbours were told.
-    pub(crate) hearsay: hearsay::Hearsay,
+    pub(crate) hearsay: crate::link::routing::hearsay::Hearsay,
     /// The search for messages whose neighbour was renamed or has no link any more.
-    stranded: stranded::Stranded,
+    stranded: crate::link::routing::stranded::Stranded,
     /// Facts that the latest message took along, and their source: the next messages mostly take the same.
     onward: Option<Onward>,
 }

@@ -51,7 +51,7 @@ impl Engine {
         let Some(store) = self.state().store(key) else { return Ok(nothing()) };
         let first = Place { level: store.queue().map_or(0, |queue| queue.level(u8::MAX)), at: 0 };
         let begin = begin(page, name)?.unwrap_or(first);
-        let enough = || self.state().bodies.have_looked_enough();
+        let enough = || self.state().turn.have_looked_enough();
         let (entries, next) =
             look_through(store, range, begin, page.limit, enough, |entry| self.look_for(&filter, entry));
         let deliveries = |entry: &Entry| match store.queue() {
@@ -80,7 +80,7 @@ impl Engine {
         let filter = parse_selector(selection.filter.as_deref())?;
         let (from, to) = super::stores::selection_range(selection, name)?;
         let begin = begin(page, name)?.unwrap_or(Place { level: 0, at: 0 });
-        let enough = || self.state().bodies.have_looked_enough();
+        let enough = || self.state().turn.have_looked_enough();
         let Some(object) = self.state().objects.get(&key) else { return Ok(nothing()) };
         let (Some(store), Some(reader)) =
             (self.state().store(object.store), self.state().readers.get(object.reader))
@@ -139,7 +139,7 @@ impl Engine {
         match (message, filter) {
             (None, _) if self.broker.is_page_over(entry.event.body) => Look::Stop,
             (Some(message), Some(filter))
-                if !self.state().bodies.passes(filter, &View { message, event: &entry.event }) =>
+                if !self.state().turn.passes(filter, &View { message, event: &entry.event }) =>
             {
                 Look::Pass
             }

@@ -5,15 +5,15 @@ use super::stores::selection_range;
 use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
 use crate::broker::Broker;
 use crate::channel::retry::Retry;
-use crate::client::admit::Sent;
 use crate::client::consume::parse_selector;
 use crate::client::publish::Facts;
 use crate::engine::Engine;
+use crate::ingest::admit::Sent;
+use crate::ingest::arrive::Arrival;
 use crate::link::JOIN_QUEUE;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;
-use crate::store::arrive::Arrival;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{EventId, StoreKey};
@@ -75,10 +75,10 @@ impl Engine {
             let message = self.broker.look_at(entry.event.body);
             let matches = |filter| {
                 message.is_some_and(|message| {
-                    self.state().bodies.passes(filter, &View { message, event: &entry.event })
+                    self.state().turn.passes(filter, &View { message, event: &entry.event })
                 })
             };
-            let enough = self.state().bodies.have_looked_enough();
+            let enough = self.state().turn.have_looked_enough();
             if !entry.hold.is_out() && filter.as_ref().is_none_or(matches) {
                 events.push(entry.event.clone());
             }

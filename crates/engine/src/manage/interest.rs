@@ -4,7 +4,7 @@ use crate::admin::{
     ConditionView, ExplainedInterest, InterestRequest, InterestView, InterestedView, Response,
 };
 use crate::join::Join;
-use crate::link::interest::Standing;
+use crate::link::routing::interest::Standing;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::name::{normalise_channel_name, shorten};

@@ -6,7 +6,7 @@ use crate::channel::reader::Position;
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
 use crate::join::Join;
-use crate::link::interest::INTEREST_JOIN;
+use crate::link::routing::interest::INTEREST_JOIN;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;

@@ -3,10 +3,10 @@
 use super::joins::NewJoin;
 use crate::broker::Broker;
 use crate::join::Join;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::job::Job;
-use crate::work::Task;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{JoinSettings, Retention};
 use postroad_record::{KeptJoin, KeptObject, KeptReader, Owner, Place, Record, Work};

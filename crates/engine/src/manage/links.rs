@@ -2,11 +2,11 @@
 
 use crate::admin::{FlowView, LinkOrder, LinkView, NeighbourView, Response};
 use crate::engine::Engine;
-use crate::link::call::Link;
 use crate::link::flow::Outflow;
+use crate::link::peer::connect::Link;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
-use crate::work::Task;
 use postroad_api::LinkState;
 use postroad_model::definition::{Definition, Direction, Noun};
 use postroad_model::id::{EventId, FlowKey};

@@ -2,9 +2,9 @@
 
 use crate::admin::{DemandView, NetworkBrokerView, NetworkLinkView, Response};
 use crate::command::ConnId;
-use crate::link::call::Link;
-use crate::link::dead_end::WAY_QUEUE;
-use crate::link::detour::Detour;
+use crate::link::peer::connect::Link;
+use crate::link::routing::detour::Detour;
+use crate::link::routing::no_route::WAY_QUEUE;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::address::Address;

@@ -3,13 +3,13 @@
 use crate::admin::{AbsentView, Disposal, Response, Retirement, RetirementView};
 use crate::engine::Engine;
 use crate::join::Join;
-use crate::link::dead_end::WAY_QUEUE;
+use crate::link::routing::no_route::WAY_QUEUE;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Hold;
 use crate::store::origins::{Origins, Verdict};
 use crate::topic::kept::{REPEAT_QUEUE, kept_for, kept_queue, topic_of};
-use crate::work::Task;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
 use postroad_model::name::{check_broker_name, shorten};

@@ -3,9 +3,9 @@
 use crate::access::Subject;
 use crate::admin::{NetworkRequest, Response, RestingView, RouteView};
 use crate::engine::Engine;
-use crate::link::call::Link;
-use crate::link::dead_end::WAY_QUEUE;
 use crate::link::flow::Outflow;
+use crate::link::peer::connect::Link;
+use crate::link::routing::no_route::WAY_QUEUE;
 use crate::queue::Queue;
 use crate::queue::stays::Stays;
 use crate::state::State;

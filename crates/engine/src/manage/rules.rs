@@ -4,10 +4,10 @@
 use crate::admin::Resend;
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::view::View;
-use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{DeadLetterAction, DeadLetterRule};

@@ -3,10 +3,10 @@
 use crate::admin::{Response, Selection, StoreKind, StoreView};
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::state::apply::first_id;
 use crate::store::Store;
-use crate::work::Task;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::{EventId, JobKey, JoinKey, StoreKey};

@@ -5,10 +5,10 @@ use crate::admin::StoreKind;
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
 use crate::link::apply::Defined;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::work::Task;
 use postroad_model::definition::AuthoritySettings;
 use postroad_model::definition::{
     BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, StreamSettings, TopicSettings,

@@ -7,7 +7,6 @@
 
 use crate::effect::Step;
 use crate::message::body_page::{Body, BodyPage, ColdCounts, Taken, slot};
-use crate::message::looked::Looked;
 use crate::message::page::{Frozen, Leaf, Pages};
 use postroad_model::id::BodyId;
 use postroad_model::message::Message;
@@ -80,8 +79,6 @@ pub(crate) struct Bodies {
     segments: BTreeMap<u64, SegmentUse>,
     /// Nothing is forgotten while records are read back: a later one may hold it again.
     pub(crate) replaying: bool,
-    /// Bytes that selectors have looked at.
-    pub(super) looked: Looked,
 }
 
 impl Default for Bodies {
@@ -102,7 +99,6 @@ impl Default for Bodies {
             given: VecDeque::new(),
             segments: BTreeMap::new(),
             replaying: false,
-            looked: Looked::default(),
         }
     }
 }

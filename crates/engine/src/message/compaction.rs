@@ -3,7 +3,7 @@
 
 use crate::broker::Broker;
 use crate::engine::Engine;
-use crate::work::Task;
+use crate::scheduler::Task;
 use postroad_model::id::BodyId;
 use std::collections::BTreeSet;
 

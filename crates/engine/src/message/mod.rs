@@ -4,7 +4,6 @@ pub(crate) mod bodies;
 pub(crate) mod body_page;
 pub(crate) mod compaction;
 pub(crate) mod loading;
-pub(crate) mod looked;
 pub(crate) mod outcome_annotations;
 pub(crate) mod page;
 pub(crate) mod spill;

@@ -3,7 +3,7 @@
 
 use crate::broker::Broker;
 use crate::effect::Step;
-use crate::work::Task;
+use crate::scheduler::Task;
 use postroad_model::id::BodyId;
 
 /// Bytes that one task writes at most; it writes one message at least.

@@ -5,11 +5,11 @@ use crate::client::consumer::Source;
 use crate::client::deliver::DeliveredFrom;
 use crate::command::ConsumerKey;
 use crate::effect::{Annotations, Delivery, Effect};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::topic::copy::first_name;
-use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
@@ -52,7 +52,9 @@ impl Broker {
                 return false;
             }
             let (state, filter) = (&self.storage.state, self.clients.consumers[key].filter.as_ref());
-            if found.is_some_and(|id| state.bodies.puts_off_selector(filter, &state.stores[store].log, id)) {
+            if found.is_some_and(|id| {
+                state.turn.puts_off_selector(filter, &state.bodies, &state.stores[store].log, id)
+            }) {
                 return true;
             }
             let wanted = found
@@ -67,7 +69,7 @@ impl Broker {
             if let Some(id) = wanted {
                 self.send_to_browser(key, store, id);
             }
-            if self.storage.state.bodies.have_looked_enough() {
+            if self.storage.state.turn.have_looked_enough() {
                 break;
             }
         }

@@ -4,20 +4,21 @@ use crate::broker::Broker;
 use crate::client::consumer::Consumer;
 use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
+use crate::collections::slots::Slots;
 use crate::command::ConsumerKey;
-use crate::link::transfer;
+use crate::link::flow::send;
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
 use crate::queue::groups::{GroupChange, Groups};
 use crate::queue::rings::Turn;
-use crate::slots::Slots;
+use crate::scheduler::budget::TurnBudget;
+use crate::scheduler::{Task, Work};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::store::sent_marks::BLOCK;
 use crate::view::View;
-use crate::work::{Task, Work};
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_record::{Removal, StoredEvent};
@@ -147,7 +148,7 @@ impl Broker {
                     if is_client {
                         left -= run::from_queue(self, key, left);
                     }
-                    if self.storage.state.bodies.have_looked_enough() {
+                    if self.storage.state.turn.have_looked_enough() {
                         break;
                     }
                 }
@@ -210,7 +211,7 @@ impl Broker {
             Sight::Here => {
                 self.read_on(key, id, EventId::MAX, Task::Dispatch(key));
                 match self.clients.consumers[choice.consumer].flow {
-                    Some(flow) => *left -= transfer::give(self, key, choice, flow, *left),
+                    Some(flow) => *left -= send::give(self, key, choice, flow, *left),
                     None => self.deliver_from_queue(key, choice),
                 }
             }
@@ -229,9 +230,9 @@ impl Broker {
         if queue.routes.compete && !only_here && !queue.settings.exclusive {
             return self.choose_among_all(key, tries);
         }
-        let (bodies, now) = (&self.storage.state.bodies, self.storage.state.now.mono);
+        let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
         let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.settings.exclusive);
-        let offer = Offer { store, queue, bodies, groups, now };
+        let offer = Offer { store, queue, bodies, turn, groups, now };
         if queue.settings.exclusive && !queue.rings.is_empty() {
             if store.backlog_of.is_some() && !queue.delayed.is_empty() {
                 // Named objects that keep their order wait for an event that is delayed (AK-7).
@@ -272,7 +273,8 @@ impl Broker {
         else {
             return false;
         };
-        wants(store, &self.storage.state.bodies, state, id)
+        let State { bodies, turn, .. } = &self.storage.state;
+        wants((store, bodies, turn), state, id)
     }
 
     fn deliver_from_queue(&mut self, key: StoreKey, choice: &Choice) {
@@ -368,6 +370,7 @@ struct Offer<'a> {
     store: &'a Store,
     queue: &'a Queue,
     bodies: &'a Bodies,
+    turn: &'a TurnBudget,
     /// Message groups, if consumers have some.
     groups: Option<&'a Groups>,
     /// Monotonic time in milliseconds.
@@ -382,7 +385,7 @@ impl Offer<'_> {
             groups.owner(message).filter(|owner| *owner != consumer)
         });
         let owner = owner.and_then(|owner| consumers.get(owner));
-        owner.is_some_and(|owner| wants(self.store, self.bodies, owner, id))
+        owner.is_some_and(|owner| wants((self.store, self.bodies, self.turn), owner, id))
     }
 }
 
@@ -415,7 +418,7 @@ fn best_of(
         }
         asked += 1;
     }
-    offer.bodies.note_steps(asked);
+    offer.turn.note_steps(asked);
     best.map_or(Found::Nothing, Found::Choice)
 }
 
@@ -427,7 +430,7 @@ fn candidate(
     consumers: &mut Slots<Consumer>,
     tries: &mut usize,
 ) -> Result<Option<(u8, EventId)>, EventId> {
-    let &Offer { store, queue, bodies, groups, now } = offer;
+    let &Offer { store, queue, bodies, turn, groups, now } = offer;
     let Some(state) = consumers.get_mut(consumer) else { return Ok(None) };
     state.withheld.forget_gone(&store.log);
     while let Some(id) = state.withheld.take_due(now) {
@@ -449,12 +452,13 @@ fn candidate(
             if (state.filter.is_some() || groups.is_some()) && is_away(store, bodies, id) {
                 return Err(id);
             }
-            if bodies.puts_off_selector(state.filter.as_ref(), &store.log, id) {
+            if turn.puts_off_selector(state.filter.as_ref(), bodies, &store.log, id) {
                 *tries = 0;
                 return Ok(None);
             }
-            let wanted = wants(store, bodies, state, id) && !offer.is_for_another(id, consumer, consumers);
-            if bodies.have_looked_enough() {
+            let wanted =
+                wants((store, bodies, turn), state, id) && !offer.is_for_another(id, consumer, consumers);
+            if turn.have_looked_enough() {
                 *tries = 0;
             }
             if wanted {
@@ -473,7 +477,7 @@ fn is_away(store: &Store, bodies: &Bodies, id: EventId) -> bool {
 }
 
 /// Whether a consumer's own filter and its refusals let an event through.
-fn wants(store: &Store, bodies: &Bodies, state: &Consumer, id: EventId) -> bool {
+fn wants((store, bodies, turn): (&Store, &Bodies, &TurnBudget), state: &Consumer, id: EventId) -> bool {
     if state.withheld.has_refused(id) {
         return false;
     }
@@ -484,5 +488,5 @@ fn wants(store: &Store, bodies: &Bodies, state: &Consumer, id: EventId) -> bool 
     let Some(filter) = &state.filter else { return true };
     let entry = &store.log[id];
     let Some(message) = bodies.get(entry.event.body) else { return false };
-    bodies.passes(filter, &View { message, event: &entry.event })
+    turn.passes(filter, &View { message, event: &entry.event })
 }

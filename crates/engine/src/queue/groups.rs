@@ -1,7 +1,7 @@
 //! Message groups: messages with one group id go to one consumer for as long as that is attached (QU-11).
 
 use crate::command::ConsumerKey;
-use crate::work::mix;
+use crate::scheduler::mix;
 use postroad_model::id::EventId;
 use postroad_model::message::Message;
 use std::collections::BTreeMap;

@@ -17,11 +17,11 @@ use crate::queue::groups::Groups;
 use crate::queue::ready::{PRIORITIES, Ready};
 use crate::queue::rings::Rings;
 use crate::queue::routes::Routes;
+use crate::scheduler::{Task, mix};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::{Entry, Hold};
-use crate::work::{Task, mix};
 use postroad_model::id::{BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::settings::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
@@ -191,7 +191,7 @@ impl Broker {
     pub(crate) fn look_again_everywhere(&mut self, key: StoreKey) {
         let queue = self.storage.state.stores[key].expect_queue();
         let consumers: Vec<ConsumerKey> = queue.rings.all().chain(queue.routes.open()).collect();
-        self.storage.state.bodies.note_steps(consumers.len() as u64);
+        self.storage.state.turn.note_steps(consumers.len() as u64);
         for consumer in consumers {
             if let Some(state) = self.clients.consumers.get_mut(consumer) {
                 state.scanned = [0; PRIORITIES];
@@ -244,12 +244,12 @@ impl Broker {
         for _ in 0..limit {
             let Some((level, id)) = queue.ready.after(passed) else { break };
             passed[usize::from(level)] = id;
-            let bodies = &self.storage.state.bodies;
+            let State { bodies, turn, .. } = &self.storage.state;
             let is_away = bodies.get(store.log[id].event.body).is_none();
             let may_be_wanted = |&consumer: &ConsumerKey| {
                 // A message that is on disk only is not read for this. The consumer may have passed it.
                 let is_unseen = is_away && id > self.clients.consumers[consumer].scanned[usize::from(level)];
-                is_unseen || bodies.have_looked_enough() || self.consumer_wants(consumer, key, id)
+                is_unseen || turn.have_looked_enough() || self.consumer_wants(consumer, key, id)
             };
             let may_go = || {
                 let event = &store.log[id].event;
@@ -257,12 +257,12 @@ impl Broker {
                 // A message that was addressed to this broker stays here.
                 has_remote
                     && event.destination().is_none()
-                    && (is_away || !wanted().is_empty() || bodies.have_looked_enough())
+                    && (is_away || !wanted().is_empty() || turn.have_looked_enough())
             };
             if !consumers.iter().any(may_be_wanted) && !may_go() {
                 stranded += 1;
             }
-            if bodies.have_looked_enough() {
+            if turn.have_looked_enough() {
                 break;
             }
         }

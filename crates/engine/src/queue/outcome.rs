@@ -3,8 +3,8 @@
 use crate::broker::Broker;
 use crate::client::redelivery::{Fate, Return, Tries};
 use crate::command::{ConsumerKey, Settlement};
+use crate::scheduler::Task;
 use crate::store::event_log::Hold;
-use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_record::{Place, Record, Removal};

@@ -12,10 +12,10 @@ use crate::link::Links;
 use crate::message::bodies::Sight;
 use crate::queue::dispatch::{Choice, Found};
 use crate::queue::groups::group_number;
+use crate::scheduler::mix;
 use crate::state::State;
 use crate::store::Store;
 use crate::view::View;
-use crate::work::mix;
 use postroad_model::definition::CreditMode;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Divert;
@@ -287,7 +287,7 @@ impl Broker {
             match way.and_then(|priority| state.check_one_way(key, consumer.conn, id).map(|()| priority)) {
                 Ok(priority) if !self.waits_for_its_group(key, id) => return Ok(Some((level, id, priority))),
                 Err(No::Unread) => return Err(id),
-                _ if self.storage.state.bodies.have_looked_enough() => *tries = 0,
+                _ if self.storage.state.turn.have_looked_enough() => *tries = 0,
                 _ => {}
             }
             if let Some(consumer) = self.clients.consumers.get_mut(route) {
@@ -355,7 +355,7 @@ impl State {
             let view = || message.map(|message| View { message, event });
             demand.selectors.is_empty()
                 || view().is_some_and(|view| {
-                    demand.selectors.iter().any(|selector| self.bodies.passes(selector, &view))
+                    demand.selectors.iter().any(|selector| self.turn.passes(selector, &view))
                 })
         };
         let leads_over =

@@ -13,13 +13,13 @@ pub(crate) use compose::address as reply_address;
 
 use crate::broker::Broker;
 use crate::channel::reader::{Pending, ReaderKey};
-use crate::client::admit::Sent;
 use crate::client::publish::Facts;
+use crate::ingest::admit::Sent;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::dead_letter::Cause;
-use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;

@@ -1,10 +1,10 @@
 //! Changes of sessions by records, and the records of a checkpoint.
 
 use crate::channel::reader::ReaderKey;
+use crate::scheduler::Task;
 use crate::session::{Filter, Session, Sessions, memory_of};
 use crate::state::State;
 use crate::storage::Storage;
-use crate::work::Task;
 use postroad_model::id::ObjectKey;
 use postroad_record::{FilterOptions, Owner, Record, SessionChange, SessionKey};
 

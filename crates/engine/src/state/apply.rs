@@ -8,10 +8,10 @@ use crate::channel::reader::{Attempts, Position, Reader, Who};
 use crate::effect::Step;
 use crate::engine::Engine;
 use crate::join::Join;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, Store};
-use crate::work::Task;
 use postroad_model::id::{BodyId, EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::PublishKey;
 use postroad_record::{

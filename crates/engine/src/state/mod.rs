@@ -11,24 +11,25 @@ pub(crate) mod snapshot;
 
 use crate::access::Access;
 use crate::admin::StoreCounters;
-use crate::alike::Alike;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::channel::reader::Reader;
+use crate::collections::interner::Alike;
+use crate::collections::slots::Slots;
+use crate::collections::table::Table;
 use crate::join::Join;
 use crate::link::Links;
 use crate::link::apply::Defined;
 use crate::message::bodies::Bodies;
+use crate::scheduler::Now;
+use crate::scheduler::budget::TurnBudget;
 use crate::session::Sessions;
-use crate::slots::Slots;
 use crate::store::Store;
 use crate::store::index_memory::IndexMemory;
 use crate::store::job::Job;
 use crate::store::key_memory::KeyMemory;
 use crate::store::stores::{Peek, Stores};
 use crate::store::unused::Unused;
-use crate::table::Table;
 use crate::topic::Topics;
-use crate::work::Now;
 use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
@@ -50,6 +51,8 @@ pub(crate) struct State {
     /// Queues that first use made, and that nobody has used lately.
     pub(crate) unused: Unused,
     pub(crate) bodies: Bodies,
+    /// What the turn under way has cost.
+    pub(crate) turn: TurnBudget,
     /// The memory of message-ids and publish keys.
     pub(crate) key_memory: KeyMemory,
     /// The memory of the indexes of events.
@@ -119,6 +122,7 @@ impl State {
             channels: BTreeMap::new(),
             unused: Unused::default(),
             bodies: Bodies::default(),
+            turn: TurnBudget::default(),
             key_memory: KeyMemory::default(),
             index_memory: IndexMemory::default(),
             objects: Table::default(),

@@ -365,7 +365,7 @@ impl Mending {
             (None, name) => format!("{} '{name}'", if store.is_queue() { "queue" } else { "channel" }),
         };
         let mut ranges = Vec::new();
-        missing.into_iter().for_each(|id| crate::ranges::push_id(&mut ranges, id));
+        missing.into_iter().for_each(|id| crate::collections::ranges::push_id(&mut ranges, id));
         let saved = store.log.len_on_disk() + store.schedule.len();
         let (last, missing_scheduled) = (store.last_id(), scheduled.len() as u64);
         let is_plain =

@@ -5,7 +5,7 @@ use crate::channel::reader::{Attempts, Reader};
 use crate::effect::Wanted;
 use crate::engine::Engine;
 use crate::join::Join;
-use crate::link::call::Login;
+use crate::link::peer::connect::Login;
 use crate::message::bodies::SegmentUse;
 use crate::state::State;
 use crate::store::job::Job;
@@ -62,7 +62,7 @@ impl Engine {
             for chunk in bytes.chunks(8) {
                 let word =
                     chunk.iter().fold(u64::from(chunk.len() < 8), |word, byte| word << 8 | u64::from(*byte));
-                digest = crate::work::mix(digest ^ word);
+                digest = crate::scheduler::mix(digest ^ word);
             }
         });
         digest
@@ -316,7 +316,7 @@ impl State {
             if !reader.done.contains(id) {
                 low = low.or(Some(id));
             } else if low.is_some() {
-                crate::ranges::push_id(&mut done, id);
+                crate::collections::ranges::push_id(&mut done, id);
             }
         }
         (low.unwrap_or_else(|| object.low.max(store.horizon())), done)
@@ -332,7 +332,7 @@ impl State {
             let wanted = Wanted { body: event.body, place: place?, length };
             Message::from_stored(read(&wanted)?, annotations).ok()
         });
-        message.is_some_and(|message| self.bodies.passes(filter, &View { message: &message, event }))
+        message.is_some_and(|message| self.turn.passes(filter, &View { message: &message, event }))
     }
 }
 

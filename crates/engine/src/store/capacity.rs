@@ -2,15 +2,15 @@
 
 use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
-use crate::ranges::push_id;
+use crate::collections::ranges::push_id;
 use crate::report::Reporter;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
 use crate::view::View;
-use crate::work::Task;
 use postroad_model::id::{EventId, StoreKey, WallMs};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};

@@ -1,10 +1,10 @@
 //! The events of one store, by id: a list of fixed pages, so that a lookup is two array steps and a page that nobody
 //! uses lies cold as a whole (ADR 0005).
 
+use crate::collections::table::missing;
 use crate::effect::Step;
 use crate::message::page::{Frozen, Growth, Leaf, Pages};
 use crate::store::event_page::{EventPage, append};
-use crate::table::missing;
 use postroad_model::id::{EventId, FlowKey, WallMs};
 use postroad_model::refusal::Code;
 use postroad_record::{

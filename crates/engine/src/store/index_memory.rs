@@ -5,11 +5,11 @@
 //! stay whole as well, and have a limit at which there is no room for further ones.
 
 use crate::channel::reader::ReaderKey;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::SLOT;
-use crate::work::Task;
 use postroad_model::id::StoreKey;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};

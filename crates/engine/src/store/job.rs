@@ -4,12 +4,12 @@
 use crate::admin::{JobView, Response};
 use crate::broker::Broker;
 use crate::message::bodies::Sight;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::view::View;
-use crate::work::Task;
 use postroad_model::id::{EventId, JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Record, Removal, StoredEvent, Unscheduling, Work};
@@ -369,7 +369,7 @@ impl State {
                 Match::Unread => return Found { ids, next: Some(id), unread: Some((key, id)) },
             }
             at = id + 1;
-            if self.bodies.have_looked_enough() {
+            if self.turn.have_looked_enough() {
                 break;
             }
         }
@@ -398,7 +398,7 @@ impl State {
     fn passes(&self, filter: Option<&Selector>, event: &StoredEvent) -> Match {
         let Some(filter) = filter else { return Match::Yes };
         match (self.bodies.get(event.body), self.bodies.sight(event.body)) {
-            (Some(message), _) if self.bodies.passes(filter, &View { message, event }) => Match::Yes,
+            (Some(message), _) if self.turn.passes(filter, &View { message, event }) => Match::Yes,
             (None, Sight::Away) => Match::Unread,
             _ => Match::No,
         }

@@ -2,11 +2,11 @@
 //! their messages lie on disk or are gone.
 
 use crate::client::publish::Facts;
+use crate::scheduler::Now;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::stores::Stores;
 use crate::view::View;
-use crate::work::Now;
 use postroad_model::id::BodyId;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};

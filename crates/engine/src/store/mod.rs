@@ -1,6 +1,5 @@
 //! A store: a queue or a channel, with its events, its identity as an origin, and its memory of what it took.
 
-pub(crate) mod arrive;
 pub(crate) mod capacity;
 pub(crate) mod copies;
 pub(crate) mod dead_letter;
@@ -25,6 +24,7 @@ use crate::command::{ConnId, ConsumerKey, ProducerKey};
 use crate::effect::Step;
 use crate::message::outcome_annotations::OutcomeAnnotations;
 use crate::queue::Queue;
+use crate::scheduler::Task;
 use crate::state::apply::first_id;
 use crate::store::copies::Copies;
 use crate::store::event_log::{Entry, EventLog, Hold};
@@ -37,7 +37,6 @@ use crate::store::schedule::Schedule;
 use crate::store::sent_marks::SentMarks;
 use crate::store::temporary::Temporary;
 use crate::topic::{RETAINED, TOPICS};
-use crate::work::Task;
 use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};

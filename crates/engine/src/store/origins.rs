@@ -4,7 +4,7 @@
 //! few, else a bitmap, and nothing but a range of block numbers once a block is full. Blocks that are old, far below the
 //! newest id and not full may be forgotten; what can't be judged after that is told apart from what is new.
 
-use crate::ranges::RangeSet;
+use crate::collections::ranges::RangeSet;
 use postroad_model::id::{EventId, Origin, StoreUid, WallMs};
 use postroad_model::settings::DedupeSettings;
 use postroad_record::{self as record, KnownOrigins};

@@ -2,8 +2,8 @@
 //! sessions have a million queues, and nearly all of them are empty. `stores` wakes a store at its next use, so no other code sees this.
 
 use crate::admin::StoreCounters;
-use crate::alike::Alike;
 use crate::channel::Channel;
+use crate::collections::interner::Alike;
 use crate::effect::Step;
 use crate::queue::Queue;
 use crate::queue::rings::{Lone, Rings};

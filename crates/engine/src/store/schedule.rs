@@ -4,16 +4,16 @@
 //! published then, in one step with the record that takes it out of those that wait: so no reader can be past it.
 
 use crate::broker::Broker;
-use crate::client::admit::Sent;
 use crate::client::publish::Facts;
-use crate::ranges::push_id;
+use crate::collections::ranges::push_id;
+use crate::ingest::admit::Sent;
 use crate::report::Reporter;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::capacity::component;
 use crate::store::dead_letter::Cause;
-use crate::work::Task;
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};

@@ -5,11 +5,11 @@
 //! A store is *awake*, or it rests (`resting`). Any look by its number wakes it. Code that goes through all stores must not: it
 //! takes those that are awake, because the others are empty, or it peeks.
 
-use crate::alike::Alike;
+use crate::collections::interner::Alike;
+use crate::collections::table::missing;
 use crate::message::page::Growth;
 use crate::store::Store;
 use crate::store::resting::Resting;
-use crate::table::missing;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, StoreUid};
 use postroad_record::{MadeBy, StoreDefinition};
 use std::cell::{OnceCell, RefCell};

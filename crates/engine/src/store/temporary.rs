@@ -3,10 +3,10 @@
 
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey, Lifetime, ProducerKey, TemporaryNode};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::work::Task;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, QueueSettings, Retention};

@@ -4,10 +4,10 @@
 //! Rounds look at all queues, then at all channels. One goes when it was quiet in all rounds for the whole time, so use costs nothing.
 
 use crate::broker::Broker;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::work::Task;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Definition;
 use postroad_model::id::{EventId, StoreKey};

@@ -72,9 +72,9 @@ fn a_small_burst_for_a_team_goes_ahead_of_a_large_one() {
 fn nothing_goes_ahead_of_publications_whose_subscriptions_were_not_looked_for() {
     let mut broker = crowd_and_innocents();
     // As in the middle of a very large commit.
-    broker.engine.state().bodies.note_sorted(usize::MAX >> 16);
+    broker.engine.state().turn.note_sorted(usize::MAX >> 16);
     publish_without_turn(&mut broker, "topic://i/x", "3{b=1}");
-    broker.engine.state().bodies.begin_turn();
+    broker.engine.state().turn.begin_turn();
     publish_without_turn(&mut broker, "topic://i/x", "4{b=1}");
     broker.run();
     continue_with(&mut broker, "got I = 3 4\ngot S = 3 4\ngot B = 3 4");

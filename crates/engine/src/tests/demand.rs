@@ -2,7 +2,7 @@
 
 use super::network::{Network, state_of};
 use super::script::continue_with;
-use crate::work::mix;
+use crate::scheduler::mix;
 use postroad_model::definition::LinkSettings;
 use postroad_model::id::BrokerId;
 use postroad_testkit::proves;

@@ -6,7 +6,7 @@ use super::broker::Fate;
 use super::network::Network;
 use super::script::{continue_with, stored};
 use crate::ProducerTarget;
-use crate::work::mix;
+use crate::scheduler::mix;
 use postroad_model::address::Address;
 use postroad_model::definition::LinkSettings;
 use std::collections::BTreeMap;

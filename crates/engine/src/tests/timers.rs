@@ -38,7 +38,7 @@ fn a_subscription_that_expires_has_one_timer_and_takes_it_along() {
     let mut broker = check("channel c");
     let timers = |broker: &Broker| {
         let all = broker.engine.broker.storage.work.mono_timers.iter();
-        all.filter(|(_, task)| matches!(task, crate::work::Task::Lapse(_))).count()
+        all.filter(|(_, task)| matches!(task, crate::scheduler::Task::Lapse(_))).count()
     };
     for _ in 0..5 {
         continue_with(&mut broker, "consume A c durable=D expiry=link-detach,100000\ncut A\nwait 10");

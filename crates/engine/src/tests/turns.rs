@@ -81,7 +81,7 @@ fn an_event_is_offered_before_it_is_evicted_however_little_time_is_left() {
     let producer =
         broker.producer("pub", ProducerTarget::Address(Address::parse("c", None).unwrap())).unwrap();
     let producer = broker.producers[&producer].key.unwrap();
-    broker.engine.state().bodies.set_quick(true);
+    broker.engine.state().turn.set_quick(true);
     let words = [format!("1{{a={},b=7}}", "a".repeat(100)), "2{b=7}".to_owned()];
     for (tag, draft) in (0..).zip(words.iter().flat_map(|word| drafts(word))) {
         broker.handle(Command::Publish {

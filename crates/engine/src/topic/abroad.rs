@@ -5,12 +5,12 @@
 
 use crate::engine::Engine;
 use crate::join::Join;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::settings::before_wildcards;
-use crate::work::Task;
 use postroad_model::definition::{Crossing, DestinationKind};
 use postroad_model::id::StoreKey;
 use postroad_model::name::shorten;

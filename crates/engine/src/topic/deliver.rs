@@ -5,13 +5,13 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
+use crate::ingest::arrive::Arrival;
 use crate::join::forward::PATH_LENGTH;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::store::arrive::Arrival;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
-use crate::work::Task;
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Form;
@@ -147,7 +147,7 @@ impl Broker {
             if let Some(reader) = self.storage.state.readers.get_mut(key) {
                 reader.retained.pop_front();
             }
-            if self.storage.state.bodies.is_turn_over() || self.storage.work.is_step_long() {
+            if self.storage.state.turn.is_turn_over() || self.storage.work.is_step_long() {
                 self.storage.work.schedule(Task::Feed(key));
                 return false;
             }

@@ -10,14 +10,14 @@
 //! broker that they have passed. So each broker tells where its old ways lead, and they end one after the other, from the publisher on.
 
 use crate::engine::Engine;
-use crate::link::interest::INTEREST_JOIN;
 use crate::link::roster::KEEPS;
+use crate::link::routing::interest::INTEREST_JOIN;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::TOPICS;
 use crate::topic::kept::kept_queue;
-use crate::work::Task;
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
 use postroad_model::settings::JoinSettings;

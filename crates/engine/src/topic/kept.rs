@@ -10,7 +10,7 @@ use crate::channel::reader::Who;
 use crate::client::publish::Facts;
 use crate::command::ConnId;
 use crate::join::Join;
-use crate::link::call::Link;
+use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::{Origins, Verdict};

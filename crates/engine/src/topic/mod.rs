@@ -7,20 +7,16 @@
 //! publisher makes nothing, and waits for no subscriber.
 
 pub(crate) mod abroad;
-pub(crate) mod ahead;
-pub(crate) mod command;
 pub(crate) mod copy;
 pub(crate) mod deliver;
-mod direct;
 pub(crate) mod distant;
+pub(crate) mod fanout;
 pub(crate) mod kept;
 mod look;
-mod options;
+pub(crate) mod mq;
 pub(crate) mod publish;
-mod queued;
 pub(crate) mod receipts;
 pub(crate) mod retained;
-pub(crate) mod run;
 pub(crate) mod settings;
 pub(crate) mod subscribe;
 
@@ -146,7 +142,7 @@ impl Topics {
 impl State {
     /// Counts the latest searches in the index of filters as work of this turn.
     pub(crate) fn note_steps(&self) {
-        self.bodies.note_steps(self.topics.filters.take_steps());
+        self.turn.note_steps(self.topics.filters.take_steps());
     }
 
     /// The readers whose filters match the topic of an event of `$topics`.

@@ -6,12 +6,12 @@
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::effect::Effect;
-use crate::link::hearsay::Word;
+use crate::link::routing::hearsay::Word;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use crate::topic::kept::{REPEAT_QUEUE, topic_of};
-use crate::work::Task;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_network::{Control, Key};
 use postroad_record::{MadeBy, Removal};
@@ -213,7 +213,7 @@ impl State {
 impl Storage {
     /// A neighbour asks about publications, for itself or for a broker behind it.
     pub(crate) fn hear_about_publications(&mut self, conn: ConnId, mut question: Question) {
-        let peer = self.state.links.of_conn(conn).and_then(crate::link::call::Link::peer);
+        let peer = self.state.links.of_conn(conn).and_then(crate::link::peer::connect::Link::peer);
         if question.path.last() != peer.as_ref()
             || question.path.len() > MAX_PATH
             || question.topics.len() > BATCH.1

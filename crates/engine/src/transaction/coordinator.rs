@@ -1,15 +1,15 @@
 //! Work of clients in transactions, and the commit.
 
 use crate::channel::reader::Pending;
-use crate::client::admit::Sent;
 use crate::client::consumer::Source;
 use crate::client::place::Placed;
 use crate::client::redelivery::Return;
 use crate::command::{ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
 use crate::effect::{Effect, Publication, Step};
 use crate::engine::Engine;
+use crate::ingest::admit::Sent;
+use crate::scheduler::Task;
 use crate::transaction::{Enlisted, Put, Taken, Transaction, rolled_back};
-use crate::work::Task;
 use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;

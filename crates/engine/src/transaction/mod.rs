@@ -9,9 +9,9 @@ pub(crate) mod coordinator;
 mod undo;
 
 use crate::channel::reader::ReaderKey;
-use crate::client::admit::Admitted;
 use crate::client::consumer::Source;
 use crate::command::{ConnId, ConsumerKey, LinkNo, Settlement, TxnNo};
+use crate::ingest::admit::Admitted;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};

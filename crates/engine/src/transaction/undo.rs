@@ -5,9 +5,9 @@ use crate::channel::reader::Pending;
 use crate::client::redelivery::Return;
 use crate::command::{ConnId, LinkNo, Settlement, TxnNo};
 use crate::effect::Effect;
+use crate::scheduler::Task;
 use crate::transaction::coordinator::Coordinator;
 use crate::transaction::{Enlisted, Put, Taken, Transaction};
-use crate::work::Task;
 use postroad_model::refusal::{Code, Refusal};
 
 impl Coordinator<'_> {

@@ -7,7 +7,6 @@ pub(crate) mod scheduler;
 use crate::clock::{self, Clock};
 use crate::cluster::LeaderTasks;
 use crate::engine_loop::loader::Loader;
-use crate::engine_loop::scheduler;
 use crate::engine_loop::scheduler::{Intake, Worker};
 use crate::handoff::mailbox::{Brake, EffectSender};
 use crate::http::AdminCall;

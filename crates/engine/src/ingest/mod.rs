@@ -1,0 +1,5 @@
+//! The way of a message into a store.
+
+pub(crate) mod admit;
+pub(crate) mod arrive;
+pub(crate) mod post;

@@ -1,0 +1,72 @@
+//! Messages that the broker itself sends: reports, and dead letters that go on. Each is new at the place that it comes to: what
+//! that place remembers of earlier copies must not swallow it.
+
+use crate::broker::Broker;
+use crate::client::place::Placed;
+use crate::client::publish::Facts;
+use crate::ingest::admit::Sent;
+use postroad_model::id::BodyId;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::transit::Transit;
+use postroad_record::Extra;
+use std::sync::Arc;
+
+impl Broker {
+    /// Stores a message where its address leads.
+    ///
+    /// # Errors
+    /// The refusal of the queue or the channel, for its size, for want of room, or of a command without a sender. Then nothing has changed.
+    pub(crate) fn post(
+        &mut self,
+        placed: Placed,
+        sent: Sent,
+        facts: &Facts,
+        mut extra: Extra,
+    ) -> Result<(), Refusal> {
+        let Placed { store: target, envelope, topic, .. } = placed;
+        let state = &self.storage.state;
+        let Some(store) = state.store(target).filter(|store| !store.deleted) else {
+            return Err(Refusal::new(Code::Deleted, "", "the queue or channel has just been deleted"));
+        };
+        if !state.is_wanted(store, topic.as_ref()) {
+            // As any publication that nobody subscribes to (TT-3).
+            return Ok(());
+        }
+        let before = extra.transit.take();
+        let (from, user) = before.map_or((None, None), |old| (old.from.clone(), old.user.clone()));
+        let is_command = state.takes_commands(target);
+        if is_command && user.is_none() && state.knows_users() {
+            let text = format!(
+                "'{}' takes commands only from users, and none has sent this message to it",
+                store.name
+            );
+            return Err(Refusal::new(Code::NotAuthorized, store.name.to_string(), text));
+        }
+        let max_expiry = topic.as_ref().map_or(0, |topic| topic.max_expiry);
+        let facts = &Facts { expires: state.capped(facts.expires, max_expiry), ..facts.clone() };
+        // Of a topic without a channel the subscriptions are found by its name.
+        extra.topic = topic.filter(|_| store.is_hidden).map(|topic| Arc::clone(&topic.name)).or(extra.topic);
+        let (body, message) = match &sent {
+            Sent::New(message) => (BodyId(0), Some(message)),
+            Sent::Held(body) => (*body, state.bodies.get(*body)),
+        };
+        let size = match &sent {
+            Sent::New(message) => message.len() as u64,
+            Sent::Held(body) => state.bodies.size(*body),
+        };
+        state.check_size(store, size)?;
+        let durable = store.keeps_on_disk(facts.durable);
+        let copy = state.event(store.next_id, body, facts, None);
+        let values = state.values_for_room(store, message, &copy);
+        self.make_room(target, durable, &values)?;
+        self.storage.prove_identity(target);
+        extra.transit = match envelope {
+            Some(envelope) => Some(Arc::new(Transit { from, user, ..Transit::clone(&envelope) })),
+            // A command may do what its sender may do.
+            None => is_command.then(|| Arc::new(Transit { user, ..Transit::default() })),
+        };
+        let body = self.storage.state.bodies.take_in(sent);
+        self.store_event(target, body, facts, Some(Arc::new(extra)).filter(|extra| !extra.is_empty()));
+        Ok(())
+    }
+}

@@ -1,0 +1,524 @@
+//! Messages that come on a flow. A message is taken (stored, known already, or dead-lettered) in one step with its number, or
+//! the flow waits: there is no third way.
+
+use crate::broker::Broker;
+use crate::client::place::Placed;
+use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
+use crate::effect::Step;
+use crate::engine::Engine;
+use crate::ingest::arrive::Arrival;
+use crate::link::flow::channel_wait::ChannelWait;
+use crate::link::peer::connect::Concern;
+use crate::report::Reporter;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::dead_letter::Cause;
+use crate::store::origins::MAX_STORES;
+use crate::topic::kept::{kept_for, repeated_for};
+use postroad_model::address::Options;
+use postroad_model::definition::DestinationKind;
+use postroad_model::id::{InflowKey, StoreKey, StoreUid};
+use postroad_model::message::Incoming;
+use postroad_model::name::shorten;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::{PublisherDedupe, Routing};
+use postroad_model::transit::{Carried, Destination, Transit};
+use postroad_record::{Extra, Feedback, Record, StoredEvent};
+use postroad_resolver::{Ask, Intent};
+use std::sync::Arc;
+
+/// Full queues that a flow remembers.
+const FULL_QUEUES: usize = 1_000;
+
+/// The store for an arriving message.
+#[derive(Clone)]
+struct Way {
+    store: StoreKey,
+    /// The facts that the message has there: with other names for its onward way, if it goes on.
+    transit: Option<Arc<Transit>>,
+}
+
+/// Why a flow brings no more.
+enum Stop {
+    /// The message can't be taken now: the neighbour keeps it, and comes again.
+    Refused(Refusal),
+    /// The neighbour says what can't be true. Its link ends, and no other one.
+    Lie(String),
+}
+
+/// Takes a run of messages of one flow.
+struct Intake<'a> {
+    broker: &'a mut Broker,
+    conn: ConnId,
+    link: LinkNo,
+    inflow: InflowKey,
+    /// The store that the flow names; `None`: each message names its own.
+    target: Option<StoreKey>,
+    on_demand: bool,
+    /// The facts that the latest message brought, and its way. No definition or right changes within a run.
+    latest: Option<(Arc<Transit>, Way)>,
+}
+
+/// Messages came on a flow. Each one is a step of its own.
+pub(crate) fn take(engine: &mut Engine, key: ProducerKey, messages: Vec<Arriving>) {
+    let broker = &mut engine.broker;
+    let Some(producer) = broker.clients.producers.get(key) else { return };
+    let Some(inflow) =
+        producer.inflow().filter(|inflow| broker.storage.state.links.inflows.contains_key(inflow))
+    else {
+        return;
+    };
+    let (conn, link, target, on_demand) =
+        (producer.conn(), producer.link(), producer.store(), producer.is_on_demand());
+    let mut intake = Intake { broker, conn, link, inflow, target, on_demand, latest: None };
+    let mut after = Step(0);
+    for arriving in messages {
+        intake.broker.storage.work.commit();
+        let Some(producer) = intake.broker.clients.producers.get_mut(key) else { return };
+        producer.note_received();
+        match intake.take(arriving) {
+            Ok(step) => after = after.max(step),
+            Err(Stop::Refused(refusal)) => return engine.broker.stop_flow(key, refusal),
+            Err(Stop::Lie(text)) => {
+                if let Some(link) = engine.state().links.of_conn(conn).map(|link| link.key) {
+                    engine.hang_up(link, conn, &text);
+                }
+                return;
+            }
+        }
+    }
+    engine.broker.replenish(key, after);
+}
+
+impl Intake<'_> {
+    const fn state(&self) -> &State {
+        &self.broker.storage.state
+    }
+
+    /// Takes one message; the step for which its answer waits.
+    fn take(&mut self, arriving: Arriving) -> Result<Step, Stop> {
+        let Arriving { tag, number, stored, message, mut carried } = arriving;
+        self.check_claims(number, &carried)?;
+        carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
+        let size = message.message.len() as u64;
+        self.broker.storage.state.charge_neighbour(self.conn, size).map_err(Stop::Refused)?;
+        let taken = match self.way(&carried) {
+            // A copy that the link's filters stop is no dead letter: its original stays where it was published.
+            _ if self.is_filtered(&carried) => Ok(()),
+            Ok(way) if self.state().is_sent_again(way.store, &message, &carried) => {
+                self.broker.storage.state.count(way.store, |c| c.deduplicated_total += 1);
+                Ok(())
+            }
+            Ok(way) => self.take_into(way, message, carried),
+            Err(refusal) => self.take_dead(message, carried, &refusal),
+        };
+        taken.map_err(Stop::Refused)?;
+        let storage = &mut self.broker.storage;
+        storage.record(Record::Taken { inflow: self.inflow, number }, stored);
+        let after = storage.work.step_under_way();
+        storage.work.emit_accepted(after, self.conn, self.link, tag);
+        if let Some(target) = self.target {
+            storage.state.note_arrival(target);
+        }
+        Ok(after)
+    }
+
+    /// Whether it is a publication that `include` and `exclude` keep out.
+    fn is_filtered(&self, carried: &Carried) -> bool {
+        let topic = carried
+            .topic
+            .as_ref()
+            .filter(|_| self.target.is_some() && self.target == self.state().topics.log);
+        topic.is_some_and(|topic| !self.state().filters_let_in(self.conn, DestinationKind::Topic, topic))
+    }
+
+    /// Checks what a message says of its number and of its last broker.
+    fn check_claims(&self, number: u64, carried: &Carried) -> Result<(), Stop> {
+        let inflow = &self.state().links.inflows[&self.inflow];
+        let (name, seen) = (&inflow.name, inflow.seen);
+        if carried.transit.as_ref().and_then(|transit| transit.path.last()) != Some(&inflow.peer) {
+            let text = format!("message {number} of '{name}' does not say that it comes from the neighbour");
+            return Err(Stop::Lie(text));
+        }
+        if number <= seen {
+            let text = format!("message {number} came after message {seen}: numbers of a flow rise");
+            return Err(Stop::Refused(Refusal::new(Code::BadValue, shorten(name), text)));
+        }
+        Ok(())
+    }
+
+    /// Where a message goes; if nowhere, why it is a dead letter.
+    fn way(&mut self, carried: &Carried) -> Result<Way, Refusal> {
+        let (storage, conn) = (&mut self.broker.storage, self.conn);
+        if let Some(store) = self.target {
+            storage.state.check_publication(conn, store, carried)?;
+        }
+        storage.check_origin(conn, carried)?;
+        if let (Some((known, way)), Some(transit)) = (&self.latest, &carried.transit)
+            && Arc::ptr_eq(known, transit)
+        {
+            return Ok(way.clone());
+        }
+        let Way { store, transit } = match self.target {
+            Some(store) if self.on_demand => Way { store, transit: carried.transit.clone() },
+            Some(store) if storage.state.topics.log == Some(store) && is_addressed(carried) => {
+                storage.way_of_repeated(store, carried)?
+            }
+            Some(store) => Way { store, transit: storage.state.pinned(store, carried) },
+            None => storage.way_of(conn, carried)?,
+        };
+        let transit = transit.map(|transit| storage.state.with_link_user(conn, store, transit));
+        let way = Way { store, transit };
+        self.latest = carried.transit.clone().map(|brought| (brought, way.clone()));
+        Ok(way)
+    }
+
+    fn take_into(
+        &mut self,
+        Way { store, transit }: Way,
+        message: Incoming,
+        carried: Carried,
+    ) -> Result<(), Refusal> {
+        if let Some(origin) = carried.origin {
+            self.state().check_room_for_origin(store, origin.store)?;
+        }
+        let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
+        let is_expired = message.ttl_ms == Some(0);
+        let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
+        let event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
+        if is_expired {
+            // Its time was over on the way (ARR-7).
+            self.broker.storage.state.count(store, |c| c.expired_total += 1);
+            Reporter::new(self.broker).owe(&event, event.report_options(), Feedback::Expired);
+            self.broker.storage.state.bodies.release(event.body, false);
+            return Ok(());
+        }
+        if let Some(topic) = repeated.filter(|_| self.target != Some(store)) {
+            return self.keep_repeated(store, event, &topic);
+        }
+        let (store, mut event) = self.state().place_by_topic(store, event);
+        if self.state().links.rosters.has_predecessor
+            && self.state().comes_too_early(self.conn, store, &event)
+        {
+            // Its origin stays unknown: this broker takes it when its subscriber is back.
+            self.broker.storage.state.bodies.release(event.body, false);
+            return Ok(());
+        }
+        // A publication for the channel that first use made of its topic.
+        let is_for_channel = self.target.is_some_and(|target| target != store);
+        let arrival = if archived {
+            self.broker.arrive_in_archive(store, &mut event)
+        } else {
+            self.broker.arrive(store, &mut event)
+        };
+        let taken = match arrival {
+            Arrival::Stored(_) => Ok(()),
+            Arrival::Known { .. } => {
+                if let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) {
+                    inflow.known += 1;
+                }
+                Ok(())
+            }
+            Arrival::NoRoom(refusal) if is_for_channel && self.may_wait_for_channel() => Err(refusal),
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) if is_for_channel => {
+                self.dead_letter_and_publish(&mut event, store, refusal)
+            }
+            Arrival::NoRoom(refusal) if !addressed || self.may_wait(store) => Err(refusal),
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(&event, store, &refusal),
+            Arrival::Undecidable => {
+                let dest = self.state().address_of(store);
+                let text =
+                    format!("'{dest}' has forgotten whether it took this message: check, then retry it");
+                self.dead_letter(&event, store, &Refusal::new(Code::DuplicateUndecidable, dest, text))
+            }
+        };
+        self.broker.storage.state.bodies.release(event.body, false);
+        taken
+    }
+
+    /// Keeps a publication that is repeated for a broker further on. It keeps the name that its topic has in the network.
+    fn keep_repeated(&mut self, queue: StoreKey, mut event: StoredEvent, topic: &str) -> Result<(), Refusal> {
+        if let Some(extra) = &mut event.extra {
+            Arc::make_mut(extra).topic = Some(topic.into());
+        }
+        let room = self.broker.make_room(queue, event.durable, &[]);
+        if let (Ok(()), Some(broker)) = (&room, kept_for(&self.state().stores[queue].name)) {
+            self.broker.copy_publication(&event, queue, None);
+            let last = self.state().stores[queue].last_id();
+            self.broker.storage.state.topics.receipts.note_repeated(broker, last);
+            self.broker.storage.work.schedule(Task::Talk);
+        }
+        self.broker.storage.state.bodies.release(event.body, false);
+        room
+    }
+
+    /// A publication that the channel of its topic does not take is a dead letter for that channel, and still goes to filters and other
+    /// brokers. All topics share one flow, so it must not wait for ever.
+    fn dead_letter_and_publish(
+        &mut self,
+        event: &mut StoredEvent,
+        channel: StoreKey,
+        refusal: Refusal,
+    ) -> Result<(), Refusal> {
+        let Some(topics) = self.target.filter(|_| !self.state().index_memory.is_full()) else {
+            return Err(refusal);
+        };
+        // Room comes first: a publication that is sent again would be a dead letter again.
+        self.broker.make_room(topics, true, &[])?;
+        self.dead_letter(event, channel, &refusal)?;
+        match self.broker.arrive(topics, event) {
+            Arrival::NoRoom(refusal) => Err(refusal),
+            // If it is too large or too old for the filters as well, it is a dead letter already.
+            Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Refused(_) | Arrival::Undecidable => Ok(()),
+        }
+    }
+
+    /// Notes a try, and says whether a publication may wait once more.
+    fn may_wait_for_channel(&mut self) -> bool {
+        let State { links, now, .. } = &mut self.broker.storage.state;
+        let Some(link) = links.of_conn(self.conn).map(|link| Arc::clone(&link.settings)) else { return true };
+        let Some(inflow) = links.inflows.get_mut(&self.inflow) else { return true };
+        let wait = ChannelWait::with_try(inflow.channel_wait, &link, now.mono, inflow.seen);
+        !inflow.channel_wait.insert(wait).is_over(&link)
+    }
+
+    /// Counts a try, and says whether an addressed message may wait once more: one full queue must not stop a link for long.
+    fn may_wait(&mut self, store: StoreKey) -> bool {
+        let next_id = self.state().store(store).map_or(0, |store| store.next_id);
+        let most = self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count);
+        let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
+            return false;
+        };
+        // Nothing could be stored there since another one waited in vain.
+        if inflow.full.get(&store) == Some(&next_id) {
+            return false;
+        }
+        // The message comes again under another number; the last number taken stays the same.
+        let tries = if inflow.tries.0 == inflow.seen { inflow.tries.1 } else { 0 };
+        inflow.tries = (inflow.seen, tries + 1);
+        if tries < most {
+            return true;
+        }
+        if inflow.full.len() == FULL_QUEUES {
+            inflow.full.clear();
+        }
+        inflow.full.insert(store, next_id);
+        false
+    }
+
+    /// A message without a way becomes a dead letter of the broker that found out.
+    fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
+        let queue = self.broker.storage.dead_letter_queue();
+        self.broker.storage.state.check_dead_letters(
+            self.conn,
+            queue,
+            message.message.len() as u64,
+            refusal,
+        )?;
+        // A retry must not run a command as the user whom the neighbour names.
+        let transit =
+            carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
+        let event = self.broker.storage.state.arriving_event(self.conn, queue, message, carried, transit);
+        let taken = self.dead_letter(&event, queue, refusal);
+        self.broker.storage.state.bodies.release(event.body, false);
+        taken
+    }
+
+    fn dead_letter(
+        &mut self,
+        event: &StoredEvent,
+        store: StoreKey,
+        refusal: &Refusal,
+    ) -> Result<(), Refusal> {
+        let topic = || event.extra.as_ref()?.topic.as_deref().map(str::to_owned);
+        let dest = event.destination().map(|to| to.store.clone()).or_else(topic);
+        let dest = dest.unwrap_or_else(|| self.state().address_of(self.target.unwrap_or(store)));
+        let (code, text) = (refusal.code, refusal.message.clone());
+        let link = self.state().links.of_conn(self.conn).map_or("", |link| &*link.name);
+        let component = format!("link:{link}");
+        let cause = Cause { code, text, component, named_object: None, annotations: None };
+        let queue = self.broker.storage.dead_letter_queue();
+        if self.broker.store_dead_letter(queue, store, event, &dest, &cause) {
+            tracing::warn!(%dest, reason = %code, "a message from a neighbour was dead-lettered");
+            return Ok(());
+        }
+        let text = format!("'{dest}' can't take the message ({code}), and the dead-letter queue has no room");
+        Err(Refusal::new(Code::QueueFull, dest, text))
+    }
+}
+
+impl Storage {
+    /// Refuses a message that is said to have been published here, and has not been: it would pass for one that will be. What else
+    /// a neighbour says of where messages come from can't be checked.
+    fn check_origin(&mut self, conn: ConnId, carried: &Carried) -> Result<(), Refusal> {
+        let Some(origin) = carried.origin else { return Ok(()) };
+        let of_here = self.state.stores.of_identity(origin.store);
+        // After a restore from an old copy a neighbour may know more.
+        let Some(store) = of_here.filter(|store| store.identity_proved && origin.event >= store.next_id)
+        else {
+            return Ok(());
+        };
+        let name = store.name.to_string();
+        let text = format!(
+            "the neighbour says that message {} of '{name}' here is the origin, which there is not",
+            origin.event
+        );
+        self.state.links.warn(conn, Concern::Origin, text.clone());
+        Err(Refusal::new(Code::ForgedOrigin, name, text))
+    }
+
+    /// Where a repeated publication goes: into `$topics` if it is for this broker, else into the queue for its broker.
+    fn way_of_repeated(&mut self, topics: StoreKey, carried: &Carried) -> Result<Way, Refusal> {
+        let transit = carried.transit.as_deref().cloned().unwrap_or_default();
+        let further = repeated_for(&transit).filter(|broker| broker.0 != self.state.broker_id);
+        let store = match further {
+            // A cluster with a member of an earlier release has no rosters. It passes the publication on by the ways.
+            Some(broker) if carried.topic.is_some() && self.state.has_rosters() => {
+                self.take_custody(broker)?
+            }
+            _ => topics,
+        };
+        Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
+    }
+
+    /// Where an addressed message goes on.
+    fn way_of(&mut self, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
+        let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
+        else {
+            return Err(Refusal::new(Code::BadAddress, "", "the message names no destination"));
+        };
+        let shown = || format!("{}@{}", shorten(&to.store), shorten(&to.broker));
+        if self.state.is_on_path(transit) {
+            let text = format!("the message for {} came back to this broker: check its ways", shown());
+            return Err(Refusal::new(Code::RouteLoop, shown(), text));
+        }
+        if transit.path.len() > usize::from(self.state.settings.max_hops) {
+            let text = format!("the message for {} has passed {} brokers", shown(), transit.path.len());
+            return Err(Refusal::new(Code::HopLimit, shown(), text));
+        }
+        let ask = Ask {
+            queue: &to.store,
+            broker: Some(&to.broker),
+            kind: None,
+            named_object: false,
+            intent: Intent::Arrive,
+        };
+        let placed = self.place_asked(&ask);
+        // This broker knows of that one by hearsay, and has no way to it yet.
+        if placed.as_ref().is_err_and(|refusal| refusal.code == Code::UnknownBroker)
+            && self.state.settings.routing == Routing::Learned
+            && self.state.links.rosters.is_present(&to.broker)
+        {
+            self.state.check_passing(conn, &to.store, &to.broker)?;
+            if let Some(store) = self.queue_for_way(&to.broker) {
+                return Ok(Way { store, transit: Some(Arc::clone(transit)) });
+            }
+        }
+        let placed = placed.map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
+        let allowed = |placed: Placed| match placed.envelope {
+            Some(_) => self.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
+            None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),
+        };
+        let placed = placed.and_then(allowed)?;
+        let next = placed.envelope.and_then(|envelope| envelope.destination.clone());
+        let store = self.way_onward(placed.store, &next.as_ref().unwrap_or(to).broker, &transit.path);
+        let transit = match next {
+            Some(next) if next != *to => {
+                Arc::new(Transit { destination: Some(next), ..Transit::clone(transit) })
+            }
+            _ => Arc::clone(transit),
+        };
+        Ok(Way { store, transit: Some(transit) })
+    }
+}
+
+fn is_addressed(carried: &Carried) -> bool {
+    carried.transit.as_ref().is_some_and(|transit| transit.destination.is_some())
+}
+
+impl State {
+    /// The transit of a message that a join brings. The join has named this broker's queue, so the message stays there.
+    fn pinned(&self, store: StoreKey, carried: &Carried) -> Option<Arc<Transit>> {
+        let (store, transit) = (&self.stores[store], carried.transit.as_ref()?);
+        if !store.is_queue() {
+            return Some(Arc::clone(transit));
+        }
+        let destination =
+            Some(Destination { store: store.name.to_string(), broker: self.settings.name.clone() });
+        Some(Arc::new(Transit { destination, ..Transit::clone(transit) }))
+    }
+
+    /// The message-id by which a store recognises a message that a client has addressed to it from another broker (DUP-11).
+    fn known_by<'m>(&self, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
+        let id = message.message_id.as_deref()?;
+        let dedupes = self.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
+        (dedupes && is_addressed(carried) && carried.path.is_empty()).then_some(id)
+    }
+
+    fn is_sent_again(&self, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {
+        let id = self.known_by(store, message, carried);
+        id.is_some() && self.repeats(&self.stores[store], id).is_some()
+    }
+
+    /// Refuses messages of ever new stores: a store remembers from which it took which messages.
+    fn check_room_for_origin(&self, store: StoreKey, origin: StoreUid) -> Result<(), Refusal> {
+        let target = self.store(store).filter(|store| !store.forgets_origins());
+        if target.is_none_or(|store| store.origins.has_room_for(origin, self.now.wall, &store.dedupe())) {
+            return Ok(());
+        }
+        let name = self.address_of(store);
+        let text =
+            format!("'{name}' has messages of {MAX_STORES} other queues and channels, which is the limit");
+        Err(Refusal::new(Code::LimitReached, name, text))
+    }
+
+    /// The event that an arriving message becomes. Its message is among the bodies, held until it is let go.
+    fn arriving_event(
+        &mut self,
+        conn: ConnId,
+        store: StoreKey,
+        mut message: Incoming,
+        carried: Carried,
+        transit: Option<Arc<Transit>>,
+    ) -> StoredEvent {
+        let message_id = self.known_by(store, &message, &carried).map(str::to_owned);
+        match (message.ttl_ms, message.absolute_expiry) {
+            // More than the 49 days that a header can say.
+            (Some(u32::MAX), Some(_)) => message.ttl_ms = None,
+            // Clocks differ: only the time to live that is left counts.
+            _ => message.absolute_expiry = None,
+        }
+        let expires =
+            self.store(store).map_or(0, |store| self.facts(store, &Options::default(), &message).expires);
+        let body = self.bodies.next_id();
+        self.bodies.insert(body, message.message);
+        self.bodies.hold(body, false);
+        let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
+        let published_as = carried.topic.as_ref().filter(|_| self.topics.log == Some(store));
+        let extra = Extra {
+            origin: carried.origin,
+            origin_store: published_as.or(from.map(|from| &from.store)).cloned(),
+            hops_left: carried.hops_left,
+            path: carried.path,
+            archived: carried.archived.is_some(),
+            archive_duplicate: carried.archived == Some(true),
+            interest_hops: carried.interest_hops,
+            report: carried.report,
+            message_id,
+            publisher: Extra::publisher_of(self.neighbour_user(conn), None),
+            topic: carried.topic.map(|name| self.topics.abroad.inward(&name)),
+            transit,
+            ..Extra::default()
+        };
+        StoredEvent {
+            id: 0,
+            body,
+            arrived: self.now.wall,
+            expires,
+            priority: message.priority.min(9),
+            durable: message.durable,
+            extra: Some(Arc::new(extra)),
+        }
+    }
+}

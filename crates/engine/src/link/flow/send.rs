@@ -1,0 +1,277 @@
+//! Messages that are given to a neighbour: their numbers, and the facts that they take along.
+
+use crate::broker::Broker;
+use crate::client::consumer::Source;
+use crate::effect::{Effect, Step, Transfer};
+use crate::link::flow::{Outflow, Outline};
+use crate::queue::dispatch::Choice;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::store::event_log::Entry;
+use postroad_model::address::{Address, Kind};
+use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
+use postroad_model::message::Message;
+use postroad_model::refusal::Code;
+use postroad_model::transit::{Carried, Destination, Transit};
+use postroad_record::{Extra, Record};
+use postroad_resolver::{Ask, Intent, Place, resolve};
+use std::sync::Arc;
+
+/// Bytes that a neighbour allows for the facts that a message takes along.
+const MAX_BESIDES: u64 = 64 << 10;
+
+/// Facts that a message takes along, and their source. The next message mostly takes the same.
+#[derive(Debug)]
+pub(crate) struct Onward {
+    before: Option<Arc<Transit>>,
+    store: Option<String>,
+    behind: Option<Destination>,
+    after: Arc<Transit>,
+}
+
+/// Makes the transfers of one flow.
+struct Giver<'a> {
+    state: &'a State,
+    store: &'a Store,
+    flow: &'a Outflow,
+    line: Outline,
+    onward: Option<Onward>,
+}
+
+/// Gives a message that was chosen for a flow to its neighbour, and up to `more` behind it that would be chosen for the same flow
+/// next (docs/adr/0008). Says how many of these it gave.
+pub(crate) fn give(
+    broker: &mut Broker,
+    queue: StoreKey,
+    choice: &Choice,
+    key: FlowKey,
+    more: usize,
+) -> usize {
+    let Some(line) = broker.storage.state.links.outflows.get(&key).and_then(|flow| flow.line) else {
+        return 0;
+    };
+    if refuse_too_large(broker, queue, choice, key, line) || refuse_barred(broker, queue, choice, line) {
+        return 0;
+    }
+    let onward = broker.storage.state.links.onward.take();
+    let Broker { storage: Storage { state, work }, clients, .. } = broker;
+    let (store, flow) = (&state.stores[queue], &state.links.outflows[key]);
+    let mut giver = Giver { state, store, flow, line, onward };
+    let consumer = &clients.consumers[choice.consumer];
+    let more = if consumer.is_selective() || !is_only_taker(store, choice) { 0 } else { more };
+    let room = usize::try_from(consumer.window(state.settings.max_window)).unwrap_or(usize::MAX);
+    let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room.clamp(1, more + 1));
+    let (first, recorded) = (flow.next, Step(work.step_done().0 + 1));
+    let (mut given, mut crowded) = (Vec::with_capacity(room.min(more) + 1), None);
+    for (id, number) in ids.zip(first..) {
+        let entry = &store.log[id];
+        let Some(message) = giver.message_of(entry) else { break };
+        let (transfer, added) = giver.transfer(entry, message, number);
+        let consumer = &mut clients.consumers[choice.consumer];
+        consumer.note_sent(id);
+        consumer.uncounted += transfer.message.len() as u64;
+        let recorded = if entry.on_disk { recorded } else { Step(0) };
+        consumer.after = consumer.after.max(entry.after).max(recorded).max(added);
+        work.emit(consumer.after, Effect::Transfer(Box::new(transfer)));
+        given.push((id, entry.on_disk.then_some(entry.event.body)));
+        if consumer.has_much_uncounted() {
+            crowded = clients.count_on_the_way(choice.consumer, state.now.mono);
+            if crowded.is_some() {
+                break;
+            }
+        }
+    }
+    state.links.onward = giver.onward;
+    // Invariant: dispatch chooses a message that is in memory and has not expired.
+    let &(last, _) = given.last().expect("the chosen message can be given");
+    for (&(event, on_disk), number) in given.iter().zip(first..) {
+        broker.storage.record(Record::Given { flow: key, number, event }, on_disk.is_some());
+        if let Some(body) = on_disk {
+            broker.storage.state.bodies.note_given(body, recorded);
+        }
+    }
+    let store = &mut broker.storage.state.stores[queue];
+    store.counters.delivered_total += given.len() as u64;
+    if let Some(turn) = choice.turn {
+        store.expect_queue_mut().rings.served(turn);
+    }
+    broker.read_on(queue, last, u64::MAX, Task::Dispatch(queue));
+    broker.note_window(choice.consumer);
+    if let Some(conn) = crowded {
+        broker.hold_consumers(conn, true);
+    }
+    given.len() - 1
+}
+
+/// Whether the chosen consumer would get the messages behind the chosen one, too.
+fn is_only_taker(store: &Store, choice: &Choice) -> bool {
+    let queue = store.expect_queue();
+    let is_first = queue.rings.round_and_round().next().is_some_and(|(_, first)| first == choice.consumer);
+    let is_alone = is_first && choice.turn.is_some_and(|turn| queue.rings.open_beside(turn) == 1);
+    is_alone && !queue.routes.compete && queue.groups.is_empty()
+}
+
+/// A message that the neighbour never takes becomes a dead letter here, and the flow goes on (LNK-19). Whether it is one.
+fn refuse_too_large(
+    broker: &mut Broker,
+    queue: StoreKey,
+    choice: &Choice,
+    key: FlowKey,
+    line: Outline,
+) -> bool {
+    let state = &broker.storage.state;
+    let message = state.bodies.get(state.stores[queue].log[choice.event].event.body);
+    let size = message.map_or(0, Message::len) as u64;
+    if line.takes(size) {
+        return false;
+    }
+    dead_letter_too_large(broker, key, choice.event, line.max_message_size);
+    true
+}
+
+/// A message that an authority entry keeps from the neighbour becomes a dead letter here (AU-13). Whether it is one.
+fn refuse_barred(broker: &mut Broker, queue: StoreKey, choice: &Choice, line: Outline) -> bool {
+    let state = &broker.storage.state;
+    if !state.knows_users() || !state.bars_addressed(line.conn, &state.stores[queue].log[choice.event].event)
+    {
+        return false;
+    }
+    let user = state.neighbour_user(line.conn).unwrap_or_default();
+    tracing::warn!(user, "a message is dead-lettered, because an entry denies its neighbour to receive it");
+    let text = format!(
+        "an authority entry denies the neighbour '{user}' the right 'receive' for the message's queue"
+    );
+    broker.dead_letter_from_queue(queue, choice.event, Code::NotAuthorized, &text);
+    true
+}
+
+/// Makes a dead letter of a message that is larger than a flow's neighbour takes.
+pub(crate) fn dead_letter_too_large(broker: &mut Broker, key: FlowKey, event: EventId, limit: u64) {
+    let state = &broker.storage.state;
+    let Outflow { queue, ref to, .. } = state.links.outflows[key];
+    let entry = state.store(queue).and_then(|store| store.log.get(event));
+    let size = entry.map_or(0, |entry| state.bodies.size(entry.event.body));
+    let text = if size > limit.saturating_sub(MAX_BESIDES) {
+        format!("the message has {size} bytes, broker '{to}' takes at most {limit}")
+    } else {
+        format!("the topic and the path of the message are too long for broker '{to}'")
+    };
+    tracing::warn!(%to, size, limit, "a message is too large for a neighbour, and is dead-lettered");
+    broker.dead_letter_from_queue(queue, event, Code::MsgTooBig, &text);
+}
+
+impl<'a> Giver<'a> {
+    /// The message of an event that can be given without a further decision.
+    fn message_of(&self, entry: &Entry) -> Option<&'a Message> {
+        let leaves = self.store.leaves_at(&entry.event);
+        let is_expired = leaves != 0 && leaves <= self.state.now.wall;
+        let is_barred = self.state.bars_addressed(self.line.conn, &entry.event);
+        let message = self.state.bodies.get(entry.event.body);
+        message.filter(|message| !is_expired && !is_barred && self.line.takes(message.len() as u64))
+    }
+
+    /// The transfer of a message, and the step in which consumers last added annotations to it.
+    fn transfer(&mut self, entry: &Entry, message: &Message, number: u64) -> (Transfer, Step) {
+        let (state, store, event) = (self.state, self.store, &entry.event);
+        let (message, added) = state.with_added(message, store, event.id, Source::Queue);
+        let (extra, leaves) = (event.extra.as_deref(), store.leaves_at(event));
+        // Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
+        let is_dead = extra.is_some_and(|extra| extra.dead.is_some()) && !store.is_transmission();
+        let origin = Some(if is_dead { store.own_origin(event) } else { store.origin_of(event) });
+        let transit = Some(self.onward(extra));
+        let carried = match extra {
+            None => Carried { origin, transit, ..Carried::default() },
+            Some(extra) => Carried {
+                origin,
+                hops_left: extra.hops_left,
+                archived: extra.archived.then_some(extra.archive_duplicate),
+                path: extra.path.clone(),
+                transit,
+                interest_hops: extra.interest_hops,
+                topic: extra.topic.as_ref().map(ToString::to_string),
+                report: extra.report,
+            },
+        };
+        if let Some(user) = state.neighbour_user(self.line.conn) {
+            state.note_request(user, event, &message);
+        }
+        let left = u32::try_from(leaves.saturating_sub(state.now.wall)).unwrap_or(u32::MAX);
+        let transfer = Transfer {
+            conn: self.line.conn,
+            attach: self.line.attach,
+            number,
+            stored: entry.on_disk,
+            message: self.answerable(message, extra),
+            durable: event.durable,
+            priority: event.priority,
+            ttl_ms: (leaves != 0).then_some(left),
+            carried,
+        };
+        (transfer, added)
+    }
+
+    /// Facts that a message takes along from this broker to the next.
+    fn onward(&mut self, extra: Option<&Extra>) -> Arc<Transit> {
+        let before = extra.and_then(|extra| extra.transit.as_ref());
+        let store = extra.and_then(|extra| extra.origin_store.as_ref());
+        let behind = self.flow.behind.as_ref();
+        let same = |known: &&Onward| {
+            known.before.as_ref().map(Arc::as_ptr) == before.map(Arc::as_ptr)
+                && known.store.as_ref() == store
+                && known.behind.as_ref() == behind
+        };
+        if let Some(known) = self.onward.as_ref().filter(same) {
+            return Arc::clone(&known.after);
+        }
+        let mut transit = before.map(|before| Transit::clone(before)).unwrap_or_default();
+        if behind.is_some() {
+            // A join begins a new way, which may pass brokers where the event has been. Joins find their own loops.
+            transit.path.clear();
+            transit.destination = behind.cloned();
+        }
+        transit.path.push(BrokerId(self.state.broker_id));
+        if let (None, Some(store)) = (&transit.from, store) {
+            let broker = self.state.settings.name.clone();
+            transit.from = Some(Destination { store: store.clone(), broker });
+        }
+        let (before, store, behind) = (before.cloned(), store.cloned(), behind.cloned());
+        // Equal facts of another producer stay one value, so that the adapter need not compare them for each message.
+        let known = self.onward.take().map(|known| known.after).filter(|after| **after == transit);
+        let after = known.unwrap_or_else(|| Arc::new(transit));
+        Arc::clone(&self.onward.insert(Onward { before, store, behind, after }).after)
+    }
+
+    /// A message that leaves the broker where it was published says where answers go, for brokers that don't know the names
+    /// here (RPL-1).
+    fn answerable(&self, message: Message, extra: Option<&Extra>) -> Message {
+        if State::came_from(extra).is_some() {
+            return message;
+        }
+        let address = message.reply_to().and_then(|_| self.reply_address(&message));
+        // One whose properties don't decode goes as it is.
+        address.and_then(|address| message.with_reply_to(&address).ok()).unwrap_or(message)
+    }
+
+    /// The address of answers for other brokers; `None` if it holds everywhere as it is written.
+    fn reply_address(&self, message: &Message) -> Option<String> {
+        let address = Address::parse(message.reply_to()?, None).ok()?;
+        // A topic has its name at all brokers, and `@` would be a part of it.
+        let kind = crate::report::reply_address(message).ok().and_then(|to| to.kind);
+        if address.broker.is_some() || kind.is_some_and(|kind| kind != Kind::Queue) {
+            return None;
+        }
+        let place = |intent| resolve(self.state, &Ask::new(&address, intent), &mut ());
+        let (name, broker) = match place(Intent::Reply) {
+            Ok(Place::Away { queue, broker, .. }) => (queue, broker),
+            // A message that arrives over a link gets no second name, so an alias is followed now.
+            _ => match place(Intent::Put) {
+                Ok(Place::Queue(name) | Place::Channel(name)) => (name, self.state.settings.name.clone()),
+                Ok(Place::Away { queue, broker, .. }) => (queue, broker),
+                _ => (address.name.clone(), self.state.settings.name.clone()),
+            },
+        };
+        Some(Address { name, broker: Some(broker), ..address }.to_string())
+    }
+}

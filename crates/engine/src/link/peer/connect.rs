@@ -1,0 +1,516 @@
+//! Calls between brokers: a link tries for as long as it is defined, and reports its state.
+
+use crate::client::Conn;
+use crate::command::{Call, Caller, Client, ConnId, Neighbour};
+use crate::effect::{Effect, Step};
+use crate::engine::Engine;
+use crate::link::LinkKey;
+use crate::link::peer::identity::check_login;
+use crate::link::peer::identity::mismatch;
+use crate::link::routing::detour::Detours;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use postroad_api::LinkState;
+use postroad_model::definition::{Direction, Initiate, LinkLimits, LinkSettings};
+use postroad_model::id::{BrokerId, WallMs};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::transit::Hello;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How far a link has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// An operator stopped it.
+    Stopped,
+    /// Waiting for the neighbour to call.
+    Waiting,
+    /// A call is under way.
+    Calling,
+    /// The neighbour answers.
+    Running,
+    /// The last call failed, or the connection was lost: it calls again.
+    Retrying,
+}
+
+impl Phase {
+    /// The word that operators see.
+    pub(crate) const fn as_str(self) -> &'static str {
+        self.state().as_str()
+    }
+
+    /// The state of a link that is not being drained.
+    pub(crate) const fn state(self) -> LinkState {
+        match self {
+            Self::Stopped => LinkState::Stopped,
+            Self::Waiting => LinkState::Waiting,
+            Self::Calling => LinkState::Calling,
+            Self::Running => LinkState::Running,
+            Self::Retrying => LinkState::Retrying,
+        }
+    }
+}
+
+/// The subject of a link's warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Concern {
+    /// A caller that was refused.
+    Caller,
+    /// The clocks of both brokers differ.
+    Clock,
+    /// Something else has the name of its transmission queue.
+    Queue,
+    /// Two brokers behind it have one name.
+    Namesake,
+    /// The neighbour lies about where messages come from.
+    Origin,
+    /// This broker was restored from an old copy.
+    OldCopy,
+    /// The neighbour was, and lacks messages of this queue.
+    Lacks(postroad_model::id::StoreKey),
+}
+
+/// How a neighbour has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Login {
+    /// As which user it has logged in; `None` if it was called.
+    pub(crate) user: Option<String>,
+}
+
+impl Login {
+    pub(crate) fn of(neighbour: &Neighbour) -> Self {
+        Self { user: neighbour.call.is_none().then(|| neighbour.user.clone()) }
+    }
+}
+
+/// A link to a neighbour.
+#[derive(Debug)]
+pub(crate) struct Link {
+    /// Its number while the broker runs.
+    pub(crate) key: LinkKey,
+    /// Its name.
+    pub(crate) name: Arc<str>,
+    /// Its settings.
+    pub(crate) settings: Arc<LinkSettings>,
+    /// Their limits.
+    pub(crate) limits: LinkLimits,
+    /// How far it has come.
+    pub(crate) phase: Phase,
+    /// Since when, in wall-clock milliseconds.
+    pub(crate) since: WallMs,
+    /// Why it does not run; empty while it does.
+    pub(crate) reason: String,
+    /// Warnings for its operator, until the link is started or altered.
+    pub(crate) warnings: BTreeMap<Concern, String>,
+    /// Its connection.
+    pub(crate) conn: Option<ConnId>,
+    /// True if it takes nothing more that can go another way. It stops when everything under way has arrived.
+    pub(crate) is_draining: bool,
+    /// The neighbour at the other end now, or the last one.
+    pub(crate) neighbour: Option<Neighbour>,
+    /// The name and id of the last one, as they are on disk.
+    pub(crate) met: Option<(String, BrokerId)>,
+    /// How the last one has come, as it is on disk.
+    pub(crate) login: Option<Login>,
+    /// When the next call is due, in monotonic milliseconds.
+    pub(crate) next_call: u64,
+    /// Messages that the neighbour has confirmed on it.
+    pub(crate) forwarded: u64,
+    /// The settings with which the latest call was made.
+    called_with: Option<Arc<LinkSettings>>,
+    /// The settings with which the present connection was made.
+    connected_with: Option<Arc<LinkSettings>>,
+    /// Since when it is connected, in monotonic milliseconds.
+    connected_at: u64,
+    /// Calls in all.
+    pub(crate) calls: u64,
+    /// Calls that failed one after another.
+    failed: u32,
+    /// True if it calls no more until its settings change.
+    given_up: bool,
+}
+
+impl Link {
+    /// A link that has yet to call.
+    pub(crate) fn new(key: LinkKey, name: Arc<str>, settings: Arc<LinkSettings>) -> Self {
+        Self {
+            key,
+            name,
+            limits: settings.limits(),
+            settings,
+            phase: Phase::Retrying,
+            since: 0,
+            reason: String::new(),
+            warnings: BTreeMap::new(),
+            conn: None,
+            is_draining: false,
+            neighbour: None,
+            met: None,
+            login: None,
+            next_call: 0,
+            forwarded: 0,
+            called_with: None,
+            connected_with: None,
+            connected_at: 0,
+            calls: 0,
+            failed: 0,
+            given_up: false,
+        }
+    }
+
+    /// New settings are tried at once.
+    pub(crate) fn configure(&mut self, settings: Arc<LinkSettings>) {
+        if self.phase == Phase::Stopped && settings.enabled {
+            (self.phase, self.reason) = (Phase::Retrying, String::new());
+        }
+        self.limits = settings.limits();
+        self.settings = settings;
+        self.warnings.clear();
+        (self.next_call, self.failed, self.given_up) = (0, 0, false);
+    }
+
+    /// Whether it is connected.
+    pub(crate) fn runs(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    /// Whether messages go to the neighbour over it.
+    pub(crate) fn sends(&self) -> bool {
+        self.settings.direction != Direction::In
+    }
+
+    /// Whether messages may come over it: one of the two ends must define it so (NET-101).
+    pub(crate) fn takes(&self) -> bool {
+        let theirs = self.neighbour.as_ref().map(|neighbour| neighbour.hello.direction);
+        self.settings.direction != Direction::Out || theirs.is_some_and(|theirs| theirs != Direction::In)
+    }
+
+    pub(crate) fn calls_itself(&self) -> bool {
+        self.settings.initiate == Initiate::Always && !self.settings.address.is_empty()
+    }
+
+    /// Whether any neighbour may call that names this link, and this one has called.
+    pub(crate) fn waits_for(&self, hello: &Hello) -> bool {
+        let is_free = self.conn.is_none() || self.peer() == Some(hello.id);
+        self.settings.to.is_empty() && !self.calls_itself() && is_free && *self.name == *hello.link
+    }
+
+    /// When it calls again, in monotonic milliseconds; `None` if no call is planned.
+    pub(crate) fn next_call(&self) -> Option<u64> {
+        (self.phase == Phase::Retrying).then_some(self.next_call)
+    }
+
+    /// Sets a warning, or takes it back.
+    pub(crate) fn note(&mut self, concern: Concern, warning: Option<String>) {
+        match warning {
+            Some(text) => drop(self.warnings.insert(concern, text)),
+            None => drop(self.warnings.remove(&concern)),
+        }
+    }
+
+    /// Calls at once, also if it had given up.
+    pub(crate) fn call_now(&mut self) {
+        self.configure(Arc::clone(&self.settings));
+    }
+
+    /// The transmission queues whose messages it sends; none while its neighbour is unknown (RES-7).
+    pub(crate) fn served_queues(&self) -> Vec<String> {
+        match self.settings.xmitq.as_slice() {
+            [] => self.neighbour_name().map(str::to_owned).into_iter().collect(),
+            names => names.to_vec(),
+        }
+    }
+
+    /// The broker at the other end, while it is connected or was last.
+    pub(crate) fn peer(&self) -> Option<BrokerId> {
+        self.neighbour.as_ref().map(|neighbour| neighbour.hello.id)
+    }
+
+    /// The queue in which messages wait for it.
+    pub(crate) fn transmission_queue(&self) -> Option<&str> {
+        self.settings.xmitq.first().map(String::as_str).or_else(|| self.neighbour_name())
+    }
+
+    /// The neighbour's name, if it is known.
+    pub(crate) fn neighbour_name(&self) -> Option<&str> {
+        let connected = self.neighbour.as_ref().map(|neighbour| neighbour.hello.name.as_str());
+        let met = self.met.as_ref().map(|(name, _)| name.as_str());
+        connected.or(Some(self.settings.to.as_str()).filter(|to| !to.is_empty())).or(met)
+    }
+
+    /// The user as whom its neighbour has logged in last, if that has called.
+    pub(crate) fn user(&self) -> Option<&str> {
+        match &self.neighbour {
+            Some(neighbour) => neighbour.call.is_none().then_some(&neighbour.user),
+            None => self.login.as_ref()?.user.as_deref(),
+        }
+    }
+
+    /// Whether it leads to this neighbour, or has its name.
+    pub(crate) fn leads_to(&self, broker: &str) -> bool {
+        self.neighbour_name() == Some(broker) || *self.name == *broker
+    }
+}
+
+impl Engine {
+    /// Does what a link needs now: call, hang up, or attach what it carries.
+    pub(crate) fn run_link(&mut self, key: LinkKey) -> bool {
+        self.storage().make_served_queues(key);
+        let receiving = self.state().links.table.get(&key).filter(|link| !link.sends());
+        if let Some(queue) = receiving.and_then(Link::transmission_queue).map(str::to_owned) {
+            Detours::new(&mut self.broker).drop_unserved(&queue);
+        }
+        let Some(link) = self.state().links.table.get(&key) else { return false };
+        if let Some(conn) = link.conn {
+            if !link.settings.enabled {
+                self.hang_up(key, conn, "stopped by an operator");
+                self.broker.storage.state.enter(key, Phase::Stopped, "stopped by an operator");
+            } else if link.connected_with.as_ref() != Some(&link.settings) {
+                self.hang_up(key, conn, "its settings have changed");
+                // The neighbour is there, and expected again.
+                if let Some(link) = self.broker.storage.state.links.table.get_mut(&key) {
+                    link.next_call = 0;
+                }
+                return true;
+            } else {
+                self.storage().attach_flows(key);
+            }
+            return false;
+        }
+        if !link.settings.enabled {
+            self.broker.storage.state.enter(key, Phase::Stopped, "stopped by an operator");
+            return false;
+        }
+        if !link.calls_itself() {
+            if !matches!(link.phase, Phase::Waiting) {
+                let reason =
+                    if link.reason.is_empty() { "the neighbour has not called yet" } else { &link.reason };
+                let reason = reason.to_owned();
+                self.broker.storage.state.enter(key, Phase::Waiting, &reason);
+            }
+            return false;
+        }
+        if link.given_up || link.phase == Phase::Calling {
+            return false;
+        }
+        if link.next_call > self.state().now.mono {
+            let next = link.next_call;
+            self.storage().work.wake_at(next, Task::Link(key));
+            return false;
+        }
+        self.storage().call(key);
+        false
+    }
+
+    /// A neighbour is at the other end of a connection.
+    pub(crate) fn link_up(&mut self, conn: ConnId, neighbour: Neighbour) {
+        match self
+            .storage()
+            .place_neighbour(&neighbour)
+            .and_then(|key| self.broker.check_link_limit(key, &neighbour))
+        {
+            Ok(key) => self.connect_link(key, conn, neighbour),
+            Err(refusal) => {
+                let is_itself = neighbour.hello.id == BrokerId(self.state().broker_id);
+                let state = &mut self.broker.storage.state;
+                let is_itself = is_itself && check_login(&neighbour, state.may_link(&neighbour.user)).is_ok();
+                match &neighbour.call {
+                    Some(call) => self.storage().call_failed(call, &refusal.message),
+                    // The link that has called says so.
+                    None if is_itself && state.give_up_link(&neighbour.hello.link) => {}
+                    None => state.note_refused_caller(&Caller::of(&neighbour), &refusal),
+                }
+                self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
+            }
+        }
+    }
+
+    /// A connection is a link's from now on, and replaces the one that it had: that may be dead without our knowing.
+    fn connect_link(&mut self, key: LinkKey, conn: ConnId, neighbour: Neighbour) {
+        let now = self.state().now.mono;
+        let own = BrokerId(self.state().broker_id);
+        let Some(link) = self.state().links.table.get(&key) else { return };
+        let direction = link.settings.direction;
+        if let (Some(old), Some(before)) = (link.conn, &link.neighbour) {
+            // Both ends have called at the same time: the call of the lower id counts, at both ends.
+            let both_called = before.call.is_some() != neighbour.call.is_some()
+                && now.saturating_sub(link.connected_at) < link.settings.dead;
+            let old_is_ours = before.call.is_some();
+            if both_called && old_is_ours == (own < neighbour.hello.id) {
+                let refusal =
+                    mismatch(&neighbour.hello.name, "both brokers have called: the other call counts".into());
+                self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
+                return;
+            }
+            self.hang_up(key, old, "another connection has taken its place");
+        }
+        // If it is refused again one day, that is news.
+        self.broker.storage.state.links.refused_callers.remove(&neighbour.hello.name);
+        let client = Client {
+            id: neighbour.hello.name.clone(),
+            user: neighbour.user.clone(),
+            address: neighbour.address.clone(),
+            sole: false,
+        };
+        self.broker.clients.admit(conn, Conn::of_neighbour(client));
+        let hello = self.state().hello(&neighbour.hello.link, direction);
+        let clock = self.state().clock_difference(&neighbour);
+        self.storage().remember_neighbour(key, &neighbour);
+        let Some(link) = self.broker.storage.state.links.table.get_mut(&key) else { return };
+        let settings = Arc::clone(&link.settings);
+        // They may have changed while the call was under way.
+        link.connected_with = link.called_with.take().filter(|_| neighbour.call.is_some());
+        link.connected_with.get_or_insert_with(|| Arc::clone(&settings));
+        (link.connected_at, link.given_up) = (now, false);
+        link.neighbour = Some(neighbour);
+        link.note(Concern::Clock, clock);
+        let (name, peer) = (Arc::clone(&link.name), link.peer());
+        self.broker.storage.state.links.connect(key, conn);
+        self.broker
+            .storage
+            .work
+            .emit(self.broker.storage.work.latest_step(), Effect::Linked { conn, hello, settings });
+        self.broker.storage.state.enter(key, Phase::Running, "");
+        if let Some(peer) = peer {
+            self.storage().announce_link(&name, peer);
+        }
+        self.storage().work.schedule(Task::Link(key));
+    }
+
+    /// Ends the connection of a link that is about to be deleted.
+    pub(crate) fn hang_up_deleted(&mut self, name: &str) {
+        let link = self.state().links.named(name);
+        if let Some((key, conn)) = link.and_then(|link| Some((link.key, link.conn?))) {
+            self.hang_up(key, conn, "it was deleted");
+        }
+    }
+
+    /// Ends the connection of a link.
+    pub(crate) fn hang_up(&mut self, key: LinkKey, conn: ConnId, reason: &str) {
+        let name = self.state().links.table.get(&key).map_or_else(String::new, |link| link.name.to_string());
+        let refusal = Refusal::new(Code::IllegalState, name.clone(), format!("link '{name}': {reason}"));
+        self.storage().work.emit(Step(0), Effect::HangUp { conn, refusal });
+        self.storage().link_lost(conn, reason);
+        self.disconnect(conn);
+    }
+}
+
+impl Storage {
+    fn call(&mut self, key: LinkKey) {
+        let Some(link) = self.state.links.table.get_mut(&key) else { return };
+        link.calls += 1;
+        link.phase = Phase::Calling;
+        if link.since == 0 {
+            link.since = self.state.now.wall;
+        }
+        let call = Call { link: link.name.to_string(), number: link.calls };
+        let (settings, name) = (Arc::clone(&link.settings), Arc::clone(&link.name));
+        link.called_with = Some(Arc::clone(&settings));
+        let hello = self.state.hello(&name, settings.direction);
+        // The neighbour must not learn of a start that a crash could take back.
+        self.work.emit(self.work.latest_step(), Effect::Dial { call, settings, hello });
+    }
+
+    /// A call came to nothing.
+    pub(crate) fn call_failed(&mut self, call: &Call, reason: &str) {
+        let Some(link) = self.state.links.named(&call.link) else { return };
+        if link.phase == Phase::Calling && link.calls == call.number {
+            let key = link.key;
+            self.call_again(key, reason);
+        }
+    }
+
+    /// Plans the next call of a link that has no connection.
+    fn call_again(&mut self, key: LinkKey, reason: &str) {
+        let now = self.state.now.mono;
+        let Some(link) = self.state.links.table.get(&key) else { return };
+        let failed = link.failed.saturating_add(1);
+        let chance = self.state.chance(u64::from(key.0), failed);
+        let delay = link.settings.backoff.delay_ms(failed, chance);
+        let Some(link) = self.state.links.table.get_mut(&key) else { return };
+        link.failed = failed;
+        link.next_call = now.saturating_add(delay.unwrap_or_default());
+        link.given_up |= delay.is_none();
+        let phase = match link.given_up {
+            _ if !link.calls_itself() => Phase::Waiting,
+            true => Phase::Stopped,
+            false => Phase::Retrying,
+        };
+        self.state.enter(key, phase, reason);
+        self.work.schedule(Task::Link(key));
+    }
+
+    /// The connection of a link is over. What was given over it stays given until the neighbour says what it has.
+    pub(crate) fn link_lost(&mut self, conn: ConnId, reason: &str) {
+        let Some(link) = self.state.links.of_conn(conn) else { return };
+        let (key, lived) = (link.key, self.state.now.mono.saturating_sub(link.connected_at));
+        let (to, name, peer) =
+            (link.neighbour_name().map(str::to_owned), Arc::clone(&link.name), link.peer());
+        self.state.links.disconnect(conn);
+        if let Some(link) = self.state.links.table.get_mut(&key)
+            && lived >= link.settings.backoff.min_uptime
+        {
+            link.failed = 0;
+        }
+        if let Some(peer) = peer {
+            self.withdraw_link(&name, peer);
+        }
+        self.call_again(key, reason);
+        // Another link to the same neighbour carries on.
+        let others = self.state.links.table.values().filter(|link| link.conn.is_some());
+        let others: Vec<LinkKey> =
+            others.filter(|link| link.neighbour_name() == to.as_deref()).map(|link| link.key).collect();
+        for other in others {
+            self.work.schedule(Task::Link(other));
+        }
+    }
+}
+
+impl State {
+    /// The description that this broker gives of itself on a link.
+    fn hello(&self, link: &str, direction: Direction) -> Box<Hello> {
+        Box::new(Hello {
+            name: self.settings.name.clone(),
+            id: BrokerId(self.broker_id),
+            incarnation: self.links.incarnation,
+            link: link.to_owned(),
+            direction,
+            time: self.now.wall,
+        })
+    }
+
+    fn enter(&mut self, key: LinkKey, phase: Phase, reason: &str) {
+        let wall = self.now.wall;
+        let Some(link) = self.links.table.get_mut(&key) else { return };
+        let ran = link.phase == Phase::Running;
+        let is_known = !ran && phase != Phase::Running && link.reason == reason;
+        link.phase = phase;
+        if is_known {
+            // The link called again, and the result is the same.
+            return;
+        }
+        link.since = wall;
+        reason.clone_into(&mut link.reason);
+        match phase {
+            Phase::Running => tracing::info!(link = %link.name, "link runs"),
+            _ if ran => tracing::warn!(link = %link.name, reason, "link is down"),
+            Phase::Retrying => tracing::warn!(link = %link.name, reason, "link can't be connected"),
+            Phase::Stopped if link.settings.enabled => {
+                tracing::warn!(link = %link.name, reason, "link was given up: correct its settings");
+            }
+            Phase::Stopped | Phase::Waiting | Phase::Calling => {
+                tracing::info!(link = %link.name, state = phase.as_str(), reason, "link does not run");
+            }
+        }
+    }
+
+    /// Another call of a link would come to the same (NET-108). False if the link is not calling: anybody could say that he is
+    /// this broker.
+    fn give_up_link(&mut self, name: &str) -> bool {
+        let links = &mut self.links;
+        let link = links.names.get(name).and_then(|key| links.table.get_mut(key));
+        let calling = link.filter(|link| link.phase == Phase::Calling);
+        calling.map(|link| link.given_up = true).is_some()
+    }
+}

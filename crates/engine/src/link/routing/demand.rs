@@ -1,0 +1,314 @@
+//! Queues forwarded on demand: brokers say which queues have consumers, and whoever holds messages for such a queue opens a
+//! route over each link that leads to one.
+
+use crate::command::ConsumerKey;
+use crate::engine::Engine;
+use crate::link::routing::detour::Detours;
+use crate::link::routing::replay::Resting;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::store::stores::Peek;
+use postroad_model::id::{BrokerId, FlowKey, StoreKey};
+use postroad_network::{Key, Value, Wanted};
+use postroad_record::MadeBy;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Milliseconds that a queue counts as wanted after its last consumer left: it may come back at once.
+const LINGER_MS: u64 = 200;
+/// Queues whose routes are planned in one turn.
+const PLANNED_AT_ONCE: usize = 256;
+/// Milliseconds after which a queue goes that was made for messages in transit, once it is empty and unused.
+const UNUSED_MS: u64 = 60_000;
+
+/// Which queues have consumers here and elsewhere, and what is still to be done about it.
+#[derive(Debug, Default)]
+pub(crate) struct Demand {
+    /// Neighbours were told of the consumers here.
+    is_told: bool,
+    /// Queues whose consumers changed since.
+    changed: BTreeSet<StoreKey>,
+    /// Queues without consumers that still count as wanted, up to a monotonic time.
+    leaving: BTreeMap<StoreKey, u64>,
+    /// Queues that other brokers want.
+    elsewhere: BTreeSet<Arc<str>>,
+    /// Queues among those whose routes are to be planned.
+    unplanned: BTreeSet<Arc<str>>,
+    /// The last queue whose routes were planned. The next one by name follows, so that none waits while others come again.
+    planned: Option<Arc<str>>,
+    /// Queues made for messages in transit, and since when they may be unused.
+    in_transit: BTreeMap<StoreKey, u64>,
+    /// Queues with messages at rest.
+    pub(crate) resting: BTreeMap<StoreKey, Resting>,
+    /// One of these is being read. It stays in memory only until the next turn.
+    pub(crate) reads_resting: bool,
+}
+
+impl Demand {
+    /// The first neighbour is there: from now on, changes are told. False if that was so before.
+    pub(crate) const fn begin_to_tell(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_told, true)
+    }
+
+    /// The queues of which neighbours may have to be told something new.
+    fn take_changed(&mut self, now: u64) -> BTreeSet<StoreKey> {
+        let over = self.leaving.iter().filter(|(_, due)| **due <= now).map(|(key, _)| *key);
+        self.changed.extend(over);
+        std::mem::take(&mut self.changed)
+    }
+
+    /// When to tell neighbours that nobody wants a queue any more; `None`: tell them now how much it is wanted.
+    fn lingers(&mut self, queue: StoreKey, is_wanted: bool, now: u64) -> Option<u64> {
+        let due = *self.leaving.entry(queue).or_insert(now + LINGER_MS);
+        if !is_wanted && due > now {
+            return Some(due);
+        }
+        self.leaving.remove(&queue);
+        None
+    }
+
+    /// Whether other brokers want a queue of this name.
+    pub(crate) fn is_elsewhere(&self, queue: &str) -> bool {
+        self.elsewhere.contains(queue)
+    }
+
+    /// Other brokers want a queue more or less than before.
+    fn learn(&mut self, queue: &Arc<str>) {
+        self.elsewhere.insert(Arc::clone(queue));
+        self.unplanned.insert(Arc::clone(queue));
+    }
+
+    /// The queue whose routes are planned next.
+    fn next_unplanned(&mut self) -> Option<Arc<str>> {
+        let behind = |last: &Arc<str>| {
+            self.unplanned.range((Bound::Excluded(Arc::clone(last)), Bound::Unbounded)).next().cloned()
+        };
+        let next = self.planned.as_ref().and_then(behind).or_else(|| self.unplanned.first().cloned())?;
+        self.unplanned.remove(&next);
+        self.planned = Some(Arc::clone(&next));
+        Some(next)
+    }
+
+    /// Links or rights have changed, and with them all routes.
+    pub(crate) fn plan_all(&mut self) {
+        self.unplanned.extend(self.elsewhere.iter().cloned());
+    }
+
+    /// A queue was made for messages in transit.
+    pub(crate) fn note_in_transit(&mut self, queue: StoreKey, now: u64) {
+        self.in_transit.insert(queue, now);
+    }
+
+    /// A queue is gone, and its number may mean another one soon.
+    fn forget(&mut self, queue: StoreKey) {
+        self.changed.remove(&queue);
+        self.leaving.remove(&queue);
+        self.in_transit.remove(&queue);
+        self.resting.remove(&queue);
+    }
+}
+
+impl Engine {
+    /// Says of the queues whose consumers changed how much they are wanted. A queue that nobody wants any more still counts
+    /// for a moment.
+    pub(crate) fn tell_demand(&mut self) {
+        let now = self.state().now.mono;
+        for key in self.broker.storage.state.links.demand.take_changed(now) {
+            let store = self.state().store(key).filter(|store| store.is_public_queue() && !store.deleted);
+            let Some(name) = store.map(|store| Arc::clone(&store.name)) else {
+                self.broker.storage.state.links.demand.forget(key);
+                continue;
+            };
+            let wanted = self.wanted(key).filter(|_| !self.state().is_out_of_reach(&name));
+            let links = &mut self.broker.storage.state.links;
+            if let Some(due) = links.demand.lingers(key, wanted.is_some(), now) {
+                self.broker.storage.work.wake_at(due, Task::Talk);
+            } else if let Some(network) = links.network.as_mut() {
+                network.set(Key::Queue(name), wanted.map(Value::Wanted), now);
+            }
+        }
+    }
+
+    /// The demand of a queue's consumers; `None` without any.
+    fn wanted(&self, key: StoreKey) -> Option<Wanted> {
+        if self.state().is_dead_letter_queue(key) {
+            // All brokers have one of that name, and dead letters stay where they were found.
+            return None;
+        }
+        let queue = self.state().store(key).and_then(Store::queue)?;
+        let consumers: Vec<_> =
+            queue.rings.all().filter_map(|consumer| self.broker.clients.consumers.get(consumer)).collect();
+        let count = u32::try_from(consumers.len()).unwrap_or(u32::MAX);
+        let any = consumers.iter().any(|consumer| consumer.filter.is_none());
+        let selectors = consumers.iter().filter_map(|consumer| consumer.filter.as_ref());
+        let selectors = selectors.filter(|_| !any).map(|selector| Arc::from(selector.source()));
+        (count > 0).then(|| Wanted::new(count, selectors).with_copies(self.state().copies_into(key)))
+    }
+
+    /// Opens and closes routes for what changed elsewhere; whether there is more to do.
+    pub(crate) fn follow_demand(&mut self) -> bool {
+        let Some(network) = self.broker.storage.state.links.network.as_mut() else { return false };
+        let (changed, topology) = (network.changed(), network.topology());
+        let links = &mut self.broker.storage.state.links;
+        for key in &changed {
+            match key {
+                Key::Queue(name) => links.demand.learn(name),
+                Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
+                Key::Topic(name) => self.broker.storage.state.topics.distant.look_at(Arc::clone(name)),
+                Key::Awaited(broker) => self.broker.storage.state.topics.distant.look_at_broker(broker),
+                Key::Link(_) => {}
+            }
+        }
+        if std::mem::replace(&mut links.topology, topology) != topology {
+            links.demand.plan_all();
+            links.interest.look_at_all();
+            self.broker.storage.state.topics.distant.look_at_all();
+            self.plan_static();
+            self.storage().learn_ways();
+            Detours::new(&mut self.broker).plan();
+            Detours::new(&mut self.broker).plan_joins();
+        }
+        for _ in 0..PLANNED_AT_ONCE {
+            let links = &mut self.broker.storage.state.links;
+            let Some(name) = links.demand.next_unplanned() else { return false };
+            let of = Key::Queue(Arc::clone(&name));
+            if links.network.as_ref().is_some_and(|network| !network.is_wanted(&of)) {
+                links.demand.elsewhere.remove(&name);
+            }
+            if let Some(&queue) = self.state().queues.get(&name) {
+                self.plan_routes(queue);
+            }
+        }
+        !self.state().links.demand.unplanned.is_empty()
+    }
+
+    /// The neighbour has all that it was given on a route: if nobody wants more, the route ends.
+    pub(crate) fn end_unwanted_route(&mut self, key: FlowKey) {
+        let queue = self.state().links.outflows.get(&key).and_then(|flow| self.state().store(flow.queue));
+        if queue.and_then(Store::queue).is_some_and(|queue| queue.routes.demand.is_empty()) {
+            self.end_route(key);
+        }
+    }
+
+    /// Ends a route that nobody wants any more, once the neighbour has said what it has.
+    pub(crate) fn end_route(&mut self, key: FlowKey) {
+        let Some(flow) = self.state().links.outflows.get(&key).filter(|flow| flow.given.is_empty()) else {
+            return;
+        };
+        if !self.state().store(flow.queue).is_none_or(Store::is_transmission) {
+            self.end_empty_flow(key);
+        }
+    }
+
+    /// Ends a flow of which the neighbour has nothing that it has not confirmed.
+    fn end_empty_flow(&mut self, key: FlowKey) {
+        let flow = self.state().links.outflows.get(&key).filter(|flow| flow.given.is_empty());
+        if let Some(line) = flow.map(|flow| flow.line) {
+            self.broker.end_flow(key, line);
+        }
+    }
+
+    /// Deletes queues that were made for messages in transit, once they have been empty and unused for a while.
+    pub(crate) fn tidy_routes(&mut self) {
+        let now = self.state().now.mono;
+        let unused = |store: &Store| {
+            store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() && !store.deleted
+        };
+        let made = std::mem::take(&mut self.broker.storage.state.links.demand.in_transit);
+        for (key, since) in made {
+            match self.state().store(key).filter(|store| store.made_by == MadeBy::Transit) {
+                Some(store) if !unused(store) => {
+                    self.broker.storage.state.links.demand.note_in_transit(key, now);
+                }
+                Some(store) if now.saturating_sub(since) >= UNUSED_MS => {
+                    tracing::info!(queue = %store.name, "a queue for messages in transit is not needed any more");
+                    self.broker.delete_store_now(key);
+                }
+                Some(_) => self.broker.storage.state.links.demand.note_in_transit(key, since),
+                None => {}
+            }
+        }
+    }
+}
+
+impl Storage {
+    /// Consumers of a queue came or went.
+    pub(crate) fn note_demand(&mut self, queue: StoreKey) {
+        let demand = &mut self.state.links.demand;
+        if demand.is_told && demand.changed.insert(queue) {
+            self.work.schedule(Task::Talk);
+        }
+    }
+
+    /// A queue is deleted: nobody wants it any more, and its key may mean another one soon.
+    pub(crate) fn withdraw_demand(&mut self, key: StoreKey) {
+        let now = self.state.now.mono;
+        let name = self.state.store(key).filter(|store| store.is_public_queue()).map(|s| Arc::clone(&s.name));
+        let links = &mut self.state.links;
+        links.demand.forget(key);
+        if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
+            network.set(Key::Queue(name), None, now);
+            self.work.schedule(Task::Talk);
+        }
+    }
+}
+
+impl State {
+    /// The first neighbour is there: all consumers count that came before.
+    pub(crate) fn tell_all_demand(&mut self) {
+        let wanted = |store: &Peek<'_>| store.queue().is_some_and(|queue| !queue.rings.is_empty());
+        let queues: Vec<StoreKey> = self.all_stores().filter(wanted).map(|store| store.key).collect();
+        self.links.demand.changed.extend(queues);
+    }
+
+    /// After a start: the queues that were made for messages in transit.
+    pub(crate) fn find_made_queues(&mut self) {
+        let made = |store: &Peek<'_>| store.made_by == MadeBy::Transit;
+        let made: Vec<StoreKey> = self.all_stores().filter(made).map(|store| store.key).collect();
+        self.links.demand.in_transit = made.into_iter().map(|key| (key, self.now.mono)).collect();
+    }
+}
+
+impl State {
+    /// The routes of a queue, as consumers.
+    pub(crate) fn route_consumers(&self, queue: StoreKey) -> Vec<ConsumerKey> {
+        self.store(queue).and_then(Store::queue).map_or_else(Vec::new, |queue| queue.routes.open().collect())
+    }
+
+    /// The broker from which a message came here last.
+    pub(crate) fn came_from(extra: Option<&postroad_record::Extra>) -> Option<BrokerId> {
+        extra?.transit.as_ref()?.path.last().copied()
+    }
+}
+
+impl Store {
+    /// Whether it is a queue that clients use, and that other brokers may know of.
+    pub(crate) fn is_public_queue(&self) -> bool {
+        self.is_queue()
+            && self.backlog_of.is_none()
+            && self.owner.is_none()
+            && !self.is_transmission()
+            && !self.name.starts_with('$')
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queues_late_in_the_alphabet_have_their_turn_though_all_are_planned_anew_all_the_time() {
+        let mut demand = Demand::default();
+        ["a", "b", "c", "d"].iter().for_each(|name| demand.learn(&Arc::from(*name)));
+        let planned: Vec<String> = (0..4)
+            .map(|_| {
+                demand.plan_all();
+                demand.next_unplanned().unwrap().to_string()
+            })
+            .collect();
+        assert_eq!(planned, ["a", "b", "c", "d"]);
+    }
+}

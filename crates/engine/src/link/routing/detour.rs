@@ -1,0 +1,232 @@
+//! Detours: messages for a neighbour whose link is down go over another neighbour, if the network knows a way.
+//!
+//! They begin after a while, so that a short cut changes no order. Messages that the neighbour may have got already stay with its
+//! own flow until the link is back: only its answer says whether it has them.
+
+use crate::broker::Broker;
+use crate::link::Links;
+use crate::link::flow::{Outflow, Outline};
+use crate::link::peer::connect::Link;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::store::Store;
+use crate::store::event_log::Entry;
+use postroad_model::id::{BrokerId, FlowKey, StoreKey};
+use postroad_model::settings::Routing;
+use postroad_model::transit::Transit;
+use postroad_record::MadeBy;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Milliseconds that messages wait for their own link before they go another way.
+const PATIENCE_MS: u64 = 5_000;
+
+/// What a flow takes that leads to another neighbour than the one for which its messages are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Detour {
+    /// Messages from here for that broker itself, of so many bytes at most.
+    Open(u64),
+    /// Nothing more: it ends when the neighbour has answered for what it was given.
+    Ending,
+}
+
+impl Detour {
+    /// The same over a neighbour that takes messages of at most so many bytes; 0 means any. What is larger waits for its own
+    /// link.
+    pub(crate) const fn within(self, limit: u64) -> Self {
+        match self {
+            Self::Open(_) if limit > 0 => Self::Open(limit),
+            same => same,
+        }
+    }
+
+    /// Whether it takes a message of this transmission queue.
+    pub(crate) fn takes(self, queue: &Store, entry: &Entry, size: u64) -> bool {
+        let Self::Open(largest) = self else { return false };
+        let transit = entry.event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
+        let is_for = |transit: &Arc<Transit>| {
+            // For brokers further on, and for what came from elsewhere, the neighbour may know only the way back.
+            let to = transit.destination.as_ref();
+            to.is_some_and(|to| *to.broker == *queue.name) && transit.path.is_empty()
+        };
+        size <= largest && transit.is_some_and(is_for)
+    }
+}
+
+/// The neighbour for which a transmission queue is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Home {
+    /// The broker that was there last: another one of its name is not to get its messages.
+    broker: BrokerId,
+    /// Since when its link is down, in monotonic milliseconds.
+    down: Option<u64>,
+}
+
+/// Opens and ends detours.
+pub(crate) struct Detours<'a> {
+    broker: &'a mut Broker,
+}
+
+impl<'a> Detours<'a> {
+    pub(crate) const fn new(broker: &'a mut Broker) -> Self {
+        Self { broker }
+    }
+
+    /// Looks at all neighbours for which messages wait.
+    pub(crate) fn plan(&mut self) {
+        let state = &mut self.broker.storage.state;
+        let links = &mut state.links;
+        let leads_to = |to: &str| links.table.values().any(|link| link.neighbour_name() == Some(to));
+        links.farewells.retain(|(to, _)| leads_to(to));
+        let flows = links.outflows.values().filter(|flow| flow.target.is_none());
+        let queues: BTreeSet<StoreKey> = flows.map(|flow| flow.queue).collect();
+        self.broker.storage.state.links.homes.retain(|queue, _| queues.contains(queue));
+        for queue in queues {
+            self.plan_queue(queue);
+        }
+    }
+
+    /// Ways have changed: joins to brokers further on may lead over other neighbours now. A flow of an earlier way gets nothing more,
+    /// and ends as a detour does.
+    pub(crate) fn plan_joins(&mut self) {
+        let flows = self.broker.storage.open_ways_of_joins();
+        for &(key, is_wanted) in &flows {
+            self.set(key, (!is_wanted).then_some(Detour::Ending));
+            let flow = self.broker.storage.state.links.outflows.get(&key);
+            if let Some(line) = flow.filter(|flow| !is_wanted && flow.given.is_empty()).map(|flow| flow.line)
+            {
+                self.broker.end_flow(key, line);
+            }
+        }
+        let moves = flows.iter().any(|(_, is_wanted)| !is_wanted);
+        self.broker.storage.state.links.joins_move = moves;
+        if moves {
+            // Where one had to end before another could begin to the same neighbour.
+            self.broker.storage.open_ways_of_joins();
+        }
+    }
+
+    fn plan_queue(&mut self, queue: StoreKey) {
+        let state = &mut self.broker.storage.state;
+        let Some(store) = state.store(queue).filter(|store| store.is_transmission()) else { return };
+        let (name, waits) = (Arc::clone(&store.name), store.log.len() > 0);
+        let next = state.next_on_detour(queue, &name);
+        if let Some(next) = &next
+            && waits
+            && state.links.flow_of(queue, next).is_none()
+        {
+            tracing::warn!(broker = %name, over = %next, "messages go another way, because their link is down");
+            self.broker.storage.flow_to(queue, next, None);
+            self.broker.storage.wake_links();
+        }
+        let state = &self.broker.storage.state;
+        let detours = state.links.outflows.of_queue(queue).filter(|flow| !state.is_own_flow(flow));
+        let detours: Vec<_> = detours.map(|flow| (flow.key, next.as_deref() == Some(&*flow.to))).collect();
+        for &(flow, goes_on) in &detours {
+            self.set(flow, Some(if goes_on { Detour::Open(u64::MAX) } else { Detour::Ending }));
+        }
+        if !detours.is_empty() && !waits {
+            self.drop_unserved(&name);
+        }
+    }
+
+    /// What a flow takes from now on; `None`: everything.
+    fn set(&mut self, key: FlowKey, detour: Option<Detour>) {
+        let Some(flow) = self.broker.storage.state.links.outflows.get_mut(&key) else { return };
+        let (line, queue) = (flow.line, flow.queue);
+        if std::mem::replace(&mut flow.detour, detour) != detour
+            && let Some(Outline { open: Some((_, consumer)), max_message_size, .. }) = line
+            && let Some(consumer) = self.broker.clients.consumers.get_mut(consumer)
+        {
+            (consumer.detour, consumer.scanned) =
+                (detour.map(|detour| detour.within(max_message_size)), Default::default());
+            self.broker.storage.work.schedule(Task::Dispatch(queue));
+        }
+        self.end_if_over(key);
+    }
+
+    /// Ends a detour that takes nothing more, once its neighbour has answered for all that it was given.
+    pub(crate) fn end_if_over(&mut self, key: FlowKey) {
+        let state = &self.broker.storage.state;
+        let is_over = |flow: &&Outflow| flow.detour == Some(Detour::Ending) && flow.given.is_empty();
+        // Settings may have made it the way where its messages belong.
+        let over = state.links.outflows.get(&key).filter(is_over).filter(|flow| !state.is_own_flow(flow));
+        let Some(line) = over.map(|flow| flow.line) else { return };
+        // The neighbour must hear of it, or it would remember the flow for ever.
+        if matches!(line, Some(Outline { open: Some(_), .. })) {
+            self.broker.end_flow(key, line);
+        }
+    }
+
+    /// Deletes a transmission queue that the broker made, if nothing is in it and no link serves it any more: it would go on
+    /// taking messages that nobody fetches.
+    pub(crate) fn drop_unserved(&mut self, name: &str) {
+        let state = &self.broker.storage.state;
+        let Some(&key) = state.queues.get(name) else { return };
+        // A link whose neighbour is not known yet may be for it.
+        let serves = |link: &Link| {
+            let served = link.served_queues();
+            link.sends() && (served.is_empty() || served.iter().any(|queue| queue == name))
+        };
+        let is_served = state.links.table.values().any(serves);
+        let is_idle =
+            |store: &Store| store.is_transmission() && store.made_by == MadeBy::Broker && store.taken() == 0;
+        if !is_served && !name.starts_with('$') && state.store(key).is_some_and(is_idle) {
+            self.broker.delete_store_now(key);
+        }
+    }
+}
+
+impl Links {
+    /// The neighbour whose connected link sends the messages of a transmission queue.
+    fn served_by(&self, queue: &str) -> Option<BrokerId> {
+        let mut links = self.table.values().filter(|link| link.conn.is_some() && link.sends());
+        links.find(|link| link.served_queues().iter().any(|served| served == queue))?.peer()
+    }
+}
+
+impl State {
+    /// Whether a flow from a transmission queue leads to the neighbour for which the messages are.
+    pub(crate) fn is_own_flow(&self, flow: &Outflow) -> bool {
+        let Some(queue) = self.store(flow.queue) else { return false };
+        let serves = |link: &Link| link.served_queues().iter().any(|name| **name == *queue.name);
+        let mut links = self.links.table.values().filter(|link| link.neighbour_name() == Some(&*flow.to));
+        (flow.target.is_some() && flow.detour.is_none()) || *queue.name == *flow.to || links.any(serves)
+    }
+
+    /// The neighbour that takes the messages of a transmission queue while its own link is down; `None` if that runs, has
+    /// not been down for long, or there is no other way.
+    fn next_on_detour(&mut self, queue: StoreKey, name: &str) -> Option<Arc<str>> {
+        let (now, links) = (self.now.mono, &mut self.links);
+        if let Some(broker) = links.served_by(name) {
+            links.homes.insert(queue, Home { broker, down: None });
+            return None;
+        }
+        let mut receiving = links.table.values().filter(|link| !link.sends() && link.leads_to(name));
+        if let Some(broker) = receiving.find_map(Link::peer) {
+            // The queue is from a time when that link sent.
+            links.homes.entry(queue).or_insert(Home { broker, down: None });
+        }
+        let Home { broker, down } = links.homes.get_mut(&queue)?;
+        let (broker, since) = (*broker, *down.get_or_insert(now));
+        if now.saturating_sub(since) < PATIENCE_MS || self.settings.routing != Routing::Learned {
+            return None;
+        }
+        // A neighbour with limited rights gets no messages that are for another one.
+        let open = self.links.table.values().filter(|link| self.may_get_all(link));
+        let (open, links): (BTreeSet<_>, _) = (open.map(|link| link.key).collect(), &mut self.links);
+        // Queues with other names are for certain links, as their operator wants it.
+        let network = links.network.as_mut();
+        let network = network.filter(|network| network.name(broker).is_some_and(|known| **known == *name))?;
+        let is_usable = |link: &&Link| {
+            link.conn.is_some() && link.sends() && !link.is_draining && link.settings.xmitq.is_empty()
+        };
+        let ways = links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(
+            |link| {
+                let way = network.way(&link.name, broker, &[], None).ok()?;
+                Some(((way.cost, way.hops), link.neighbour_name()?))
+            },
+        );
+        ways.min().map(|(_, neighbour)| Arc::from(neighbour))
+    }
+}

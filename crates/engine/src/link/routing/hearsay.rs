@@ -1,0 +1,178 @@
+//! Neighbours tell each other the rosters of brokers that are away. So a broker that is new, or was away itself, keeps publications for
+//! them too, and learns that they were retired.
+//!
+//! Hearsay only adds filters. One too many costs disk until its broker is back; one too few would lose publications.
+
+use crate::command::ConnId;
+use crate::engine::Engine;
+use crate::link::peer::connect::Link;
+use crate::storage::Storage;
+use crate::topic::receipts::{Question, Receipt};
+use postroad_model::id::BrokerId;
+use postroad_model::name::check_broker_name;
+use postroad_network::Control;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Bytes of filters in one message. JSON may take six times as many.
+const PIECE: usize = 64 * 1024;
+/// Bytes that one neighbour is told in a second.
+const PER_TICK: usize = 1024 * 1024;
+/// Bytes that a message takes besides its filters.
+const HEAD: usize = 200;
+
+/// The text of [`Control::Keeping`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Word {
+    Roster(Piece),
+    Question(Question),
+    Receipt(Receipt),
+}
+
+/// A roster, with some of its filters.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Piece {
+    id: BrokerId,
+    name: String,
+    term: u32,
+    filters: Vec<String>,
+    /// A broker that is not retired has this name, or had it. The neighbour may not have heard of that one yet.
+    name_lives: bool,
+}
+
+/// How far a neighbour was told a roster.
+#[derive(Debug)]
+enum Told {
+    UpTo(Arc<str>),
+    All,
+}
+
+/// What neighbours were told since each broker is away.
+#[derive(Debug, Default)]
+pub(crate) struct Hearsay {
+    told: BTreeMap<BrokerId, BTreeMap<ConnId, Told>>,
+}
+
+impl Hearsay {
+    /// A roster has changed.
+    pub(crate) fn tell_again(&mut self, broker: BrokerId) {
+        self.told.remove(&broker);
+    }
+}
+
+impl Storage {
+    pub(crate) fn say(&mut self, conn: ConnId, word: &Word) {
+        self.tell(conn, &Control::Keeping { text: word.text() });
+    }
+
+    /// Tells each neighbour the rosters of absent brokers that it was not told yet.
+    pub(crate) fn tell_rosters(&mut self) {
+        let (own, links) = (BrokerId(self.state.broker_id), &mut self.state.links);
+        let mut absent: Vec<BrokerId> = links.rosters.all.keys().copied().collect();
+        absent.retain(|id| *id != own && !links.is_there(*id));
+        let conns: Vec<ConnId> = links.table.values().filter_map(|link| link.conn).collect();
+        links.hearsay.told.retain(|id, told| {
+            told.retain(|conn, _| conns.contains(conn));
+            absent.binary_search(id).is_ok()
+        });
+        for conn in conns {
+            let mut bytes = 0;
+            for &broker in &absent {
+                while bytes < PER_TICK
+                    && let Some(piece) = self.next_piece(conn, broker)
+                {
+                    bytes += HEAD + piece.filters.iter().map(String::len).sum::<usize>();
+                    self.say(conn, &Word::Roster(piece));
+                }
+            }
+        }
+    }
+
+    fn next_piece(&mut self, conn: ConnId, id: BrokerId) -> Option<Piece> {
+        let links = &mut self.state.links;
+        let (roster, told) = (links.rosters.all.get(&id)?, links.hearsay.told.entry(id).or_default());
+        let from = match told.get(&conn) {
+            Some(Told::All) => return None,
+            Some(Told::UpTo(last)) => Bound::Excluded(Arc::clone(last)),
+            None => Bound::Unbounded,
+        };
+        let (mut filters, mut bytes, mut end) = (Vec::new(), 0, Told::All);
+        for filter in roster.filters.range((from, Bound::Unbounded)) {
+            filters.push(filter.to_string());
+            bytes += filter.len() + 3;
+            if bytes >= PIECE {
+                end = Told::UpTo(Arc::clone(filter));
+                break;
+            }
+        }
+        told.insert(conn, end);
+        let name_lives = !links.rosters.is_retired(&roster.name);
+        Some(Piece { id, name: roster.name.clone(), term: roster.term, filters, name_lives })
+    }
+}
+
+impl Word {
+    pub(crate) fn text(&self) -> String {
+        // Invariant: these types have no maps, and nothing else fails to be written.
+        serde_json::to_string(self).expect("a word is JSON")
+    }
+}
+
+impl Engine {
+    /// A neighbour says something about kept publications.
+    pub(crate) fn hear_keeping(&mut self, conn: ConnId, text: &str) {
+        match serde_json::from_str(text) {
+            Ok(Word::Roster(piece)) => self.hear_roster(conn, piece),
+            Ok(Word::Question(question)) => self.storage().hear_about_publications(conn, question),
+            Ok(Word::Receipt(receipt)) => self.broker.hear_receipt(conn, receipt),
+            // Words of a later version are passed over.
+            Err(error) => {
+                tracing::debug!(%error, "a neighbour's word about kept publications is not understood");
+            }
+        }
+    }
+
+    fn hear_roster(&mut self, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
+        let state = &mut self.broker.storage.state;
+        let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
+        if !is_others || !state.has_rosters() || state.links.is_there(id) {
+            return;
+        }
+        let state = &self.broker.storage.state;
+        let Some(link) = state.links.of_conn(conn) else { return };
+        let known = state.links.rosters.all.get(&id).map(|roster| roster.term);
+        // A neighbour with limited rights retires nobody here.
+        let term = if state.is_limited(link) { known.unwrap_or(0) } else { term.min(u32::MAX - 2) };
+        let filters: Vec<String> =
+            filters.into_iter().filter(|filter| self.may_go_there(link, filter)).collect();
+        match known {
+            Some(known) if term < known => return,
+            Some(_) => self.storage().set_term(id, term),
+            None => self.storage().remember(id, &name, Vec::new(), term),
+        }
+        if term % 2 == 1 && known != Some(term) {
+            self.follow_retirement(id, name_lives);
+        }
+        if name == self.state().settings.name {
+            // Its subscribers come back here, if at all.
+            return self.broker.storage.state.note_predecessor();
+        }
+        for filter in filters {
+            let links = &mut self.broker.storage.state.links;
+            let heir = links.heir_of(id).and_then(|heir| links.rosters.all.get(&heir));
+            if heir.is_none_or(|heir| !heir.filters.contains(filter.as_str())) {
+                self.storage().keep_filter(id, &filter);
+                self.storage().work.end_long_step();
+            }
+        }
+    }
+
+    /// Whether publications for a filter could leave over a link.
+    fn may_go_there(&self, link: &Link, filter: &str) -> bool {
+        let may_hear = link.neighbour_name().is_some_and(|to| self.state().may_hear(to, filter));
+        link.sends() && link.limits.may_cross(filter) && may_hear
+    }
+}

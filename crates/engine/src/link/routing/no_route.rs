@@ -1,0 +1,126 @@
+//! Dead ends: a message for a broker further on has come here, and the way that this broker has learned leads back to where it has been.
+//!
+//! That is no fault of anybody. Brokers hear of a cut at different times, and while a broker is away each of the others keeps the
+//! last way that it knew. So the message waits in a queue `$way/BROKER` until the network knows a way. If that way leads back, the
+//! message begins anew here, with an empty path. Ways that operators have set up in a circle still end in `ROUTE_LOOP`.
+
+use crate::broker::Broker;
+use crate::client::publish::Facts;
+use crate::link::peer::connect::Link;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::event_log::Hold;
+use postroad_model::id::{BrokerId, StoreKey};
+use postroad_model::settings::Routing;
+use postroad_model::transit::Transit;
+use postroad_record::{Extra, Removal, StoredEvent};
+use std::sync::Arc;
+
+/// Prefix of the name of the queue in which messages for a broker wait for a way.
+pub(crate) const WAY_QUEUE: &str = "$way/";
+/// Milliseconds that a message waits for a way onward before it turns back.
+const PATIENCE_MS: u64 = 5_000;
+/// Messages that one turn sends on.
+const AT_ONCE: usize = 1_024;
+
+/// Sends on what waits for a way.
+pub(crate) struct DeadEnds<'a> {
+    broker: &'a mut Broker,
+}
+
+impl<'a> DeadEnds<'a> {
+    pub(crate) const fn new(broker: &'a mut Broker) -> Self {
+        Self { broker }
+    }
+
+    /// Looks at all queues of such messages; whether there is more to do.
+    pub(crate) fn send_on(&mut self) -> bool {
+        let waiting = self.broker.storage.state.queues_behind(WAY_QUEUE);
+        let mut left = AT_ONCE;
+        for (to, queue) in waiting {
+            while left > 0 && self.send_first(queue, &to).is_some() {
+                left -= 1;
+                self.broker.storage.work.end_long_step();
+            }
+            if self.broker.storage.state.store(queue).is_some_and(|store| store.taken() == 0) {
+                self.broker.delete_store_now(queue);
+            }
+        }
+        left == 0
+    }
+
+    /// Moves the oldest message to the transmission queue of its way, if it has one that has room.
+    fn send_first(&mut self, queue: StoreKey, to: &str) -> Option<()> {
+        let state = &mut self.broker.storage.state;
+        let entry = state.store(queue)?.log.from(0).find(|entry| matches!(entry.hold, Hold::Ready))?;
+        let event = entry.event.clone();
+        let (next, extra) = state.way_out(&event, to)?;
+        // A full disk does not hold it: its bytes are there already, and only its leaving makes room.
+        self.broker.make_room(next, false, &[]).ok()?;
+        self.broker.store_event(next, event.body, &Facts::of(&event), Some(extra));
+        self.broker.take_out(queue, &[event.id], Removal::Forwarded);
+        Some(())
+    }
+}
+
+impl Storage {
+    /// The queue for a message to a broker that has passed these others: the chosen one, unless that leads back to one of them.
+    /// Then it is that of another way, or one that is made now for waiting.
+    pub(crate) fn way_onward(&mut self, chosen: StoreKey, to: &str, passed: &[BrokerId]) -> StoreKey {
+        let state = &mut self.state;
+        let store = state.store(chosen).filter(|store| store.is_transmission());
+        let Some(store) = store.filter(|store| state.leads_back(&store.name, passed)) else { return chosen };
+        let is_learned = state.settings.routing == Routing::Learned
+            && *store.name != *to
+            && state.links.ways.get(to) == Some(&store.name);
+        match state.way_without(to, passed) {
+            Some(other) => other,
+            None if is_learned => self.queue_for_way(to).unwrap_or(chosen),
+            None => chosen,
+        }
+    }
+
+    pub(crate) fn queue_for_way(&mut self, to: &str) -> Option<StoreKey> {
+        let name = format!("{WAY_QUEUE}{to}");
+        if !self.state.queues.contains_key(name.as_str()) {
+            tracing::warn!(
+                broker = to,
+                "messages wait for a way: the last one known leads back to where they came from"
+            );
+        }
+        self.transmission_queue(&name).ok()
+    }
+}
+
+impl State {
+    /// Whether a transmission queue is that of a link to one of these brokers.
+    fn leads_back(&self, queue: &str, passed: &[BrokerId]) -> bool {
+        let is_back = |link: &&Link| {
+            let peer = link.peer().or_else(|| link.met.as_ref().map(|(_, peer)| *peer));
+            link.sends() && peer.is_some_and(|peer| passed.contains(&peer))
+        };
+        let mut back = self.links.table.values().filter(is_back);
+        back.any(|link| link.served_queues().iter().any(|served| served == queue))
+    }
+
+    /// The transmission queue of the shortest open way to a broker that leads through none of these.
+    pub(crate) fn way_without(&mut self, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
+        let broker = *self.links.named_brokers.get(self.links.rosters.renamed(to).unwrap_or(to))?;
+        let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
+        let queue = *self.queues.get(self.links.sending_link(next)?.transmission_queue()?)?;
+        self.store(queue)?.is_transmission().then_some(queue)
+    }
+
+    /// Where a message that waits for a way can go now, and its facts there.
+    fn way_out(&mut self, event: &StoredEvent, to: &str) -> Option<(StoreKey, Arc<Extra>)> {
+        let extra = event.extra.as_ref()?;
+        let transit = extra.transit.as_deref()?;
+        if let Some(onward) = self.way_without(to, &transit.path) {
+            return Some((onward, Arc::clone(extra)));
+        }
+        let has_waited = self.now.wall.saturating_sub(event.arrived) >= PATIENCE_MS;
+        let back = self.way_without(to, &[]).filter(|_| has_waited)?;
+        let transit = Some(Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
+        Some((back, Arc::new(Extra { transit, ..Extra::clone(extra) })))
+    }
+}

@@ -1,0 +1,172 @@
+//! Which routes a queue has: one over each link that leads to a consumer, and one over each link that it always crosses.
+
+use crate::access::Subject;
+use crate::engine::Engine;
+use crate::link::{LinkKey, Links};
+use crate::queue::routes::{RemoteConsumers, SHARE};
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::store::Store;
+use postroad_model::address::Address;
+use postroad_model::definition::{Balance, Crossing, DestinationKind, LinkSettings};
+use postroad_model::id::{BrokerId, FlowKey, StoreKey};
+use postroad_network::{Key, Network};
+use postroad_selector::Selector;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A connected link over which messages leave.
+struct Exit {
+    link: LinkKey,
+    name: Arc<str>,
+    to: Arc<str>,
+    peer: BrokerId,
+    settings: Arc<LinkSettings>,
+    /// The priority of the way to each broker that wants the queue.
+    priorities: Vec<Option<i32>>,
+}
+
+impl Engine {
+    /// Opens a route for a queue over each link that leads to a consumer of it, and closes those that nobody needs.
+    pub(crate) fn plan_routes(&mut self, key: StoreKey) {
+        let Some(store) = self.state().store(key).filter(|store| store.is_public_queue()) else {
+            return;
+        };
+        let of = Key::Queue(Arc::clone(&store.name));
+        let (mut exits, subject) = (self.state().links.exits(), Subject::Queue(of.name().to_string()));
+        let may_get = |link| {
+            self.state().links.table.get(&link).is_some_and(|link| self.state().may_get(link, &subject))
+        };
+        exits.retain(|exit| may_get(exit.link));
+        let Some(network) = self.broker.storage.state.links.network.as_mut() else { return };
+        let (demand, consumers) = wanted_by(network, &of, &exits);
+        for exit in &mut exits {
+            let way = |demand: &RemoteConsumers| {
+                let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
+                let way = may_go.then(|| network.way(&exit.name, demand.broker, &[], Some(&of)));
+                way.and_then(Result::ok).map(|way| way.priority)
+            };
+            exit.priorities = demand.iter().map(way).collect();
+        }
+        let target = Address { name: of.name().to_string(), ..Address::default() }.to_string();
+        let (mut wanted, mut shares) = (BTreeMap::<FlowKey, Vec<LinkKey>>::new(), Vec::new());
+        for exit in exits.iter().filter(|exit| exit.priorities.iter().any(Option::is_some)) {
+            wanted
+                .entry(self.storage().flow_to(key, &exit.to, Some(target.clone())))
+                .or_default()
+                .push(exit.link);
+            self.storage().work.schedule(Task::Link(exit.link));
+            let share = share_of(exit, &exits, &consumers);
+            shares.push((Arc::clone(&exit.to), share, !exit.settings.hop_priority));
+        }
+        if let Some(queue) = self.broker.storage.state.store_mut(key).and_then(Store::queue_mut) {
+            queue.routes.demand = demand;
+            queue.routes.plan(&shares);
+        }
+        for consumer in self.state().route_consumers(key) {
+            if let Some(consumer) = self.broker.clients.consumers.get_mut(consumer) {
+                consumer.scanned = Default::default();
+            }
+        }
+        let flows = self.state().links.outflows.of_queue(key).map(|flow| flow.key);
+        let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
+        for flow in unwanted {
+            self.end_route(flow);
+        }
+        for (flow, carriers) in wanted {
+            self.broker.storage.state.links.outflows[flow].carriers = carriers;
+            self.broker.leave_wrong_link(flow);
+        }
+        self.storage().work.schedule(Task::Dispatch(key));
+    }
+
+    /// Links have changed: queues may always cross some of them, whether or not somebody consumes there.
+    pub(crate) fn plan_static(&mut self) {
+        if !self.state().links.table.values().any(|link| !link.settings.r#static.is_empty()) {
+            return;
+        }
+        let state = self.state();
+        let queues = state.queues.iter().filter(|(name, _)| state.links.always_takes(name));
+        let queues: Vec<StoreKey> = queues.map(|(_, key)| *key).collect();
+        for queue in queues {
+            self.storage().work.schedule(Task::PlanRoutes(queue));
+        }
+    }
+}
+
+/// The brokers that want a queue, and how many consumers each has; also the neighbours that always get it.
+fn wanted_by(network: &mut Network, of: &Key, exits: &[Exit]) -> (Vec<RemoteConsumers>, Vec<u64>) {
+    let selector = |text: &Arc<str>| Selector::parse(text).ok();
+    let (mut demand, mut consumers) = (Vec::new(), Vec::new());
+    for wanting in network.demand(of) {
+        let selectors = wanting.wanted.selectors().iter().filter_map(selector).collect();
+        demand.push(RemoteConsumers {
+            broker: wanting.broker,
+            selectors,
+            copies: wanting.wanted.copies.to_vec(),
+            always_over: None,
+        });
+        consumers.push(u64::from(wanting.wanted.consumers));
+    }
+    for exit in exits.iter().filter(|exit| always_crosses(&exit.settings, of.name())) {
+        let always_over = Some(Arc::clone(&exit.name));
+        demand.push(RemoteConsumers {
+            broker: exit.peer,
+            selectors: Vec::new(),
+            copies: Vec::new(),
+            always_over,
+        });
+        consumers.push(1);
+    }
+    (demand, consumers)
+}
+
+/// The weight of a link among equal ones: each broker behind it counts as one, or each consumer there. Links that
+/// lead to the same consumers equally well divide these.
+fn share_of(exit: &Exit, exits: &[Exit], consumers: &[u64]) -> u64 {
+    let best = exit.priorities.iter().max().copied().flatten();
+    let nearest =
+        exit.priorities.iter().enumerate().filter(|(_, priority)| best.is_some() && **priority == best);
+    let shares = nearest.map(|(at, _)| match exit.settings.balance {
+        Balance::PerBroker => SHARE,
+        Balance::PerConsumer => {
+            let equal = exits.iter().filter(|other| other.priorities.get(at) == Some(&best)).count();
+            consumers.get(at).copied().unwrap_or(1) * SHARE / equal.max(1) as u64
+        }
+    });
+    shares.sum::<u64>().max(1)
+}
+
+fn always_crosses(settings: &LinkSettings, queue: &str) -> bool {
+    !settings.r#static.is_empty()
+        && settings.limits().crossing(DestinationKind::Queue, queue) == Crossing::Always
+}
+
+impl Links {
+    fn exits(&self) -> Vec<Exit> {
+        let sending = self.table.values().filter(|link| link.conn.is_some() && link.sends());
+        let exit = |link: &crate::link::peer::connect::Link| {
+            Some(Exit {
+                link: link.key,
+                name: Arc::clone(&link.name),
+                to: Arc::from(link.neighbour_name()?),
+                peer: link.peer()?,
+                settings: Arc::clone(&link.settings),
+                priorities: Vec::new(),
+            })
+        };
+        sending.filter_map(exit).collect()
+    }
+
+    /// Whether messages of a queue always cross some link.
+    fn always_takes(&self, queue: &str) -> bool {
+        self.table.values().any(|link| always_crosses(&link.settings, queue))
+    }
+}
+
+impl State {
+    /// Whether a queue of this name has routes as soon as it is there.
+    pub(crate) fn may_leave(&self, queue: &str) -> bool {
+        self.links.demand.is_elsewhere(queue) || self.links.always_takes(queue)
+    }
+}

@@ -1,0 +1,137 @@
+//! Stranded messages: they wait in the transmission queue of a neighbour that was renamed, or whose links were deleted. Each goes on as soon
+//! as the network has a way to its broker.
+
+use crate::broker::Broker;
+use crate::client::publish::Facts;
+use crate::ingest::arrive::Arrival;
+use crate::state::State;
+use crate::store::Store;
+use postroad_model::id::{EventId, StoreKey};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::Routing;
+use postroad_model::transit::{Destination, Transit};
+use postroad_record::{MadeBy, Removal, StoredEvent};
+use postroad_resolver::{Ask, Intent};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Messages that one turn looks at.
+const AT_ONCE: usize = 1_024;
+
+/// How far each queue has been looked through.
+#[derive(Debug, Default)]
+pub(crate) struct Stranded {
+    /// The states of the links and of the rosters for which that holds.
+    since: (u64, u64),
+    looked: BTreeMap<StoreKey, EventId>,
+    /// The last turn has not looked at all.
+    pub(crate) more: bool,
+}
+
+impl State {
+    fn is_stranded(&self, queue: &Store) -> bool {
+        let rosters = &self.links.rosters;
+        let is_neighbours = || queue.made_by == MadeBy::Broker && rosters.is_present(&queue.name);
+        let is_unserved = || {
+            self.settings.routing == Routing::Learned
+                && !self.links.may_lead_to(&queue.name)
+                && self.is_unserved(queue)
+        };
+        // Messages in doubt come first, and only the neighbour can settle them.
+        let is_settled = || self.links.outflows.of_queue(queue.key).all(|flow| flow.given.is_empty());
+        queue.log.len() > 0
+            && (rosters.renamed(&queue.name).is_some() || (is_neighbours() && is_unserved()))
+            && is_settled()
+    }
+}
+
+impl Broker {
+    /// Sends on the stranded messages that have a way.
+    pub(crate) fn send_stranded(&mut self) {
+        let state = &mut self.storage.state;
+        let flows = state.links.outflows.values().filter(|flow| flow.target.is_none());
+        let queues =
+            flows.filter_map(|flow| state.store(flow.queue)).filter(|queue| state.is_stranded(queue));
+        let queues: BTreeSet<StoreKey> = queues.map(|queue| queue.key).collect();
+        let (now, stranded) =
+            ((state.links.topology, state.links.rosters.changes), &mut state.links.stranded);
+        let is_current = std::mem::replace(&mut stranded.since, now) == now;
+        stranded.looked.retain(|queue, _| is_current && queues.contains(queue));
+        let mut left = AT_ONCE;
+        for queue in queues {
+            let state = &self.storage.state;
+            let from = state.links.stranded.looked.get(&queue).map_or(0, |id| id + 1);
+            let events: Vec<StoredEvent> =
+                state.stores[queue].log.from(from).take(left).map(|it| it.event.clone()).collect();
+            for event in events {
+                if self.send_on_way(queue, &event) == Some(false) {
+                    break;
+                }
+                self.storage.state.links.stranded.looked.insert(queue, event.id);
+                self.storage.work.end_long_step();
+                left -= 1;
+            }
+        }
+        self.storage.state.links.stranded.more = left == 0;
+    }
+
+    /// Moves a message to the queue of its way; whether that had room. `None` if there is no way.
+    fn send_on_way(&mut self, queue: StoreKey, event: &StoredEvent) -> Option<bool> {
+        let (state, named) = (&mut self.storage.state, &event.destination()?.broker);
+        let broker = state.links.rosters.renamed(named).unwrap_or(named).to_owned();
+        if broker == state.settings.name {
+            return Some(self.readdress(queue, event, &broker, None).is_ok());
+        }
+        let next = state.way_without(&broker, &[]).filter(|next| *next != queue)?;
+        Some(self.readdress(queue, event, &broker, Some(next)).is_ok())
+    }
+
+    /// Sends an addressed message anew from here, to its queue at a broker. `over` is the transmission queue, if the address is not to decide.
+    pub(crate) fn readdress(
+        &mut self,
+        queue: StoreKey,
+        event: &StoredEvent,
+        broker: &str,
+        over: Option<StoreKey>,
+    ) -> Result<(), Refusal> {
+        let name = event.destination().map(|to| to.store.clone()).unwrap_or_default();
+        let mut to = Destination { store: name, broker: broker.to_owned() };
+        let next = match over {
+            Some(next) => next,
+            None => {
+                let ask = Ask {
+                    queue: &to.store,
+                    broker: Some(broker),
+                    kind: None,
+                    named_object: false,
+                    intent: Intent::Arrive,
+                };
+                let placed = self.storage.place_asked(&ask)?;
+                to = placed.envelope.and_then(|envelope| envelope.destination.clone()).unwrap_or(to);
+                placed.store
+            }
+        };
+        let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
+        let before = extra.transit.as_deref().cloned().unwrap_or_default();
+        extra.transit = Some(Arc::new(Transit { path: Vec::new(), destination: Some(to), ..before }));
+        // A neighbour that was restored knows the message again by its origin.
+        extra.origin = Some(self.storage.state.stores[queue].origin_of(event));
+        let extra = Some(Arc::new(extra));
+        if self.storage.state.stores[next].is_transmission() {
+            // A full disk does not hold it: its bytes are there already.
+            self.make_room(next, false, &[])?;
+            self.store_event(next, event.body, &Facts::of(event), extra);
+        } else {
+            match self.arrive(next, &mut StoredEvent { extra, ..event.clone() }) {
+                Arrival::Stored(_) | Arrival::Known { .. } => {}
+                Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => return Err(refusal),
+                Arrival::Undecidable => {
+                    let text = "its destination has forgotten whether it took this message";
+                    return Err(Refusal::new(Code::DuplicateUndecidable, broker, text));
+                }
+            }
+        }
+        self.take_out(queue, &[event.id], Removal::Forwarded);
+        Ok(())
+    }
+}

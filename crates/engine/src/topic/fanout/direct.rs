@@ -1,0 +1,76 @@
+//! The short way of a publication with few subscribers: the step that takes it fills their queues. It gets its id from `$topics`, but
+//! is not stored there. So a message with one subscriber is one record, not four.
+
+use crate::channel::reader::{Position, ReaderKey};
+use crate::client::publish::Facts;
+use crate::storage::Storage;
+use crate::topic::fanout::bypass::FEW;
+use postroad_model::id::{BodyId, EventId, StoreKey};
+use postroad_record::{Extra, StoredEvent};
+use std::sync::Arc;
+
+impl Storage {
+    /// Puts a new publication into the queues of its subscriptions. False if it has to go through `$topics`: then `extra` stays.
+    #[inline(never)]
+    pub(crate) fn fill_directly(
+        &mut self,
+        log: StoreKey,
+        body: BodyId,
+        facts: &Facts,
+        extra: &mut Option<Arc<Extra>>,
+    ) -> bool {
+        let Some(readers) = extra.as_deref().and_then(|extra| self.direct_readers(log, extra)) else {
+            return false;
+        };
+        let id = self.number_directly(log);
+        let (event, after) =
+            (self.state.event(id, body, facts, extra.take()), self.state.stores[log].last_after);
+        let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
+        // Nobody may want it after all.
+        self.state.bodies.hold(body, false);
+        for key in readers {
+            self.state.clear_reader(key);
+            let reader = &self.state.readers[key];
+            let is_own = publisher.is_some() && publisher == reader.no_local.as_deref();
+            let Some(queue) =
+                reader.backlog.filter(|_| !is_own && self.state.wants_besides_topic(key, &event))
+            else {
+                continue;
+            };
+            let store = &self.state.stores[queue];
+            let (id, durable) =
+                (if reader.is_session() { store.next_id } else { id }, facts.durable && !store.in_memory);
+            if durable {
+                self.write_body(body, true);
+            }
+            self.copy_into(queue, StoredEvent { id, ..event.clone() }, after, durable);
+        }
+        self.state.bodies.release(body, false);
+        true
+    }
+
+    /// The readers that match, if all can take the publication now, and it overtakes nothing.
+    fn direct_readers(&self, log: StoreKey, extra: &Extra) -> Option<Vec<ReaderKey>> {
+        if self.state.stores[log].log.len() > 0 || extra.report.needs_reply_to() {
+            return None;
+        }
+        let mut readers = Vec::new();
+        self.state.topics.filters.matches(extra.topic.as_ref()?, &mut readers);
+        let is_ready = |key: &ReaderKey| {
+            let reader = &self.state.readers[*key];
+            reader.position == Position::Tail && reader.backlog.is_some() && reader.filter.is_none()
+        };
+        (readers.len() <= FEW && readers.iter().all(is_ready)).then_some(readers)
+    }
+
+    /// The next id of `$topics`. A reservation keeps a restart from giving it again.
+    fn number_directly(&mut self, log: StoreKey) -> EventId {
+        let id = self.state.stores[log].next_id;
+        if id >= self.state.stores[log].reserved_below {
+            self.reserve_ids(log);
+        }
+        self.state.stores[log].next_id = id + 1;
+        self.state.note_offer(log, id);
+        id
+    }
+}

@@ -1,0 +1,369 @@
+//! Queued commands: publish, subscribe, and so on (QC-7 to QC-10).
+
+use crate::access::Subject;
+use crate::broker::Broker;
+use crate::channel::named_object::Object;
+use crate::client::publish::Facts;
+use crate::state::State;
+use crate::topic::mq::options::Options;
+use crate::topic::settings::before_wildcards;
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
+use postroad_model::id::{ObjectKey, StoreKey};
+use postroad_model::message::Message;
+use postroad_model::name::{check_topic, check_topic_filter};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::report::ReportOptions;
+use postroad_model::settings::{NamedObjectSettings, TopicReader};
+use postroad_record::{Extra, MadeBy, Owner, StoredEvent};
+use postroad_rfh::{Command, Failure, Version};
+
+/// Prefix of the names of subscriptions that queued programs made.
+const QUEUED: &str = "$queued/";
+/// Bytes of a correlation id that tells subscriptions apart.
+const MAX_CORRELATION: usize = 256;
+/// Bytes of the address of a subscription's queue.
+const MAX_ADDRESS: usize = 1_024;
+
+/// A command, and the message that it came in.
+pub(crate) struct Asked<'a> {
+    /// The queue on which it was put.
+    pub(crate) queue: &'a str,
+    pub(crate) command: &'a Command,
+    pub(crate) message: &'a Message,
+    /// The bytes of its body.
+    pub(crate) data: &'a [u8],
+    pub(crate) event: &'a StoredEvent,
+}
+
+/// Result of a command.
+#[derive(Debug, Default)]
+pub(crate) struct Outcome {
+    pub(crate) failures: Vec<Failure>,
+    /// Some of it was carried out.
+    pub(crate) some_done: bool,
+}
+
+impl Outcome {
+    fn failed(failure: Failure) -> Self {
+        Self { failures: vec![failure], some_done: false }
+    }
+
+    fn note(&mut self, name: &str, value: &str, result: Result<(), Refusal>) {
+        match result {
+            Ok(()) => self.some_done = true,
+            Err(refusal) => self.failures.push(failure(name, value, &refusal)),
+        }
+    }
+}
+
+/// A subscription as a queued program names it (QC-9).
+struct Registered {
+    name: String,
+    settings: TopicReader,
+}
+
+impl Broker {
+    /// Carries out one command.
+    pub(crate) fn carry_out(&mut self, asked: &Asked<'_>) -> Outcome {
+        let known = self.storage.state.stream_of(asked);
+        let (stream, options) = match known.and_then(|stream| Ok((stream, Options::of(asked.command)?))) {
+            Ok(known) => known,
+            Err(failure) => return Outcome::failed(failure),
+        };
+        match asked.command.name.as_str() {
+            "Publish" => self.publish_queued(asked, &stream, options),
+            "RegSub" => self.each_subscription(asked, &stream, options, Self::register),
+            "DeregSub" => self.deregister(asked, &stream, options),
+            "ReqUpdate" => self.each_subscription(asked, &stream, options, Self::request_update),
+            "DeletePub" | "DelPub" => self.delete_publications(asked, &stream),
+            // Publishers need not be known.
+            "RegPub" | "DeregPub" => Outcome { some_done: true, ..Outcome::default() },
+            name => {
+                let text = "write Publish, DeletePub, RegSub, DeregSub or ReqUpdate".to_owned();
+                Outcome::failed(Failure { reason: 2336, field: ("Command".into(), name.into()), text })
+            }
+        }
+    }
+
+    fn publish_queued(&mut self, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
+        let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
+        let Ok(message) = asked.message.with_data(data) else {
+            let text = "the message can't be read".to_owned();
+            return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
+        };
+        let user = user_of(asked);
+        let report =
+            self.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
+        let body = self.storage.state.bodies.next_id();
+        self.storage.state.bodies.insert(body, message);
+        self.storage.state.bodies.hold(body, false);
+        let facts = Facts::of(asked.event);
+        let outcome = each_topic(asked, |name| {
+            let topic = self.storage.state.topic_named(stream, name)?;
+            self.storage.state.check_right(user, Right::Send, &Subject::Topic(topic.clone()))?;
+            let publisher = Extra::publisher_of(asked.event.sender(), None);
+            let extra = Extra { is_local: options.local, report, publisher, ..Extra::default() };
+            self.publish_to_topic(&topic, body, &facts, extra, options.retain)
+        });
+        self.storage.state.bodies.release(body, false);
+        outcome
+    }
+
+    fn delete_publications(&mut self, asked: &Asked<'_>, stream: &str) -> Outcome {
+        each_topic(asked, |name| {
+            let filter = self.storage.state.filter_named(asked.command.version, stream, name)?;
+            let topics = Subject::Topic(before_wildcards(&filter).to_owned());
+            self.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
+            self.charge_command(user_of(asked), &filter)?;
+            self.forget_retained_of(user_of(asked), &filter);
+            Ok(())
+        })
+    }
+
+    /// Does something with each subscription that a command names.
+    fn each_subscription(
+        &mut self,
+        asked: &Asked<'_>,
+        stream: &str,
+        options: Options,
+        deed: fn(&mut Self, Registered, Options) -> Result<(), Refusal>,
+    ) -> Outcome {
+        each_topic(asked, |name| {
+            let registered = self.storage.state.registered(asked, stream, name, options)?;
+            self.storage.state.check_subscriber(user_of(asked), &registered.settings)?;
+            deed(self, registered, options)
+        })
+    }
+
+    fn register(
+        &mut self,
+        Registered { name, settings }: Registered,
+        options: Options,
+    ) -> Result<(), Refusal> {
+        self.storage.state.topics_to_subscribe(&settings.filter)?;
+        self.storage.queue_to_fill(&settings.to)?;
+        if !options.new_only {
+            self.storage.state.check_room_for_retained(&settings.filter)?;
+            self.charge_command(&settings.user, &settings.filter)?;
+        }
+        let log = self.storage.topic_log();
+        if self.storage.state.find_object(log, &Owner::Native, &name).is_none() {
+            self.storage.state.check_first_use()?;
+        }
+        let persistent = !settings.to.starts_with("$tmp.");
+        let topics = Some(Box::new(settings));
+        let settings = NamedObjectSettings { persistent, topics, ..NamedObjectSettings::default() };
+        // Registered again it is replaced, so that nothing comes twice.
+        let made = self.replace_filling(&name, settings, MadeBy::FirstUse);
+        if let Some(object) = made.filter(|_| !options.new_only) {
+            self.deliver_retained(object);
+        }
+        Ok(())
+    }
+
+    fn request_update(&mut self, registered: Registered, _: Options) -> Result<(), Refusal> {
+        let object = self.storage.state.registered_object(&registered.name)?;
+        self.storage.state.check_room_for_retained(&registered.settings.filter)?;
+        self.charge_command(&registered.settings.user, &registered.settings.filter)?;
+        if self.deliver_retained(object) == 0 {
+            let filter = registered.settings.filter;
+            let text = format!("no publication is retained for '{filter}'");
+            return Err(Refusal::new(Code::NothingRetained, filter, text));
+        }
+        Ok(())
+    }
+
+    fn deregister(&mut self, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
+        if !options.all {
+            return self.each_subscription(asked, stream, options, |broker, registered, _| {
+                let object = broker.storage.state.registered_object(&registered.name)?;
+                broker.end_filling(object);
+                Ok(())
+            });
+        }
+        let to = match queue_of(asked) {
+            Ok(to) => to,
+            Err(refusal) => return Outcome::failed(failure("QName", "", &refusal)),
+        };
+        if let Err(refusal) = self.storage.state.check_filled(user_of(asked), &to) {
+            return Outcome::failed(failure("QName", &to, &refusal));
+        }
+        let fills = |object: &&Object| {
+            object.name.starts_with(QUEUED)
+                && object.settings.topics.as_ref().is_some_and(|topics| topics.to == to)
+        };
+        let objects = self.storage.state.objects.values().map(Box::as_ref).filter(fills);
+        let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
+        for key in keys {
+            self.end_filling(key);
+        }
+        Outcome { some_done: true, ..Outcome::default() }
+    }
+}
+
+/// Does something for each topic of a command. One that fails does not keep the others back.
+fn each_topic(asked: &Asked<'_>, mut deed: impl FnMut(&str) -> Result<(), Refusal>) -> Outcome {
+    let mut outcome = Outcome::default();
+    for name in asked.command.all("Topic") {
+        outcome.note("Topic", name, deed(name));
+    }
+    if !outcome.some_done && outcome.failures.is_empty() {
+        let text = format!("{} needs a topic", asked.command.name);
+        return Outcome::failed(Failure { reason: 2339, field: ("Topic".into(), String::new()), text });
+    }
+    outcome
+}
+
+/// A refusal by IBM MQ's numbers for commands.
+fn failure(name: &str, value: &str, refusal: &Refusal) -> Failure {
+    let reason = match refusal.code {
+        Code::BadTopic => 3072,
+        Code::NotAuthorized => 3081,
+        Code::SubscriptionNotFound => 3073,
+        Code::NothingRetained => 3077,
+        Code::UnknownBroker => 3074,
+        Code::UnknownQueue | Code::TempGone | Code::BadValue | Code::BadAddress | Code::BadName => 3076,
+        code => code.mq_code().unwrap_or(2479),
+    };
+    Failure { reason, field: (name.to_owned(), value.to_owned()), text: refusal.message.clone() }
+}
+
+/// The user who sent a command.
+pub(crate) fn user_of<'a>(asked: &Asked<'a>) -> &'a str {
+    let transit = asked.event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
+    transit.and_then(|transit| transit.user.as_deref()).unwrap_or_default()
+}
+
+/// The queue of a subscription, as an address.
+fn queue_of(asked: &Asked<'_>) -> Result<String, Refusal> {
+    let command = asked.command;
+    let named = command.first("QName").map(|queue| match command.first("QMgrName") {
+        Some(broker) if !broker.trim().is_empty() => format!("{}@{}", queue.trim(), broker.trim()),
+        _ => queue.trim().to_owned(),
+    });
+    let queue =
+        named.or_else(|| asked.message.reply_to().map(str::to_owned)).filter(|queue| !queue.is_empty());
+    let advice = "name the queue that takes what is published, in QName or as reply-to";
+    let queue = queue.ok_or_else(|| Refusal::new(Code::UnknownQueue, "", advice))?;
+    if queue.len() > MAX_ADDRESS {
+        let text = format!("the address of a subscription's queue has {MAX_ADDRESS} bytes at most");
+        return Err(Refusal::new(Code::BadAddress, "queue", text));
+    }
+    Ok(queue)
+}
+
+impl State {
+    /// The topic string of the stream that a command is about (QC-1).
+    fn stream_of(&self, asked: &Asked<'_>) -> Result<String, Failure> {
+        let named = asked.command.first("StreamName").map(str::trim).filter(|name| !name.is_empty());
+        let stream = match named {
+            Some(name) if asked.queue != CONTROL_QUEUE && name != asked.queue => {
+                let text = format!("the queue '{}' belongs to another stream", asked.queue);
+                return Err(Failure { reason: 3075, field: ("StreamName".into(), name.into()), text });
+            }
+            Some(name) => name,
+            None if asked.queue == CONTROL_QUEUE => DEFAULT_STREAM,
+            None => asked.queue,
+        };
+        let is_known = stream == DEFAULT_STREAM || self.is_stream(stream);
+        self.string_of_stream(stream).filter(|_| is_known).map(str::to_owned).ok_or_else(|| {
+            let text = format!("there is no stream '{stream}' here: create it first");
+            Failure { reason: 3082, field: ("StreamName".into(), stream.into()), text }
+        })
+    }
+
+    /// Checks the rights of a user who subscribes a queue: to receive the topics, and to send to the queue (AU-9).
+    fn check_subscriber(&self, user: &str, settings: &TopicReader) -> Result<(), Refusal> {
+        let topics = Subject::Topic(before_wildcards(&settings.filter).to_owned());
+        self.check_right(user, Right::Receive, &topics)?;
+        self.check_filled(user, &settings.to)
+    }
+
+    /// Who has publications put into a queue, or no longer, must be allowed to send to it (AU-9).
+    fn check_filled(&self, user: &str, queue: &str) -> Result<(), Refusal> {
+        let Address { name, broker, .. } = Address::parse(queue, Some(Kind::Queue))?;
+        if name.starts_with("$tmp.") {
+            return self.check_right(user, Right::Send, &self.temporary_subject(&name, broker.as_deref()));
+        }
+        self.check_right(user, Right::Send, &Subject::Queue(name))
+    }
+
+    /// A topic of a stream, to publish to.
+    fn topic_named(&self, stream: &str, name: &str) -> Result<String, Refusal> {
+        let topic = postroad_topics::joined(stream, name).unwrap_or_default();
+        check_topic(&topic, self.settings.max_topic_bytes, self.settings.max_levels)?;
+        Ok(topic)
+    }
+
+    /// A filter of a stream. Version 1 had other wildcards (QC-16).
+    fn filter_named(&self, version: Version, stream: &str, name: &str) -> Result<String, Refusal> {
+        let name = if version == Version::One { unescaped(name)? } else { name.to_owned() };
+        let filter = postroad_topics::joined(stream, &name).unwrap_or_default();
+        check_topic_filter(&filter, self.settings.max_topic_bytes, self.settings.max_levels)?;
+        Ok(filter)
+    }
+
+    fn registered(
+        &self,
+        asked: &Asked<'_>,
+        stream: &str,
+        name: &str,
+        options: Options,
+    ) -> Result<Registered, Refusal> {
+        let version = asked.command.version;
+        let (filter, to) = (self.filter_named(version, stream, name)?, queue_of(asked)?);
+        let id = asked.message.correlation_id().and_then(|id| id.as_str().map(str::to_owned));
+        let correlation_id = id.filter(|_| options.by_correlation).unwrap_or_default();
+        if correlation_id.len() > MAX_CORRELATION {
+            let text = format!(
+                "a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most"
+            );
+            return Err(Refusal::new(Code::BadValue, "correlation id", text));
+        }
+        let form = if version == Version::One { Form::Rfh1 } else { Form::Rfh2 };
+        let (stream, until) = (stream.to_owned(), asked.event.expires);
+        let name = format!("{QUEUED}{to}/{correlation_id}/{filter}");
+        let is_local = options.local;
+        let settings = TopicReader {
+            filter,
+            to,
+            form,
+            stream,
+            correlation_id,
+            until,
+            is_local,
+            user: user_of(asked).to_owned(),
+        };
+        Ok(Registered { name, settings })
+    }
+
+    fn registered_object(&self, name: &str) -> Result<ObjectKey, Refusal> {
+        let log: Option<StoreKey> = self.topics.log;
+        let object = log.and_then(|log| self.find_object(log, &Owner::Native, name));
+        object.ok_or_else(|| {
+            let text = "there is no subscription with this topic, stream, queue and correlation id";
+            Refusal::new(Code::SubscriptionNotFound, name, text)
+        })
+    }
+}
+
+/// A filter of version 1: there `%` takes the meaning from `*`, `?` and `%`.
+fn unescaped(name: &str) -> Result<String, Refusal> {
+    let (mut text, mut chars) = (String::with_capacity(name.len()), name.chars().peekable());
+    while let Some(c) = chars.next() {
+        match (c, chars.peek()) {
+            ('%', Some('*' | '?' | '%')) => text.extend(chars.next()),
+            ('*' | '?', _) => {
+                let advice = "write + for one level and # for any number of levels";
+                return Err(Refusal::new(
+                    Code::BadTopic,
+                    name,
+                    format!("'{name}' has the wildcard {c}: {advice}"),
+                ));
+            }
+            _ => text.push(c),
+        }
+    }
+    Ok(text)
+}
