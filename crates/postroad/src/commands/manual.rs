@@ -4,7 +4,10 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use clap::{Args, Command, ValueEnum};
 use postroad_config::Code;
-use postroad_model::definition::{AliasSettings, BrokerAliasSettings, LinkSettings, RemoteSettings};
+use postroad_model::definition::{
+    AliasSettings, AuthoritySettings, BrokerAliasSettings, LinkSettings, RemoteSettings, StreamSettings,
+    SubscriptionSettings, TopicSettings,
+};
 use postroad_model::fields::Settings;
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
 use postroad_server::http::{Metric, metric_list, paths};
@@ -81,7 +84,7 @@ fn page(part: Part, program: &Command) -> String {
     match part {
         Part::Commands => {
             text.push_str("# Commands\n");
-            let mut program = program.clone().term_width(100);
+            let mut program = without_environment(program.clone()).term_width(100);
             program.build();
             commands(&program, &mut text);
         }
@@ -91,6 +94,13 @@ fn page(part: Part, program: &Command) -> String {
         Part::Codes => codes(&mut text),
     }
     text
+}
+
+/// Help shows the values of environment variables. A page must be the same for everybody, and hold nobody's login.
+fn without_environment(command: Command) -> Command {
+    command
+        .mut_args(|arg| if arg.get_env().is_some() { arg.hide_env_values(true) } else { arg })
+        .mut_subcommands(without_environment)
 }
 
 /// The help of a command and of all below it.
@@ -106,6 +116,7 @@ fn settings(text: &mut String) {
     text.push_str("# Settings\n\n`postroad init` writes this file:\n\n```toml\n");
     text.push_str(postroad_config::example());
     text.push_str("```\n\nEvery setting has one name: in the file, as a flag (`--max-hops`), and in JSON (`max_hops`).\n");
+    text.push_str("A `[[template]]` has the settings of a queue.\n");
     settings_of::<QueueSettings>("[[queue]]", text);
     settings_of::<ChannelSettings>("[[channel]]", text);
     settings_of::<NamedObjectSettings>("[[channel.named_object]]", text);
@@ -114,14 +125,21 @@ fn settings(text: &mut String) {
     settings_of::<AliasSettings>("[[alias]]", text);
     settings_of::<RemoteSettings>("[[remote]]", text);
     settings_of::<BrokerAliasSettings>("[[broker_alias]]", text);
+    settings_of::<TopicSettings>("[[topic]]", text);
+    settings_of::<StreamSettings>("[[stream]]", text);
+    settings_of::<SubscriptionSettings>("[[subscription]]", text);
+    settings_of::<AuthoritySettings>("[[authority]]", text);
 }
 
 fn settings_of<S: Settings>(title: &str, text: &mut String) {
-    add(text, format_args!("\n## `{title}`\n| setting | default | |\n| --- | --- | --- |\n"));
+    add(text, format_args!("\n## `{title}`\n| setting | default | meaning |\n| --- | --- | --- |\n"));
     for field in S::fields().iter() {
         let default = match (field.required, field.show(&field.default)) {
             (true, _) => "must be written".to_owned(),
-            (false, value) if value.is_null() => "none".to_owned(),
+            (false, value) if value.is_null() || value.as_array().is_some_and(Vec::is_empty) => {
+                "none".to_owned()
+            }
+            (false, value) if value == "" => "blank".to_owned(),
             (false, value) => format!("`{}`", cell(&print::shown(&value))),
         };
         add(text, format_args!("| `{}` | {default} | {} |\n", field.name, cell(&field.help)));
@@ -131,7 +149,7 @@ fn settings_of<S: Settings>(title: &str, text: &mut String) {
 fn rest(text: &mut String) {
     text.push_str(
         "# REST interface\n\nJSON over HTTP, port 8161. Names in paths are percent-encoded. With users, log in with HTTP Basic. A refusal has a \
-         `code` for programs and a `message` for people.\n\n| request | right | |\n| --- | --- | --- |\n",
+         `code` for programs and a `message` for people.\n\n| request | right | purpose |\n| --- | --- | --- |\n",
     );
     for path in paths() {
         add(
@@ -150,7 +168,7 @@ fn rest(text: &mut String) {
 fn metrics(text: &mut String) {
     text.push_str(
         "# Metrics\n\n`GET /metrics` gives them as OpenMetrics text. Counters begin at 0 with each start. Labels name the store, \
-         object, join or link.\n\n| metric | type | |\n| --- | --- | --- |\n",
+         object, join or link.\n\n| metric | type | meaning |\n| --- | --- | --- |\n",
     );
     for Metric { name, kind, help } in metric_list() {
         add(text, format_args!("| `{name}` | {kind} | {} |\n", cell(help)));
@@ -159,8 +177,9 @@ fn metrics(text: &mut String) {
 
 fn codes(text: &mut String) {
     text.push_str(
-        "# Codes\n\nRefusals and dead letters have a code that does not change. AMQP clients find it in the `reason` of the error.\n\n\
-         | code | HTTP | AMQP | |\n| --- | --- | --- | --- |\n",
+        "# Codes\n\nRefusals and dead letters have a code that does not change. AMQP clients find it in the `reason` of the error. \
+         REST and the command line have some more of their own, such as `NO_QUORUM` and `QUEUE_EXISTS`.\n\n\
+         | code | HTTP | AMQP | meaning |\n| --- | --- | --- | --- |\n",
     );
     for code in Code::ALL {
         let (name, http, amqp) = (code.as_str(), code.http_status(), code.amqp_condition());
