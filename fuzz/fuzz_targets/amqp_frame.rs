@@ -4,8 +4,8 @@
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use postroad_amqp_codec::frame::{
-    Frame, FrameBody, ProtocolHeader, decode_frame, split_frame, split_transfer, write_empty_frame, write_frame,
-    write_sasl_frame,
+    Frame, FrameBody, ProtocolHeader, decode_frame, split_frame, split_transfer, write_empty_frame,
+    write_frame, write_sasl_frame,
 };
 use postroad_amqp_codec::performative::Performative;
 
@@ -17,13 +17,17 @@ fuzz_target!(|data: &[u8]| {
     }
     let mut input = BytesMut::from(data);
     loop {
-        let usual = split_transfer(&mut input.clone(), MAX_FRAME_SIZE).map(|(channel, transfer, payload)| Frame {
-            channel,
-            body: FrameBody::Amqp { performative: Performative::Transfer(transfer), payload },
-        });
+        let usual =
+            split_transfer(&mut input.clone(), MAX_FRAME_SIZE).map(|(channel, transfer, payload)| Frame {
+                channel,
+                body: FrameBody::Amqp { performative: Performative::Transfer(transfer), payload },
+            });
         let bytes = split_frame(&mut input, MAX_FRAME_SIZE).ok().flatten();
         let frame = bytes.clone().and_then(|bytes| decode_frame(bytes).ok());
-        assert!(usual.is_none() || usual == frame, "a usual transfer is read as the general decoder reads it");
+        assert!(
+            usual.is_none() || usual == frame,
+            "a usual transfer is read as the general decoder reads it"
+        );
         if bytes.is_none() {
             break;
         }

@@ -77,7 +77,7 @@ fn keep(incoming: &Incoming) {
     assert_eq!(&again, message);
     assert!(again.bare().len() <= message.len());
     // The form for MQTT and STOMP. An array of values without a width is the longest for its size.
-    let converted = postroad_convert::Draft::of(message).body.into_bytes(message);
+    let converted = postroad_adapter::Draft::of(message).body.into_bytes(message);
     assert!(converted.len() <= (1 << 20) + 64 * message.len());
     let _ = (message.message_id(), message.correlation_id(), message.subject(), message.group_id());
     let _ =

@@ -9,8 +9,11 @@ fuzz_target!(|text: &str| {
     for import in [activemq, mqsc] {
         match import(text, &Options::default()) {
             Ok(imported) => {
-                let (config, report) =
-                    postroad_config::parse("imported.toml", &imported.config, &postroad_config::Options::default());
+                let (config, report) = postroad_config::parse(
+                    "imported.toml",
+                    &imported.config,
+                    &postroad_config::Options::default(),
+                );
                 assert!(config.is_some(), "{report}\n{}", imported.config);
                 assert!(imported.account.entries.iter().all(|entry| (1..=lines).contains(&entry.line)));
             }

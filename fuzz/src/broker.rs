@@ -1,8 +1,10 @@
 //! A broker in memory: the engine, and adapters whose clients are written by hand.
 
+use postroad_adapter_amqp::ProtocolAdapter;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use postroad_adapter_amqp::{Adapter, AdapterConfig, Login};
 use postroad_amqp::{
     Config, Connection, Delivery, Event, InitiateSasl, LinkId, Output, SessionId, SessionOptions,
 };
@@ -12,7 +14,6 @@ use postroad_amqp_codec::performative::{Attach, DeliveryTag, Role, SenderSettleM
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind};
 use postroad_amqp_codec::value::Value;
-use postroad_adapter_amqp::{Adapter, AdapterConfig, Login};
 use postroad_engine::admin::Request;
 use postroad_engine::{
     Command, ConnId, Effect, Engine, Loaded, Now, Output as EngineOutput, StepBytes, Wanted,
@@ -245,7 +246,10 @@ impl Pipe {
         let mut moved = self.to_adapter.len() != before;
         while let Some(request) = self.adapter.poll_login() {
             let good = request.password.as_str() == "secret";
-            self.adapter.login_result(if good { Login::Accepted { brokers: Arc::default() } } else { Login::Refused }, commands);
+            self.adapter.login_result(
+                &if good { Login::Accepted { brokers: Arc::default() } } else { Login::Refused },
+                commands,
+            );
             moved = true;
         }
         moved

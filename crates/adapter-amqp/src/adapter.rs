@@ -13,12 +13,15 @@ use crate::refusal::{amqp_error, client_id_in_use};
 use crate::source::Ends;
 use crate::staging::Staging;
 use bytes::BytesMut;
+use postroad_adapter::ProtocolAdapter;
 use postroad_amqp::{Connection, Event, OpenReply, Output, Password, SessionId};
 use postroad_amqp_codec::AmqpError;
+use postroad_amqp_codec::error::condition;
 use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_amqp_codec::state::DeliveryState;
-use postroad_engine::{Client, Command, ConnId, Effect};
+use postroad_engine_api::{Client, Command, ConnId, Effect};
+use postroad_model::login::Farewell;
 use postroad_model::login::{self, ANONYMOUS, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
@@ -127,42 +130,6 @@ impl Adapter {
         }
     }
 
-    /// Takes what the client sent; what it asks of the engine is appended to `commands`. The rest of a frame stays in
-    /// `bytes`. While a login waits for its answer nothing is taken: call it again after [`Adapter::login_result`].
-    pub fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        loop {
-            let before = bytes.len();
-            let has_many_events = self.amqp.handle_input(now_ms, bytes);
-            self.pump(commands);
-            // An anonymous login is answered at once, and the client's open may wait behind it.
-            let may_open = self.stage == Stage::Fresh && (1..before).contains(&bytes.len());
-            if !has_many_events && !may_open {
-                return;
-            }
-        }
-    }
-
-    /// Takes an effect of the engine for this connection; others are ignored, as are effects for links that have gone.
-    pub fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        match effect {
-            Effect::Published { conn, link, first, last, outcome } if conn == self.conn => {
-                self.published(link, (first, last), &outcome, commands);
-            }
-            Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
-            Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
-            Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
-                self.settled(link, (first, last), &outcome, txn);
-            }
-            Effect::ProducerCredit { conn, link, limit } if conn == self.conn => {
-                self.producer_credit(link, limit);
-            }
-            Effect::Declared { conn, link, tag, txn } if conn == self.conn => self.declared(link, tag, txn),
-            Effect::Drained { conn, link } if conn == self.conn => self.drained(link, commands),
-            other => self.rare_effect(other, commands),
-        }
-        self.pump(commands);
-    }
-
     /// Effects about connections and links, not about messages.
     fn rare_effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
         match effect {
@@ -220,90 +187,8 @@ impl Adapter {
         self.checks_user_ids = checks;
     }
 
-    /// The client's certificate names this user: it may log in with SASL EXTERNAL. Call it before the first input.
-    pub fn certify(&mut self, user: &str) {
-        self.certified = Some(user.into());
-        self.amqp.offer_external();
-    }
-
-    /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.
-    pub fn poll_login(&mut self) -> Option<LoginRequest> {
-        self.request.take()
-    }
-
-    /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
-    /// happens if no login waits.
-    pub fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
-        let code = match login {
-            Login::Accepted { brokers } => {
-                self.speaks_for = self.speaks_for.take().map(|_| brokers);
-                SaslCode::Ok
-            }
-            Login::Refused => SaslCode::Auth,
-            Login::Unavailable => SaslCode::SysTemp,
-        };
-        let _ = self.amqp.sasl_outcome(code);
-        self.pump(commands);
-    }
-
-    /// Appends everything that is ready for the client to `out`. Call it after a batch of effects, not after each: what
-    /// follows on goes out as ranges. Call it when everything from the last call is written, and again then: the engine
-    /// is told, and goes on sending.
-    pub fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
-        if out.is_empty()
-            && let Some(bytes) = self.outgoing.take_written()
-            && self.stage == Stage::Known
-        {
-            commands.push(Command::Written { conn: self.conn, bytes });
-        }
-        self.flush_accepted();
-        self.amqp.poll_output(out);
-        // An idle connection keeps nothing of a message with many annotations.
-        self.scratch.clear();
-        self.scratch.shrink_to(256);
-        // Transfers to a neighbour count as their bytes alone.
-        let deliveries = if self.peer.is_none() { self.amqp.waiting_deliveries() } else { 0 };
-        self.outgoing
-            .polled(self.amqp.waiting_bytes() + (deliveries * postroad_engine::Delivery::OVERHEAD) as u64);
-    }
-
-    /// Whether so many answers to the client are not written that nothing more should be read from it.
-    #[must_use]
-    pub fn is_clogged(&self) -> bool {
-        self.amqp.answers_waiting() >= if self.peer.is_some() { NEIGHBOUR_CLOGGED_FROM } else { CLOGGED_FROM }
-    }
-
-    /// The client lives, although there is no input.
-    pub fn note_life(&mut self, now_ms: u64) {
-        self.amqp.note_life(now_ms);
-    }
-
-    /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<u64> {
-        self.amqp.next_deadline()
-    }
-
-    /// Does what is due at `now_ms`: heartbeats, and giving up a client that is silent.
-    pub fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
-        self.amqp.handle_deadline(now_ms);
-        self.pump(commands);
-    }
-
-    /// The socket is gone: tells the engine, once. To be called for every connection in the end, however it ended.
-    pub fn lost(&mut self, commands: &mut Vec<Command>) {
-        self.leave_connection(false, commands);
-    }
-
-    /// Whether the connection is over: write what is left of the output, and close the socket.
-    #[must_use]
-    pub fn is_closed(&self) -> bool {
-        self.amqp.is_finished()
-    }
-
-    /// Ends the connection by the broker's decision, such as its stop: `close` with this error, usually
-    /// `amqp:connection:forced`. The client's answer, or 5 seconds, make [`Adapter::is_closed`] true.
-    pub fn shut_down(&mut self, error: AmqpError) {
+    /// Closes the connection. The client's answer, or 5 seconds, end it.
+    pub(crate) fn close_with(&mut self, error: AmqpError) {
         self.flush_accepted();
         // Fails only when it is closed already.
         let _ = self.amqp.close(Some(error));
@@ -360,7 +245,7 @@ impl Adapter {
             }
             Event::RemoteOpen(open) => self.on_open(&open, commands),
             Event::SaslAnonymous { .. } => {
-                self.login_result(Login::Accepted { brokers: Arc::default() }, commands);
+                self.login_result(&Login::Accepted { brokers: Arc::default() }, commands);
             }
             Event::SaslPlain { authzid, user, password } => {
                 self.on_plain(&authzid, user, &password, commands);
@@ -392,7 +277,7 @@ impl Adapter {
         // Nobody acts as somebody else here.
         if !authzid.is_empty() && authzid != user {
             self.report_other_identity(&user, authzid);
-            return self.login_result(Login::Refused, commands);
+            return self.login_result(&Login::Refused, commands);
         }
         self.user.clone_from(&user);
         self.request =
@@ -463,5 +348,128 @@ impl Adapter {
         }
         self.stage = Stage::Over;
         self.links = Links::default();
+    }
+}
+
+impl ProtocolAdapter for Adapter {
+    fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        loop {
+            let before = bytes.len();
+            let has_many_events = self.amqp.handle_input(now_ms, bytes);
+            self.pump(commands);
+            // An anonymous login is answered at once, and the client's open may wait behind it.
+            let may_open = self.stage == Stage::Fresh && (1..before).contains(&bytes.len());
+            if !has_many_events && !may_open {
+                return;
+            }
+        }
+    }
+
+    fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        match effect {
+            Effect::Published { conn, link, first, last, outcome } if conn == self.conn => {
+                self.published(link, (first, last), &outcome, commands);
+            }
+            Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
+            Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
+            Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
+                self.settled(link, (first, last), &outcome, txn);
+            }
+            Effect::ProducerCredit { conn, link, limit } if conn == self.conn => {
+                self.producer_credit(link, limit);
+            }
+            Effect::Declared { conn, link, tag, txn } if conn == self.conn => self.declared(link, tag, txn),
+            Effect::Drained { conn, link } if conn == self.conn => self.drained(link, commands),
+            other => self.rare_effect(other, commands),
+        }
+        self.pump(commands);
+    }
+
+    fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+        if out.is_empty()
+            && let Some(bytes) = self.outgoing.take_written()
+            && self.stage == Stage::Known
+        {
+            commands.push(Command::Written { conn: self.conn, bytes });
+        }
+        self.flush_accepted();
+        self.amqp.poll_output(out);
+        // An idle connection keeps nothing of a message with many annotations.
+        self.scratch.clear();
+        self.scratch.shrink_to(256);
+        // Transfers to a neighbour count as their bytes alone.
+        let deliveries = if self.peer.is_none() { self.amqp.waiting_deliveries() } else { 0 };
+        self.outgoing.polled(
+            self.amqp.waiting_bytes() + (deliveries * postroad_engine_api::Delivery::OVERHEAD) as u64,
+        );
+    }
+
+    fn is_clogged(&self) -> bool {
+        self.amqp.answers_waiting() >= if self.peer.is_some() { NEIGHBOUR_CLOGGED_FROM } else { CLOGGED_FROM }
+    }
+
+    fn note_life(&mut self, now_ms: u64) {
+        self.amqp.note_life(now_ms);
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.amqp.next_deadline()
+    }
+
+    fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+        self.amqp.handle_deadline(now_ms);
+        self.pump(commands);
+    }
+
+    fn lost(&mut self, commands: &mut Vec<Command>) {
+        self.leave_connection(false, commands);
+    }
+
+    fn is_closed(&self) -> bool {
+        self.amqp.is_finished()
+    }
+
+    fn shut_down(&mut self, farewell: Farewell<'_>, _: &mut Vec<Command>) {
+        self.close_with(match farewell {
+            Farewell::Stopping => AmqpError::new(condition::CONNECTION_FORCED, "the broker is stopping"),
+            Farewell::Removed(text) => AmqpError::new(condition::UNAUTHORIZED_ACCESS, text),
+        });
+    }
+
+    fn report_unread(&self, bytes: usize) {
+        let (peer, client) = self.who();
+        tracing::warn!(%peer, %client, bytes, "a client does not read its messages: its connection was closed");
+    }
+
+    fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
+        self.amqp.offer_external();
+    }
+
+    fn poll_login(&mut self) -> Option<LoginRequest> {
+        self.request.take()
+    }
+
+    fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
+        let code = match login {
+            Login::Accepted { brokers } => {
+                self.speaks_for = self.speaks_for.take().map(|_| Arc::clone(brokers));
+                SaslCode::Ok
+            }
+            Login::Refused => SaslCode::Auth,
+            Login::Unavailable => SaslCode::SysTemp,
+        };
+        let _ = self.amqp.sasl_outcome(code);
+        self.pump(commands);
+    }
+
+    fn note_end(&mut self, reason: &str) {
+        if let Some(peer) = &mut self.peer {
+            peer.note_end(reason);
+        }
+    }
+
+    fn unanswered(&self) -> Option<String> {
+        self.peer.as_ref()?.unanswered()
     }
 }

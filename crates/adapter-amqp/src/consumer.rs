@@ -13,7 +13,7 @@ use postroad_amqp_codec::error::condition;
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, TargetKind};
-use postroad_engine::{Command, ConsumerKey, Delivery, LinkNo, Resolved, Settlement, TxnNo};
+use postroad_engine_api::{Command, ConsumerKey, Delivery, LinkNo, Resolved, Settlement, TxnNo};
 use postroad_model::settings::NamedObjectSettings;
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use postroad_amqp_codec::state::{DeliveryState, Outcome};
 use postroad_amqp_codec::terminus::{Coordinator as Target, TargetKind};
 use postroad_amqp_codec::transaction::{Declare, Discharge, capability};
 use postroad_amqp_codec::{AmqpError, Decode, Reader, descriptor};
-use postroad_engine::{Command, LinkNo, Publication, TxnEnd, TxnNo};
+use postroad_engine_api::{Command, LinkNo, Publication, TxnEnd, TxnNo};
 use postroad_model::refusal::{Code, Refusal};
 
 /// Orders that a client may send before the first is answered.

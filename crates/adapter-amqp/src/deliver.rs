@@ -6,7 +6,7 @@ use crate::config::{AdapterConfig, DeadLetterCompat};
 use postroad_amqp_codec::message::{Header, write_application_properties, write_message_annotations};
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{Buffer, Encode, Symbol};
-use postroad_engine::{Annotations, DeadLetter, Delivery, HeaderValue};
+use postroad_engine_api::{Annotations, DeadLetter, Delivery, HeaderValue};
 use postroad_model::message::Message;
 
 const CHANNEL: &str = "x-opt-postroad-channel";

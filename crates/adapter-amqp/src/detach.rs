@@ -6,7 +6,7 @@ use crate::refusal::{amqp_error, with_reason};
 use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::error::condition;
-use postroad_engine::{CloseMode, Command, Leftover, LinkNo};
+use postroad_engine_api::{CloseMode, Command, Leftover, LinkNo};
 use postroad_model::refusal::{Code, Refusal};
 
 impl Adapter {

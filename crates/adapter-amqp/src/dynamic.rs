@@ -3,7 +3,7 @@
 use crate::refusal::invalid_field;
 use crate::source::kind_of;
 use postroad_amqp_codec::{AmqpError, Fields, Symbol, Value};
-use postroad_engine::{Lifetime, TemporaryNode};
+use postroad_engine_api::{Lifetime, TemporaryNode};
 use postroad_model::address::Kind;
 
 /// The capabilities with which JMS clients ask for one: only their own connection may consume from it.

@@ -47,6 +47,7 @@ mod staging;
 pub use adapter::Adapter;
 pub use config::{AdapterConfig, DeadLetterCompat, DeadLetterView};
 pub use peer::Dialled;
+pub use postroad_adapter::ProtocolAdapter;
 pub use postroad_model::login::{Login, LoginRequest};
 pub use refusal::amqp_error;
 pub use staging::Staging;

@@ -6,7 +6,7 @@ use crate::peer::Inflow;
 use crate::producer::Producer;
 use crate::reception::Reception;
 use postroad_amqp::{LinkId, SessionId};
-use postroad_engine::{CloseMode, ConsumerKey, LinkNo, ProducerKey, TxnNo};
+use postroad_engine_api::{CloseMode, ConsumerKey, LinkNo, ProducerKey, TxnNo};
 
 /// One link.
 #[derive(Debug)]
@@ -216,10 +216,11 @@ mod tests {
     use super::*;
     use crate::{Adapter, AdapterConfig};
     use bytes::BytesMut;
+    use postroad_adapter::ProtocolAdapter;
     use postroad_amqp_codec::frame::{ProtocolHeader, write_frame};
     use postroad_amqp_codec::performative::{Attach, Begin, Open, Role};
     use postroad_amqp_codec::terminus::{Source, Target, TargetKind};
-    use postroad_engine::{ConnId, Effect};
+    use postroad_engine_api::{ConnId, Effect};
     use postroad_model::refusal::{Code, Refusal};
     use std::sync::Arc;
 

@@ -40,7 +40,7 @@ impl Adapter {
             links = loose,
             "a client keeps too many links that carry nothing, and is disconnected"
         );
-        self.shut_down(with_reason(condition::RESOURCE_LIMIT_EXCEEDED, "LIMIT_REACHED", &text));
+        self.close_with(with_reason(condition::RESOURCE_LIMIT_EXCEEDED, "LIMIT_REACHED", &text));
     }
 
     /// The client has detached a link, or ended a session with any number of them.

@@ -11,7 +11,7 @@ use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
 use postroad_amqp_codec::{AmqpError, Fields, Value};
-use postroad_engine::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo};
+use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo};
 use postroad_model::address::Address;
 use postroad_model::message::Incoming;
 use std::collections::VecDeque;

@@ -10,7 +10,7 @@ use postroad_amqp::{Event, LinkId};
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::message::Sections;
 use postroad_amqp_codec::performative::{DeliveryTag, ReceiverSettleMode};
-use postroad_engine::{LinkNo, TxnNo};
+use postroad_engine_api::{LinkNo, TxnNo};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::VecDeque;

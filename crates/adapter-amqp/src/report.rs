@@ -76,13 +76,6 @@ impl Adapter {
             tracing::warn!(%peer, %client, %code, %error, "a link was detached");
         }
     }
-
-    /// Tells the operator that the client took nothing of what waits for it for too long, `bytes` at least, so that its
-    /// socket is closed.
-    pub fn report_unread(&self, bytes: usize) {
-        let (peer, client) = self.who();
-        tracing::warn!(%peer, %client, bytes, "a client does not read its messages: its connection was closed");
-    }
 }
 
 /// The stable code that an error carries.

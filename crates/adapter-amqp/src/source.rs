@@ -9,7 +9,7 @@ use postroad_amqp_codec::terminus::{
     Source, TerminusDurability, TerminusExpiryPolicy, distribution_mode, outcome,
 };
 use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
-use postroad_engine::{
+use postroad_engine_api::{
     CloseMode, ConsumerSource, ConsumerSpec, Expiry, IfOther, Resolved, Settlement, Sharing,
 };
 use postroad_model::address::{Address, Kind};

@@ -5,12 +5,12 @@
 mod support;
 
 use postroad_adapter_amqp::Adapter;
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp::{Config, InitiateSasl};
-use postroad_amqp_codec::error::condition;
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, ReceiverSettleMode, UnsettledMap};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
-use postroad_amqp_codec::{AmqpError, Fields, Symbol, Value};
+use postroad_amqp_codec::{Fields, Symbol, Value};
 use postroad_engine::admin::Request;
 use postroad_engine::{Command, ConnId};
 use postroad_model::settings::{ChannelSettings, NamedObjectSettings, Start};
@@ -619,8 +619,7 @@ fn a_deleted_queue_ends_its_links() {
 fn a_stop_closes_and_waits_for_the_answer() {
     let mut world = world();
     let a = world.connect("a");
-    let error = AmqpError::new(condition::CONNECTION_FORCED, "the broker stops");
-    world.clients[a].adapter.shut_down(error);
+    world.clients[a].adapter.shut_down(postroad_model::login::Farewell::Stopping, &mut Vec::new());
     world.expect(a, &["close amqp:connection:forced -"]);
     assert!(world.clients[a].adapter.is_closed());
 }

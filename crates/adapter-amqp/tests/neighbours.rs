@@ -5,6 +5,7 @@
 mod support;
 
 use bytes::{Buf, Bytes, BytesMut};
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_adapter_amqp::{Adapter, Dialled};
 use postroad_amqp::{AcceptSasl, Config, Connection, Event, InitiateSasl, OpenReply, Output};
 use postroad_amqp_codec::composite::encode_fields;

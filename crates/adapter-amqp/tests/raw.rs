@@ -5,6 +5,7 @@
 mod support;
 
 use bytes::BytesMut;
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp_codec::frame::write_frame;
 use postroad_amqp_codec::performative::{
     Attach, Begin, Close, DeliveryTag, Detach, Disposition, End, Flow, Open, Performative,

@@ -4,6 +4,7 @@
 
 mod support;
 
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp::{Config, LinkId};
 use postroad_amqp_codec::frame::write_frame;
 use postroad_amqp_codec::performative::{Attach, Begin, End, Open, SenderSettleMode};

@@ -7,7 +7,10 @@ use crate::outbox::Outbox;
 use crate::publish::Publishing;
 use crate::subscribe::Subscribing;
 use bytes::BytesMut;
-use postroad_engine::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent};
+use postroad_adapter::ProtocolAdapter;
+use postroad_engine_api::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent};
+use postroad_model::login::ANONYMOUS;
+use postroad_model::login::Login;
 use postroad_model::login::{Farewell, LoginRequest};
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{
@@ -83,37 +86,6 @@ impl Adapter {
         }
     }
 
-    /// Takes what the client sent; what it asks of the engine is appended to `commands`. The rest of a packet stays in
-    /// `bytes`. While a login waits for its answer nothing is taken: call it again after [`Adapter::login_result`].
-    pub fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        while self.stage.takes_packets() {
-            let limit = if self.stage.is_known() { self.config.max_packet } else { MAX_CONNECT };
-            match decode(bytes, self.version, limit) {
-                Ok(Some(packet)) => self.packet(packet, commands),
-                Ok(None) => break,
-                Err(error @ DecodeError::Version(_)) if !self.stage.is_known() => {
-                    self.turn_away(error.reason(), &error.to_string());
-                }
-                Err(error) => self.misbehaved(error, commands),
-            }
-        }
-        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len() + self.publishing.alias_bytes())
-        {
-            self.end_for(
-                reason::QUOTA_EXCEEDED,
-                "unfinished packets of all clients fill their memory",
-                commands,
-            );
-        }
-        if self.stage.is_known() {
-            self.heard = now_ms;
-        }
-        if !self.stage.takes_packets() && !matches!(self.stage, Stage::LoggingIn(_)) {
-            bytes.clear();
-        }
-        self.flush(commands);
-    }
-
     pub(crate) fn packet(&mut self, packet: Packet, commands: &mut Vec<Command>) {
         match packet {
             Packet::Connect(connect) => self.on_connect(*connect, commands),
@@ -153,30 +125,6 @@ impl Adapter {
             self.deferred = VecDeque::new();
         }
         self.flush(commands);
-    }
-
-    /// Takes an effect of the engine for this connection; others are ignored, as are effects for links that have gone.
-    pub fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        if effect.conn() != Some(self.conn) || matches!(self.stage, Stage::Over) {
-            return;
-        }
-        match effect {
-            Effect::Deliver(delivery) => self.on_delivery(delivery, commands),
-            Effect::Published { first, last, outcome, .. } => self.published(first, last, &outcome, commands),
-            Effect::Session { event, .. } => self.on_session(*event, commands),
-            Effect::ProducerOpened { producer, credit, .. } => self.publishing.opened(producer, credit),
-            Effect::ProducerCredit { limit, .. } => {
-                self.publishing.grant(limit);
-                self.publishing.flush(self.conn, commands);
-            }
-            Effect::ConsumerOpened { link, consumer, .. } => self.source_opened(link, consumer, commands),
-            Effect::LinkRefused { link, refusal, .. } => self.link_refused(link, &refusal, commands),
-            Effect::DetachLink { link, refusal, .. } => self.link_detached(link, &refusal, commands),
-            Effect::ConnectRefused { refusal, .. } => self.refused(&refusal, commands),
-            Effect::HangUp { refusal, .. } => self.hung_up(&refusal, commands),
-            // Effects of requests that this protocol does not have, and answers that the client does not need.
-            _ => {}
-        }
     }
 
     fn on_session(&mut self, event: SessionEvent, commands: &mut Vec<Command>) {
@@ -256,9 +204,66 @@ impl Adapter {
         }
     }
 
-    /// Appends the next piece of what is ready for the client to `out`. Call it when everything from the last call is written, and
-    /// again then: the engine is told, and goes on sending.
-    pub fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+    fn end_of_silence(&self) -> Option<u64> {
+        let silent = self.patience.map(|patience| self.heard.saturating_add(patience));
+        self.quiet_until.or(silent).filter(|_| !matches!(self.stage, Stage::Over))
+    }
+}
+
+impl ProtocolAdapter for Adapter {
+    fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        while self.stage.takes_packets() {
+            let limit = if self.stage.is_known() { self.config.max_packet } else { MAX_CONNECT };
+            match decode(bytes, self.version, limit) {
+                Ok(Some(packet)) => self.packet(packet, commands),
+                Ok(None) => break,
+                Err(error @ DecodeError::Version(_)) if !self.stage.is_known() => {
+                    self.turn_away(error.reason(), &error.to_string());
+                }
+                Err(error) => self.misbehaved(error, commands),
+            }
+        }
+        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len() + self.publishing.alias_bytes())
+        {
+            self.end_for(
+                reason::QUOTA_EXCEEDED,
+                "unfinished packets of all clients fill their memory",
+                commands,
+            );
+        }
+        if self.stage.is_known() {
+            self.heard = now_ms;
+        }
+        if !self.stage.takes_packets() && !matches!(self.stage, Stage::LoggingIn(_)) {
+            bytes.clear();
+        }
+        self.flush(commands);
+    }
+
+    fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        if effect.conn() != Some(self.conn) || matches!(self.stage, Stage::Over) {
+            return;
+        }
+        match effect {
+            Effect::Deliver(delivery) => self.on_delivery(delivery, commands),
+            Effect::Published { first, last, outcome, .. } => self.published(first, last, &outcome, commands),
+            Effect::Session { event, .. } => self.on_session(*event, commands),
+            Effect::ProducerOpened { producer, credit, .. } => self.publishing.opened(producer, credit),
+            Effect::ProducerCredit { limit, .. } => {
+                self.publishing.grant(limit);
+                self.publishing.flush(self.conn, commands);
+            }
+            Effect::ConsumerOpened { link, consumer, .. } => self.source_opened(link, consumer, commands),
+            Effect::LinkRefused { link, refusal, .. } => self.link_refused(link, &refusal, commands),
+            Effect::DetachLink { link, refusal, .. } => self.link_detached(link, &refusal, commands),
+            Effect::ConnectRefused { refusal, .. } => self.refused(&refusal, commands),
+            Effect::HangUp { refusal, .. } => self.hung_up(&refusal, commands),
+            // Effects of requests that this protocol does not have, and answers that the client does not need.
+            _ => {}
+        }
+    }
+
+    fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
         self.flush(commands);
         if self.quiet_until.is_some() {
             return;
@@ -273,33 +278,22 @@ impl Adapter {
         self.outgoing.polled(self.delivering.held_bytes() + self.out.len() as u64);
     }
 
-    /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.
-    #[must_use]
-    pub fn is_clogged(&self) -> bool {
+    fn is_clogged(&self) -> bool {
         self.out.answers() >= CLOGGED_FROM || self.publishing.is_full() || !self.deferred.is_empty()
     }
 
-    /// The client lives, although there is no input.
-    pub fn note_life(&mut self, now_ms: u64) {
+    fn note_life(&mut self, now_ms: u64) {
         if self.stage.is_known() {
             self.heard = now_ms;
         }
     }
 
-    /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<u64> {
+    fn next_deadline(&self) -> Option<u64> {
         let retry = self.subscribing.next_retry().filter(|_| self.stage.is_connected());
         self.end_of_silence().into_iter().chain(retry).min()
     }
 
-    fn end_of_silence(&self) -> Option<u64> {
-        let silent = self.patience.map(|patience| self.heard.saturating_add(patience));
-        self.quiet_until.or(silent).filter(|_| !matches!(self.stage, Stage::Over))
-    }
-
-    /// Gives up a client that is silent at `now_ms`.
-    pub fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+    fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
         self.retry_subscriptions(now_ms, commands);
         if self.end_of_silence().is_none_or(|deadline| now_ms < deadline) {
             return;
@@ -318,19 +312,15 @@ impl Adapter {
         self.leave(commands);
     }
 
-    /// The socket is gone: tells the engine, once. To be called for every connection in the end, however it ended.
-    pub fn lost(&mut self, commands: &mut Vec<Command>) {
+    fn lost(&mut self, commands: &mut Vec<Command>) {
         self.leave(commands);
     }
 
-    /// Whether the connection is over: write what is left of the output, and close the socket.
-    #[must_use]
-    pub fn is_closed(&self) -> bool {
+    fn is_closed(&self) -> bool {
         matches!(self.stage, Stage::Over) && self.out.is_empty()
     }
 
-    /// Ends the connection by the broker's decision.
-    pub fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
+    fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
         let reason = match farewell {
             Farewell::Stopping => reason::SERVER_SHUTTING_DOWN,
             Farewell::Removed(_) => reason::NOT_AUTHORIZED,
@@ -339,10 +329,31 @@ impl Adapter {
         self.leave(commands);
     }
 
-    /// Tells the operator that the client took nothing of what waits for it for too long, `bytes` at least, so that its
-    /// socket is closed.
-    pub fn report_unread(&self, bytes: usize) {
+    fn report_unread(&self, bytes: usize) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, bytes, "a client does not read what waits for it: its connection was cut");
+    }
+
+    fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
+    }
+
+    fn poll_login(&mut self) -> Option<LoginRequest> {
+        self.request.take().map(|request| *request)
+    }
+
+    fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
+        let Stage::LoggingIn(connect) = &self.stage else { return };
+        let connect = connect.clone();
+        match login {
+            Login::Accepted { .. } => {
+                let user = connect.user.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
+                self.open(*connect, user, commands);
+            }
+            Login::Refused => self.turn_away(reason::BAD_LOGIN, "unknown user or wrong password"),
+            Login::Unavailable => {
+                self.turn_away(reason::SERVER_UNAVAILABLE, "too many logins failed: try later");
+            }
+        }
     }
 }

@@ -5,9 +5,9 @@ use crate::message::{QUEUES, draft};
 use crate::publish::{Publishing, RECEIVE_MAXIMUM};
 use crate::refusal::reason_of;
 use bytes::Bytes;
-use postroad_convert::Draft;
-use postroad_engine::{Client, Command, FilterOptions, OpenSession, SessionAsk, Will};
-use postroad_model::login::{ANONYMOUS, Login, LoginRequest, Password};
+use postroad_adapter::Draft;
+use postroad_engine_api::{Client, Command, FilterOptions, OpenSession, SessionAsk, Will};
+use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{
     AckKind, ConnAck, Connect, DecodeError, Disconnect, Packet, Properties, Version, reason,
@@ -93,35 +93,8 @@ impl Adapter {
         self.stage = Stage::LoggingIn(Box::new(connect));
     }
 
-    /// The client's certificate names this user: a CONNECT without a user means this one. Call it before the first input.
-    pub fn certify(&mut self, user: &str) {
-        self.certified = Some(user.into());
-    }
-
-    /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.
-    pub fn poll_login(&mut self) -> Option<LoginRequest> {
-        self.request.take().map(|request| *request)
-    }
-
-    /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
-    /// happens if no login waits.
-    pub fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
-        let Stage::LoggingIn(connect) = &self.stage else { return };
-        let connect = connect.clone();
-        match login {
-            Login::Accepted { .. } => {
-                let user = connect.user.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
-                self.open(*connect, user, commands);
-            }
-            Login::Refused => self.turn_away(reason::BAD_LOGIN, "unknown user or wrong password"),
-            Login::Unavailable => {
-                self.turn_away(reason::SERVER_UNAVAILABLE, "too many logins failed: try later");
-            }
-        }
-    }
-
     /// Asks the engine for the client's session.
-    fn open(&mut self, connect: Connect, user: String, commands: &mut Vec<Command>) {
+    pub(crate) fn open(&mut self, connect: Connect, user: String, commands: &mut Vec<Command>) {
         self.dialect = connect.dialect;
         let properties = connect.properties.map(|properties| *properties).unwrap_or_default();
         let wanted = match (connect.version, connect.clean) {

@@ -5,8 +5,8 @@ use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{QUEUES, is_topic, packet_parts, published_qos};
 use crate::source::Source;
-use postroad_convert::Draft;
-use postroad_engine::{
+use postroad_adapter::Draft;
+use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, Delivery, FilterOptions, Leftover, LinkNo, SessionAsk,
 };
 use postroad_model::id::EventId;

@@ -34,4 +34,5 @@ mod subscribe;
 
 pub use adapter::Adapter;
 pub use config::AdapterConfig;
+pub use postroad_adapter::ProtocolAdapter;
 pub use postroad_model::login::{Farewell, Login, LoginRequest};

@@ -4,8 +4,8 @@
 //! properties of which several have one name.
 
 use bytes::{Bytes, BytesMut};
+use postroad_adapter::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_amqp_codec::message::MessageId;
-use postroad_convert::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_model::message::Message;
 use postroad_mqtt::{Properties, QoS, fits, is_safe, read_user_properties, write_user_properties};
 use std::collections::BTreeSet;

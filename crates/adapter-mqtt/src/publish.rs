@@ -4,7 +4,7 @@ use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{checksum, draft, is_topic};
 use crate::refusal::reason_for_message;
-use postroad_engine::{Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionAsk};
+use postroad_engine_api::{Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionAsk};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{AckKind, DecodeError, Publish, QoS, Version, reason};
@@ -91,7 +91,7 @@ impl Publishing {
     /// An id for the next message that has none.
     pub(crate) fn message_id(&mut self, seed: u64, conn: ConnId) -> [u8; 16] {
         self.numbered += 1;
-        postroad_convert::message_id(seed, conn.0, self.numbered)
+        postroad_adapter::message_id(seed, conn.0, self.numbered)
     }
 
     /// Sends the engine what it takes.

@@ -1,6 +1,6 @@
 //! The places that a client reads: the queue of its session, and for `$share` and `$queue` one consumer each.
 
-use postroad_engine::{Command, ConsumerKey, FilterOptions, Settlement};
+use postroad_engine_api::{Command, ConsumerKey, FilterOptions, Settlement};
 
 /// Credit for messages that the client does not answer.
 const UNANSWERED_WINDOW: u64 = 1_000;

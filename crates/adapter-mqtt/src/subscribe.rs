@@ -5,7 +5,7 @@ use crate::adapter::Adapter;
 use crate::deliver::SESSION;
 use crate::message::QUEUES;
 use crate::refusal::reason_for_filter;
-use postroad_engine::{
+use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
     SessionAsk, Sharing, Subscription, is_elsewhere,
 };

@@ -7,8 +7,10 @@ use crate::receipts::{Answer, MAX_NAME, Receipts};
 use crate::send::Sending;
 use crate::subscribe::Subscriptions;
 use bytes::{Bytes, BytesMut};
-use postroad_engine::{Command, ConnId, Effect};
+use postroad_adapter::ProtocolAdapter;
+use postroad_engine_api::{Command, ConnId, Effect};
 use postroad_model::login::LoginRequest;
+use postroad_model::login::{Farewell, Login};
 use postroad_model::refusal::Refusal;
 use postroad_stomp::{Decoder, Frame, Version};
 use postroad_wire::{Budget, Outgoing, Output, Share};
@@ -115,37 +117,6 @@ impl Adapter {
         }
     }
 
-    /// Takes what the client sent; what it asks of the engine is appended to `commands`. The rest of a frame stays in
-    /// `bytes`. While a login waits for its answer nothing is taken: call it again after [`Adapter::login_result`].
-    pub fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        if self.stage.is_known() {
-            self.beats.heard = now_ms;
-        }
-        while self.stage.takes_frames() {
-            let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
-            match self.decoder.decode(bytes, self.version, limit) {
-                Ok(Some(frame)) if self.stage.is_known() => {
-                    self.waiting.push_back(frame);
-                    self.proceed(commands);
-                }
-                Ok(Some(frame)) => self.on_connect(&frame, commands),
-                Ok(None) => break,
-                Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
-            }
-        }
-        if self.stage.takes_frames() && !self.unfinished.resize(bytes.len()) {
-            self.fail(
-                "LIMIT_REACHED",
-                "unfinished frames of all clients fill their memory: send it again later",
-                None,
-                commands,
-            );
-        }
-        if matches!(self.stage, Stage::Over) {
-            bytes.clear();
-        }
-    }
-
     /// Carries out frames in their order, as far as nothing has to be waited for.
     fn proceed(&mut self, commands: &mut Vec<Command>) {
         while matches!(self.stage, Stage::Open)
@@ -188,44 +159,6 @@ impl Adapter {
             "DISCONNECT" => Ok(self.on_disconnect(commands)),
             other => Err(Fault::Command(postroad_model::name::shorten(other))),
         }
-    }
-
-    /// Takes an effect of the engine for this connection; others are ignored, as are effects for links that have gone.
-    pub fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        if effect.conn() != Some(self.conn) || matches!(self.stage, Stage::Over) {
-            return;
-        }
-        match effect {
-            Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
-            Effect::Published { link, first, last, outcome, .. } => {
-                self.published(link, first..=last, &outcome, commands);
-            }
-            Effect::Settled { link, last, .. } => self.answered(Answer::Delivery(link, last)),
-            Effect::Declared { tag, txn, .. } => self.declared(tag, txn),
-            Effect::ProducerOpened { link: Sending::LINK, producer, credit, .. } => {
-                self.sending.opened(producer, credit);
-                self.connected();
-            }
-            Effect::ProducerOpened { resolved: Some(resolved), .. } => self.destinations.made(resolved),
-            Effect::ProducerCredit { link: Sending::LINK, limit, .. } => self.sending.granted = limit,
-            Effect::ConsumerOpened { link, consumer, .. } => self.subscribed(link, consumer, commands),
-            Effect::Drained { link, .. } => self.browsed(link),
-            Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
-                self.subscriptions.remove(link);
-                self.answered(Answer::Link(link));
-            }
-            Effect::LinkRefused { link, refusal, .. } => {
-                self.refuse(&refusal, Some(Answer::Link(link)), commands);
-            }
-            Effect::DetachLink { refusal, .. }
-            | Effect::ConnectRefused { refusal, .. }
-            | Effect::HangUp { refusal, .. } => {
-                self.refuse(&refusal, None, commands);
-            }
-            // Effects of requests that this protocol does not have.
-            _ => {}
-        }
-        self.proceed(commands);
     }
 
     /// From now on each frame is one chunk of the output, or three: head, body and end. A WebSocket makes one message of each frame.
@@ -289,9 +222,79 @@ impl Adapter {
         self.leave(commands);
     }
 
-    /// Appends everything that is ready for the client to `out`. Call it when everything from the last call is written, and
-    /// again then: the engine is told, and goes on sending.
-    pub fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+    pub(crate) fn has_no_output(&self) -> bool {
+        self.out.is_empty() && self.tail.is_empty()
+    }
+}
+
+impl ProtocolAdapter for Adapter {
+    fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        if self.stage.is_known() {
+            self.beats.heard = now_ms;
+        }
+        while self.stage.takes_frames() {
+            let limit = if self.stage.is_known() { self.config.max_frame } else { MAX_CONNECT };
+            match self.decoder.decode(bytes, self.version, limit) {
+                Ok(Some(frame)) if self.stage.is_known() => {
+                    self.waiting.push_back(frame);
+                    self.proceed(commands);
+                }
+                Ok(Some(frame)) => self.on_connect(&frame, commands),
+                Ok(None) => break,
+                Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
+            }
+        }
+        if self.stage.takes_frames() && !self.unfinished.resize(bytes.len()) {
+            self.fail(
+                "LIMIT_REACHED",
+                "unfinished frames of all clients fill their memory: send it again later",
+                None,
+                commands,
+            );
+        }
+        if matches!(self.stage, Stage::Over) {
+            bytes.clear();
+        }
+    }
+
+    fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        if effect.conn() != Some(self.conn) || matches!(self.stage, Stage::Over) {
+            return;
+        }
+        match effect {
+            Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
+            Effect::Published { link, first, last, outcome, .. } => {
+                self.published(link, first..=last, &outcome, commands);
+            }
+            Effect::Settled { link, last, .. } => self.answered(Answer::Delivery(link, last)),
+            Effect::Declared { tag, txn, .. } => self.declared(tag, txn),
+            Effect::ProducerOpened { link: Sending::LINK, producer, credit, .. } => {
+                self.sending.opened(producer, credit);
+                self.connected();
+            }
+            Effect::ProducerOpened { resolved: Some(resolved), .. } => self.destinations.made(resolved),
+            Effect::ProducerCredit { link: Sending::LINK, limit, .. } => self.sending.granted = limit,
+            Effect::ConsumerOpened { link, consumer, .. } => self.subscribed(link, consumer, commands),
+            Effect::Drained { link, .. } => self.browsed(link),
+            Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
+                self.subscriptions.remove(link);
+                self.answered(Answer::Link(link));
+            }
+            Effect::LinkRefused { link, refusal, .. } => {
+                self.refuse(&refusal, Some(Answer::Link(link)), commands);
+            }
+            Effect::DetachLink { refusal, .. }
+            | Effect::ConnectRefused { refusal, .. }
+            | Effect::HangUp { refusal, .. } => {
+                self.refuse(&refusal, None, commands);
+            }
+            // Effects of requests that this protocol does not have.
+            _ => {}
+        }
+        self.proceed(commands);
+    }
+
+    fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
         if out.is_empty()
             && let Some(bytes) = self.outgoing.take_written()
             && self.stage.is_known()
@@ -304,44 +307,79 @@ impl Adapter {
         self.outgoing.polled(0);
     }
 
-    /// Whether nothing more should be read from the client: it leaves answers unread, or sends more than the engine takes.
-    #[must_use]
-    pub fn is_clogged(&self) -> bool {
+    fn is_clogged(&self) -> bool {
         self.answers >= CLOGGED_FROM || !self.waiting.is_empty()
     }
 
-    /// The client lives, although there is no input.
-    pub fn note_life(&mut self, now_ms: u64) {
+    fn note_life(&mut self, now_ms: u64) {
         if self.stage.is_known() {
             self.beats.heard = now_ms;
         }
     }
 
-    /// When [`Adapter::deadline`] is to be called, if nothing happens before; `None`: never.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<u64> {
+    fn next_deadline(&self) -> Option<u64> {
         self.beats.next().filter(|_| !matches!(self.stage, Stage::Over))
     }
 
-    /// The socket is gone: tells the engine, once. To be called for every connection in the end, however it ended.
-    pub fn lost(&mut self, commands: &mut Vec<Command>) {
+    fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+        if self.beats.patience.is_some_and(|patience| self.beats.heard.saturating_add(patience) <= now_ms) {
+            if !self.is_clogged() && !matches!(self.stage, Stage::LoggingIn(_) | Stage::Opening) {
+                return self.fail(
+                    "no heart-beat",
+                    "nothing came within twice the time that was agreed",
+                    None,
+                    commands,
+                );
+            }
+            // Time in which nothing is read does not count.
+            self.beats.heard = now_ms;
+        }
+        if self.beats.pace.is_some_and(|pace| self.beats.said.saturating_add(pace) <= now_ms) {
+            self.beats.said = now_ms;
+            if matches!(self.stage, Stage::Open) && self.has_no_output() {
+                self.out.push(Bytes::from_static(b"\n"));
+            }
+        }
+    }
+
+    fn lost(&mut self, commands: &mut Vec<Command>) {
         self.leave(commands);
     }
 
-    /// Whether the connection is over: write what is left of the output, and close the socket.
-    #[must_use]
-    pub fn is_closed(&self) -> bool {
+    fn is_closed(&self) -> bool {
         matches!(self.stage, Stage::Over) && self.has_no_output()
     }
 
-    pub(crate) fn has_no_output(&self) -> bool {
-        self.out.is_empty() && self.tail.is_empty()
+    fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
+        match farewell {
+            Farewell::Stopping => self.fail("the broker is stopping", "connect again later", None, commands),
+            Farewell::Removed(_) => {
+                self.fail("the user was removed", "log in as another user", None, commands);
+            }
+        }
     }
 
-    /// Tells the operator that the client took nothing of what waits for it for too long, `bytes` at least, so that its
-    /// socket is closed.
-    pub fn report_unread(&self, bytes: usize) {
+    fn report_unread(&self, bytes: usize) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, bytes, "a client does not read what waits for it: its connection was cut");
+    }
+
+    fn certify(&mut self, user: &str) {
+        self.certified = Some(user.into());
+    }
+
+    fn poll_login(&mut self) -> Option<LoginRequest> {
+        self.request.take()
+    }
+
+    fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
+        let Stage::LoggingIn(user) = &self.stage else { return };
+        match login {
+            Login::Accepted { .. } => self.open(user.clone(), commands),
+            Login::Refused => self.fail("login refused", "unknown user or wrong password", None, commands),
+            Login::Unavailable => {
+                self.fail("login refused", "too many logins failed: try later", None, commands);
+            }
+        }
     }
 }

@@ -3,9 +3,8 @@
 use crate::adapter::{Adapter, Progress};
 use crate::receipts::MAX_NAME;
 use crate::send::Sending;
-use bytes::Bytes;
-use postroad_engine::{Client, CloseMode, Command, ProducerTarget};
-use postroad_model::login::{ANONYMOUS, Farewell, Login, LoginRequest, Password};
+use postroad_engine_api::{Client, CloseMode, Command, ProducerTarget};
+use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};
 
 /// How often the broker shows that it is there at most, and wants to hear the client, in milliseconds.
@@ -40,10 +39,10 @@ impl Stage {
 #[derive(Debug)]
 pub(crate) struct Beats {
     pub(crate) heard: u64,
-    said: u64,
+    pub(crate) said: u64,
     /// How long the client may be silent, and the broker.
-    patience: Option<u64>,
-    pace: Option<u64>,
+    pub(crate) patience: Option<u64>,
+    pub(crate) pace: Option<u64>,
 }
 
 impl Beats {
@@ -105,30 +104,7 @@ impl Adapter {
         }
     }
 
-    /// The client's certificate names this user: a CONNECT without a user means this one. Call it before the first input.
-    pub fn certify(&mut self, user: &str) {
-        self.certified = Some(user.into());
-    }
-
-    /// Credentials that are to be checked, once; then [`Adapter::login_result`] is to be called.
-    pub fn poll_login(&mut self) -> Option<LoginRequest> {
-        self.request.take()
-    }
-
-    /// The answer to [`Adapter::poll_login`]. Then call [`Adapter::input`] again with what was left of the input. Nothing
-    /// happens if no login waits.
-    pub fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
-        let Stage::LoggingIn(user) = &self.stage else { return };
-        match login {
-            Login::Accepted { .. } => self.open(user.clone(), commands),
-            Login::Refused => self.fail("login refused", "unknown user or wrong password", None, commands),
-            Login::Unavailable => {
-                self.fail("login refused", "too many logins failed: try later", None, commands);
-            }
-        }
-    }
-
-    fn open(&mut self, user: String, commands: &mut Vec<Command>) {
+    pub(crate) fn open(&mut self, user: String, commands: &mut Vec<Command>) {
         self.user.clone_from(&user);
         self.is_nameless = self.client.is_empty();
         if self.is_nameless {
@@ -152,38 +128,6 @@ impl Adapter {
             version => answer.with("version", version.as_str()).with("heart-beat", beats),
         };
         self.send(&answer);
-    }
-
-    /// Does what is due at `now_ms`: a heart-beat, or giving up a client that is silent.
-    pub fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
-        if self.beats.patience.is_some_and(|patience| self.beats.heard.saturating_add(patience) <= now_ms) {
-            if !self.is_clogged() && !matches!(self.stage, Stage::LoggingIn(_) | Stage::Opening) {
-                return self.fail(
-                    "no heart-beat",
-                    "nothing came within twice the time that was agreed",
-                    None,
-                    commands,
-                );
-            }
-            // Time in which nothing is read does not count.
-            self.beats.heard = now_ms;
-        }
-        if self.beats.pace.is_some_and(|pace| self.beats.said.saturating_add(pace) <= now_ms) {
-            self.beats.said = now_ms;
-            if matches!(self.stage, Stage::Open) && self.has_no_output() {
-                self.out.push(Bytes::from_static(b"\n"));
-            }
-        }
-    }
-
-    /// Ends the connection by the broker's decision.
-    pub fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
-        match farewell {
-            Farewell::Stopping => self.fail("the broker is stopping", "connect again later", None, commands),
-            Farewell::Removed(_) => {
-                self.fail("the user was removed", "log in as another user", None, commands);
-            }
-        }
     }
 
     /// The client leaves in order, when everything before is answered. Messages that it holds count as no failed attempts.

@@ -5,8 +5,8 @@ use crate::fault::{Fault, is_cleared};
 use crate::message::fill;
 use crate::receipts::{Answer, MAX_NAME};
 use crate::subscribe::{Mode, Subscription, Subscriptions};
-use postroad_convert::{Draft, id_text};
-use postroad_engine::{Command, Delivery, LinkNo, Settlement};
+use postroad_adapter::{Draft, id_text};
+use postroad_engine_api::{Command, Delivery, LinkNo, Settlement};
 use postroad_stomp::{Frame, Version};
 use std::sync::Arc;
 

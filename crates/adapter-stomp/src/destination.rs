@@ -3,8 +3,8 @@
 use crate::adapter::Adapter;
 use crate::fault::{Fault, required};
 use crate::receipts::MAX_NAME;
-use postroad_convert::Destination;
-use postroad_engine::{Command, ProducerTarget, Resolved, TemporaryNode};
+use postroad_adapter::Destination;
+use postroad_engine_api::{Command, ProducerTarget, Resolved, TemporaryNode};
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! The headers with which programs for ActiveMQ, Artemis and RabbitMQ describe a subscription.
 
 use crate::fault::{Fault, is_cleared, is_set, number};
-use postroad_convert::Destination;
-use postroad_engine::{ConsumerSource, ConsumerSpec, Sharing};
+use postroad_adapter::Destination;
+use postroad_engine_api::{ConsumerSource, ConsumerSpec, Sharing};
 use postroad_model::address::{Address, Kind};
 use postroad_stomp::Frame;
 

@@ -27,4 +27,5 @@ mod send;
 mod subscribe;
 
 pub use adapter::{Adapter, AdapterConfig};
+pub use postroad_adapter::ProtocolAdapter;
 pub use postroad_model::login::{Farewell, Login, LoginRequest};

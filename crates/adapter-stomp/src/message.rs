@@ -2,9 +2,9 @@
 
 use crate::destination::{Destinations, text_of};
 use crate::fault::{Fault, is_set, number};
+use postroad_adapter::{Body, Draft, id_of, id_text};
 use postroad_amqp_codec::message::MessageId;
-use postroad_convert::{Body, Draft, id_of, id_text};
-use postroad_engine::Delivery;
+use postroad_engine_api::Delivery;
 use postroad_model::annotations::Delay;
 use postroad_stomp::Frame;
 

@@ -1,6 +1,6 @@
 //! Frames that the engine has not answered. A RECEIPT confirms its frame and all before it, so receipts leave in order.
 
-use postroad_engine::LinkNo;
+use postroad_engine_api::LinkNo;
 use postroad_stomp::Frame;
 use std::collections::VecDeque;
 

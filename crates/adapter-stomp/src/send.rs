@@ -4,7 +4,7 @@ use crate::adapter::{Adapter, Progress};
 use crate::fault::{Fault, required};
 use crate::message::draft;
 use crate::receipts::Answer;
-use postroad_engine::{Command, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
+use postroad_engine_api::{Command, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
 use postroad_model::refusal::Code;
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ impl Adapter {
         if self.make_temporary(frame, commands) {
             return Ok(Progress::Later);
         }
-        let id = postroad_convert::message_id(self.config.seed, self.conn.0, self.sending.sent + 1);
+        let id = postroad_adapter::message_id(self.config.seed, self.conn.0, self.sending.sent + 1);
         let draft = draft(frame, &self.destinations, id)?;
         let message = Box::new(draft.into_incoming()?);
         self.subscribe_to_replies(frame, commands)?;

@@ -6,7 +6,7 @@ use crate::dialect::{self, durable_name, is_durable_queue, queue_name};
 use crate::fault::{Fault, required};
 use crate::receipts::Answer;
 use crate::send::Sending;
-use postroad_engine::{CloseMode, Command, ConsumerKey, Leftover, LinkNo};
+use postroad_engine_api::{CloseMode, Command, ConsumerKey, Leftover, LinkNo};
 use postroad_stomp::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 use bytes::{BufMut, BytesMut};
+use postroad_adapter_stomp::ProtocolAdapter;
 use postroad_adapter_stomp::{Adapter, AdapterConfig};
 use postroad_engine::{Command, ConnId, Effect, Engine, Now, Step};
 use postroad_model::settings::BrokerSettings;

@@ -249,6 +249,12 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// The protocol of a URL's scheme, and whether that asks for TLS: `amqp`, `amqps` and so on.
+    pub(crate) fn of_scheme(scheme: &str) -> Option<(Self, bool)> {
+        let named = |name: &str| crate::value::word(name).ok();
+        named(scheme).map(|plain| (plain, false)).or_else(|| Some((named(scheme.strip_suffix('s')?)?, true)))
+    }
+
     /// The port that a listener without one gets.
     #[must_use]
     pub const fn default_port(self, tls: bool) -> u16 {
@@ -338,17 +344,8 @@ impl Listener {
     /// One sentence that says what is wrong.
     pub fn of_url(url: &str) -> Result<Self, String> {
         let (scheme, address) = url.split_once("://").unwrap_or_default();
-        let (protocol, tls) = match scheme {
-            "amqp" => (Protocol::Amqp, false),
-            "amqps" => (Protocol::Amqp, true),
-            "mqtt" => (Protocol::Mqtt, false),
-            "mqtts" => (Protocol::Mqtt, true),
-            "stomp" => (Protocol::Stomp, false),
-            "stomps" => (Protocol::Stomp, true),
-            "http" => (Protocol::Http, false),
-            "https" => (Protocol::Http, true),
-            _ => return Err(String::from("write amqp://HOST:PORT, or mqtt, stomp or http instead of amqp")),
-        };
+        let (protocol, tls) = Protocol::of_scheme(scheme)
+            .ok_or("write amqp://HOST:PORT, or mqtt, stomp or http instead of amqp")?;
         Self::parse(protocol, tls, address.trim_end_matches('/'))
     }
 

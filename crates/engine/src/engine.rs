@@ -3,11 +3,12 @@
 use crate::broker::Broker;
 use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
-use crate::effect::{Effect, Output, Step};
+use crate::effect::{Effect, Step};
 use crate::link::flow::receive;
 use crate::manage::rules::Rules;
 use crate::message::Reads;
 use crate::report::Reporter;
+use crate::scheduler::output::Output;
 use crate::scheduler::{Now, Task, Work};
 use crate::session::SessionKeeper;
 use crate::state::State;

@@ -21,8 +21,6 @@ mod broker;
 mod channel;
 mod client;
 mod collections;
-mod command;
-mod effect;
 mod engine;
 mod ingest;
 mod join;
@@ -45,20 +43,10 @@ mod view;
 pub use postroad_api as admin;
 
 pub use crate::scheduler::Now;
-pub use command::{
-    Arriving, Call, Caller, Client, CloseMode, Command, ConnId, ConsumerKey, ConsumerSource, ConsumerSpec,
-    Expiry, FlowAttach, FlowEvent, IfOther, Leftover, Lifetime, LinkNo, Neighbour, ProducerKey,
-    ProducerTarget, Settlement, Sharing, TemporaryNode, TxnEnd, TxnNo,
-};
-pub use effect::{
-    Annotations, Delivery, Effect, Output, Publication, RemoteRequest, Resolved, Step, StepBytes, Transfer,
-    Wanted,
-};
 pub use engine::Engine;
 pub use message::bodies::SegmentUse;
-pub use message::loading::Loaded;
-pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
-pub use session::{Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere};
+pub use postroad_engine_api::*;
+pub use scheduler::output::{Output, StepBytes};
 pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use state::salvage::{Mended, Mending, SalvagedStore};

@@ -2,6 +2,7 @@
 
 use crate::random::Random;
 use bytes::{Buf, BytesMut};
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_adapter_amqp::{Adapter, Login};
 use postroad_amqp::Output;
 use postroad_engine::{Command, ConnId, Effect};
@@ -57,7 +58,7 @@ impl End {
             self.adapter.input(now_ms, &mut self.input, commands);
             if self.adapter.poll_login().is_some() {
                 // Everybody is who he says.
-                self.adapter.login_result(Login::Accepted { brokers: Arc::default() }, commands);
+                self.adapter.login_result(&Login::Accepted { brokers: Arc::default() }, commands);
                 self.adapter.input(now_ms, &mut self.input, commands);
             }
         }

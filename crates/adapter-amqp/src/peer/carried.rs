@@ -5,7 +5,7 @@ use postroad_amqp_codec::composite::{FieldWriter, encode_fields};
 use postroad_amqp_codec::message::{Header, ValueRef, map_entries, write_delivery_annotations};
 use postroad_amqp_codec::performative::DeliveryTag;
 use postroad_amqp_codec::{Buffer, Decode, DecodeError, DecodeErrorKind, Encode, Reader};
-use postroad_engine::Transfer;
+use postroad_engine_api::Transfer;
 use postroad_model::id::{BrokerId, Origin, StoreUid};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;

@@ -8,7 +8,7 @@ use postroad_amqp::{ApiMisuse, AttachReply, Delivery, LinkId, SessionId};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, Role, SenderSettleMode};
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind};
 use postroad_amqp_codec::{DecodeError, Encode, Reader, descriptor};
-use postroad_engine::Command;
+use postroad_engine_api::Command;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::VecDeque;
 use std::sync::Arc;

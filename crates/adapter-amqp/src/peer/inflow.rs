@@ -10,7 +10,7 @@ use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::performative::{Attach, SenderSettleMode};
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_amqp_codec::{Fields, Value};
-use postroad_engine::{Arriving, Command, LinkNo, ProducerKey};
+use postroad_engine_api::{Arriving, Command, LinkNo, ProducerKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_model::transit::{Carried, FlowAnswer, FlowRequest};

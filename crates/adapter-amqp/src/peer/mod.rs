@@ -23,13 +23,14 @@ use crate::refusal::{amqp_error, not_implemented};
 use carried::Memory;
 use control::Control;
 use outflow::Outflows;
+use postroad_adapter::ProtocolAdapter;
 use postroad_amqp::{
     Connection, Error, Event, InitiateSasl, OpenReply, PeerIncompatible, PeerMisbehaved, SessionId,
     SessionOptions,
 };
 use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::{AmqpError, Fields};
-use postroad_engine::{Call, Caller, Command, ConnId, Neighbour};
+use postroad_engine_api::{Call, Caller, Command, ConnId, Neighbour};
 use postroad_model::definition::LinkSettings;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -71,7 +72,12 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    fn note_end(&mut self, reason: impl Into<String>) {
+    /// Why a call came to nothing; `None` if the neighbour has answered, or if it has called.
+    pub(crate) fn unanswered(&self) -> Option<String> {
+        self.call.is_some().then(|| self.reason())
+    }
+
+    pub(crate) fn note_end(&mut self, reason: impl Into<String>) {
         self.reason.get_or_insert_with(|| reason.into());
     }
 
@@ -102,19 +108,6 @@ impl Adapter {
         adapter.user = user.unwrap_or(adapter.user);
         adapter.peer = Some(Box::new(Peer { call: Some(call), ..Peer::default() }));
         adapter
-    }
-
-    /// Why a call came to nothing; `None` if the neighbour has answered, or if it was no call.
-    #[must_use]
-    pub fn unanswered(&self) -> Option<String> {
-        self.peer.as_ref().filter(|peer| peer.call.is_some()).map(|peer| peer.reason())
-    }
-
-    /// Notes why the socket ended, for what is told of a link. To be called before [`Adapter::lost`].
-    pub fn note_end(&mut self, reason: &str) {
-        if let Some(peer) = &mut self.peer {
-            peer.note_end(reason);
-        }
     }
 
     /// A neighbour calls: a client whose `open` frame says that it is a broker.

@@ -8,7 +8,7 @@ use postroad_amqp_codec::performative::{Attach, Role, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind};
 use postroad_amqp_codec::{AmqpError, Fields, Value};
-use postroad_engine::{Command, FlowAttach, FlowEvent, Transfer};
+use postroad_engine_api::{Command, FlowAttach, FlowEvent, Transfer};
 use postroad_model::transit::{FlowAnswer, FlowRequest};
 use std::collections::BTreeMap;
 

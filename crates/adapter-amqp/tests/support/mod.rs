@@ -4,6 +4,7 @@
 #![allow(dead_code, missing_docs, unreachable_pub, clippy::unwrap_used)]
 
 use bytes::{Buf, Bytes, BytesMut};
+use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_adapter_amqp::{Adapter, AdapterConfig, Login};
 use postroad_amqp::{
     Config, Connection, Delivery, Event, InitiateSasl, LinkId, Output, SessionId, SessionOptions,
@@ -279,7 +280,7 @@ impl World {
                     (_, "secret") => Login::Accepted { brokers: Arc::default() },
                     _ => Login::Refused,
                 };
-                wire.adapter.login_result(login, &mut commands);
+                wire.adapter.login_result(&login, &mut commands);
                 wire.adapter.input(now, &mut wire.input, &mut commands);
             }
             moved |= wire.input.len() != before;
@@ -461,7 +462,7 @@ impl Client {
             let good = request.password.as_str() == "secret";
             self.lines.push(format!("login {} {good}", request.user));
             self.adapter.login_result(
-                if good { Login::Accepted { brokers: Arc::default() } } else { Login::Refused },
+                &if good { Login::Accepted { brokers: Arc::default() } } else { Login::Refused },
                 commands,
             );
             moved = true;

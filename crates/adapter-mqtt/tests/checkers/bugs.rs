@@ -1,6 +1,6 @@
 //! Bugs that are put between adapters and engine on purpose.
 
-use postroad_convert::Draft;
+use postroad_adapter::Draft;
 use postroad_engine::{Command, Effect, SessionAsk, SessionEvent};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

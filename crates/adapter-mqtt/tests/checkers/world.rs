@@ -3,6 +3,7 @@
 
 use crate::bugs::Bug;
 use bytes::{Buf, Bytes, BytesMut};
+use postroad_adapter_mqtt::ProtocolAdapter;
 use postroad_adapter_mqtt::{Adapter, AdapterConfig, Login};
 use postroad_engine::{
     Command, ConnId, Effect, Engine, Loaded, Now, Output as Steps, Step, StepBytes, Wanted,

@@ -46,14 +46,7 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
 fn protocol(table: &Table<'_>, written: &Located<String>) -> Option<Protocol> {
     let known = word(&written.value).ok();
     if known.is_none() {
-        let encrypted = match written.value.as_str() {
-            "amqps" => Some("amqp"),
-            "mqtts" => Some("mqtt"),
-            "stomps" => Some("stomp"),
-            "https" => Some("http"),
-            _ => None,
-        };
-        if let Some(protocol) = encrypted {
+        if let Some(protocol) = Protocol::of_scheme(&written.value).map(|(protocol, _)| protocol.as_str()) {
             let message = format!("{} is written in two settings", quote(&written.value));
             let advice = format!("write protocol = \"{protocol}\" and tls = true");
             table.sink.error(Code::BadValue, written.span, message, advice);

@@ -3,6 +3,7 @@
 
 use crate::admin::Request;
 use crate::broker::Broker;
+use crate::command::Loaded;
 use crate::effect::{Effect, Step, Wanted};
 use crate::engine::Engine;
 use crate::message::Reads;
@@ -74,15 +75,6 @@ struct Reading {
     from: EventId,
     /// Up to here it asked, exclusive.
     to: EventId,
-}
-
-/// Result of reading a message.
-#[derive(Clone, Debug)]
-pub struct Loaded {
-    /// Which message.
-    pub body: BodyId,
-    /// Its bytes, or why they can't be had, with the place.
-    pub bytes: Result<Bytes, String>,
 }
 
 impl Engine {

@@ -2,12 +2,14 @@
 
 pub(crate) mod budget;
 pub(crate) mod costly;
+pub(crate) mod output;
 
 use crate::admin::Response;
 use crate::channel::reader::ReaderKey;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
-use crate::effect::{Effect, Output, Step, StepBytes};
+use crate::effect::{Effect, Step};
 use crate::link::LinkKey;
+use crate::scheduler::output::{Output, StepBytes};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Refusal;
 use postroad_record::Encoder;

@@ -2,7 +2,7 @@
 
 use crate::command::{ConnId, ConsumerKey, ProducerKey, Settlement};
 use crate::effect::Effect;
-use crate::session::ask::SessionEvent;
+use crate::session::SessionEvent;
 use crate::session::keeper::SessionKeeper;
 use postroad_model::message::Incoming;
 use postroad_record::{SessionChange, SessionKey};

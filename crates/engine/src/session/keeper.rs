@@ -3,11 +3,11 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::publish::Facts;
-use crate::command::{Client, ConnId, LinkNo};
+use crate::command::{Client, ConnId};
 use crate::effect::Effect;
 use crate::scheduler::Task;
 use crate::session::Session;
-use crate::session::ask::{OpenSession, SessionAsk, SessionEvent};
+use crate::session::{OpenSession, SessionAsk, SessionEvent};
 use crate::state::State;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
@@ -18,8 +18,6 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_record::{Extra, Record, SessionChange, SessionKey, Will};
 
-/// The link of a session's queue, as its adapter knows it.
-pub const LINK: LinkNo = LinkNo(1);
 /// Sessions that are looked at in one turn after a restart, or when their time comes.
 const AT_ONCE: usize = 256;
 /// From so many takeovers on, each within so many milliseconds of the last, two devices seem to have one client id.

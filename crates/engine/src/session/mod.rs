@@ -13,15 +13,15 @@
 //! - `apply`: records.
 
 mod apply;
-mod ask;
 mod exchange;
 mod groups;
 mod keeper;
 mod subscribe;
 
-pub use ask::{Granted, OpenSession, SessionAsk, SessionEvent, Subscription};
-pub use keeper::LINK as SESSION_LINK;
 pub(crate) use keeper::SessionKeeper;
+pub(crate) use postroad_engine_api::{
+    Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere,
+};
 
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
@@ -186,10 +186,4 @@ impl State {
         let durable = self.find_durable(&owner, OBJECT);
         durable.or_else(|| self.find_volatile(&owner, OBJECT))
     }
-}
-
-/// Whether the client's adapter reads a shared subscription or a queue for a filter, so that the session only remembers it.
-#[must_use]
-pub fn is_elsewhere(filter: &str) -> bool {
-    ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
 }

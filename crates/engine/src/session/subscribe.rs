@@ -2,9 +2,9 @@
 
 use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
-use crate::session::ask::{Granted, SessionEvent, Subscription};
-use crate::session::keeper::{LINK, SessionKeeper};
+use crate::session::keeper::SessionKeeper;
 use crate::session::{Filter, OBJECT, Session};
+use crate::session::{Granted, SESSION_LINK, SessionEvent, Subscription};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
 use postroad_model::address::{Address, Kind};
@@ -142,7 +142,7 @@ impl SessionKeeper<'_> {
     /// Attaches a client to the queue of its session, if that has one.
     pub(super) fn consume(&mut self, conn: ConnId, key: SessionKey) {
         let Some(queue) = self.queue_of(key) else { return };
-        let mut consumer = Consumer::new(conn, LINK, queue, Source::Queue);
+        let mut consumer = Consumer::new(conn, SESSION_LINK, queue, Source::Queue);
         consumer.user = self.state().knows_users().then(|| self.broker.user_of(conn).into());
         let consumer = self.broker.insert_consumer(consumer, 0);
         if let Some(session) = self.session(key) {

@@ -5,8 +5,9 @@ use crate::command::{
     Client, CloseMode, Command, ConnId, ConsumerKey, ConsumerSpec, Leftover, LinkNo, ProducerKey, Settlement,
     TxnEnd, TxnNo,
 };
-use crate::effect::{Annotations, Delivery, Effect, Output, Publication, Resolved, Step, StepBytes, Wanted};
+use crate::effect::{Annotations, Delivery, Effect, Publication, Resolved, Step, Wanted};
 use crate::{Engine, Loaded, Now, OpenSession, ProducerTarget, SessionAsk};
+use crate::{Output, StepBytes};
 use bytes::Bytes;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;

@@ -1,8 +1,8 @@
 //! Messages that are damaged on the leader's disk are read at another member, where they have the same numbers.
 
+use crate::cluster::MemberGate;
 use crate::cluster::call::{self, SECRET};
 use crate::cluster::{FromMember, Transport};
-use crate::http::MemberGate;
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use base64::Engine as _;

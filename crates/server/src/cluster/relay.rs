@@ -1,9 +1,11 @@
 //! Clients of a follower: each is passed on to the leader, whatever it speaks.
 
 use crate::ServeError;
+use crate::auth::login::Via;
+use crate::cluster::MemberGate;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
-use crate::http::{Limits, MemberGate, Origin, Places, Visitor, member_routes};
+use crate::http::{Limits, Origin, Places, Visitor, member_routes};
 use crate::reactor::connection::Arrival;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::listener::Connections;
@@ -56,18 +58,12 @@ impl Relay {
             Ok(listener) => Entrance::new(listener, options),
             Err(error) => return tracing::error!(%address, %error, "the listener can't be served"),
         };
-        match protocol {
-            Protocol::Amqp | Protocol::Mqtt | Protocol::Stomp => {
-                self.serve_clients(listener, (protocol, tls)).await;
-            }
-            Protocol::Http => {
-                let certificates = tls.then(|| self.certificates.clone());
-                let (_stop, stopped) = watch::channel(false);
-                Places::new(Limits::default())
-                    .serve(listener, certificates, self.router(gate), stopped)
-                    .await;
-            }
+        if protocol != Protocol::Http {
+            return self.serve_clients(listener, (protocol, tls)).await;
         }
+        let certificates = tls.then(|| self.certificates.clone());
+        let (_stop, stopped) = watch::channel(false);
+        Places::new(Limits::default()).serve(listener, certificates, self.router(gate), stopped).await;
     }
 
     async fn serve_clients(self, mut listener: Entrance, (protocol, tls): (Protocol, bool)) {
@@ -76,7 +72,7 @@ impl Relay {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let Some((seat, arrival)) = self.places.arrive(peer).await else { continue };
+            let Some((seat, arrival)) = self.places.arrive(Via { protocol, peer }).await else { continue };
             let (relay, checks_user_id) = (self.clone(), listener.options.check_user_id);
             tokio::task::spawn_local(async move {
                 // Latency counts here as it does at the leader.
@@ -95,7 +91,7 @@ impl Relay {
         checks_user_id: bool,
         mut arrival: Arrival,
     ) {
-        let peer = arrival.peer;
+        let peer = arrival.via.peer;
         let accepted = tokio::select! {
             accepted = Wire::accept(stream, tls.then_some(&self.certificates)) => accepted,
             () = arrival.give_way.told() => return,

@@ -3,6 +3,7 @@
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
 use crate::clock::Clock;
+use crate::cluster::MemberGate;
 use crate::cluster::call::hex;
 use crate::cluster::common::Settings;
 use crate::cluster::follow::{FollowerLoop, Next};
@@ -11,7 +12,6 @@ use crate::cluster::relay::{Relay, turning_away};
 use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, join};
 use crate::engine_loop::EngineLoopError;
-use crate::http::MemberGate;
 use crate::reactor::listener::Connections;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};

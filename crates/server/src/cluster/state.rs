@@ -1,7 +1,7 @@
 //! The whole state on its way from the leader to a member: pieces, each behind its kind (1 byte) and its length (4 bytes, little-endian).
 
+use crate::cluster::MemberGate;
 use crate::cluster::repair;
-use crate::http::MemberGate;
 use bytes::{Buf, Bytes, BytesMut};
 use postroad_cluster::MemberId;
 use postroad_durable::member::{StateCopy, StateError};

@@ -1,14 +1,13 @@
 //! The thread that reads messages back from the journal, so that a slow disk holds up neither sockets nor engine.
 
-use crate::engine_loop::Input;
-use crate::http::MemberGate;
+use crate::cluster::MemberGate;
+use crate::handoff::{EngineHandle, Input};
 use postroad_durable::read_messages;
 use postroad_engine::Wanted;
 use postroad_journal::Reader;
 use std::io;
 use std::sync::mpsc as blocking;
 use std::thread::JoinHandle;
-use tokio::sync::mpsc;
 
 /// Reads messages in the order in which they are asked for.
 #[derive(Debug)]
@@ -23,17 +22,12 @@ impl Loader {
     ///
     /// # Errors
     /// If the system gives no thread.
-    pub(crate) fn start(
-        reader: Reader,
-        engine: mpsc::UnboundedSender<Input>,
-        gate: Option<MemberGate>,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(reader: Reader, engine: EngineHandle, gate: Option<MemberGate>) -> io::Result<Self> {
         let (requests, inbox) = blocking::channel::<Vec<Wanted>>();
         let read_all = move || {
             while let Ok(wanted) = inbox.recv() {
                 let (loaded, engine) = (read_messages(&reader, &wanted), engine.clone());
-                // An engine loop that is gone needs nothing any more; the requests end with it.
-                let done = move |loaded| drop(engine.send(Input::Loaded(loaded)));
+                let done = move |loaded| engine.send(Input::Loaded(loaded));
                 match &gate {
                     Some(gate) => crate::cluster::repair(gate, wanted, loaded, done),
                     None => done(loaded),

@@ -8,12 +8,13 @@ use crate::clock::{self, Clock};
 use crate::cluster::LeaderTasks;
 use crate::engine_loop::loader::Loader;
 use crate::engine_loop::scheduler::{Intake, Worker};
-use crate::handoff::mailbox::{Brake, EffectSender};
-use crate::http::AdminCall;
+use crate::handoff::Input;
+use crate::handoff::admin::AdminCall;
+use crate::handoff::mailbox::EffectSender;
 use crate::observe::Observer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
 use postroad_engine::admin::Response;
-use postroad_engine::{Command, ConnId, Loaded, Now, RemoteRequest};
+use postroad_engine::{Command, ConnId, Now, RemoteRequest};
 use postroad_journal::{Event, Writer};
 use postroad_model::refusal::Refusal;
 use std::collections::BTreeMap;
@@ -29,45 +30,6 @@ const LAST_CHECKPOINT_MS: u64 = 5_000;
 const GOODBYE_MS: u64 = 1_000;
 /// Messages taken from the inbox at once by a engine loop that has waited.
 const INBOX: usize = 256;
-
-/// Inputs of the engine loop.
-#[derive(Debug)]
-pub(crate) enum Input {
-    /// A connection wants its effects sent here.
-    Register {
-        /// Its number.
-        conn: ConnId,
-        /// Where they go.
-        effects: EffectSender,
-    },
-    /// Commands of one connection, in order.
-    Commands {
-        /// Its number.
-        conn: ConnId,
-        /// Its commands.
-        commands: Vec<Command>,
-        /// Stops its reading while they wait.
-        brake: Brake,
-    },
-    /// A connection waits until its commands are carried out.
-    Await {
-        /// Its number.
-        conn: ConnId,
-        /// Is dropped then.
-        done: oneshot::Sender<()>,
-    },
-    /// A command that comes from no connection.
-    Command(Box<Command>),
-    /// A connection is over.
-    Unregister {
-        /// Its number.
-        conn: ConnId,
-    },
-    /// Messages were read from the journal, or can't be.
-    Loaded(Vec<Loaded>),
-    /// The broker is to stop in order.
-    Stop,
-}
 
 /// Why the engine loop ended.
 #[derive(Debug, thiserror::Error)]

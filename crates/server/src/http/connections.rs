@@ -18,7 +18,6 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use postroad_config::Protocol;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -239,7 +238,13 @@ async fn serve_one(
 pub(super) fn into_socket(upgraded: hyper::upgrade::Upgraded, origin: Origin) -> Option<Upgraded> {
     let parts = upgraded.downcast::<TokioIo<Patient>>().ok()?;
     let socket = parts.io.into_inner().stream.detach().ok()?;
-    Some(Upgraded { socket, read: parts.read_buf, protocol: Protocol::Amqp, relayed: false, origin })
+    Some(Upgraded {
+        socket,
+        read: parts.read_buf,
+        protocol: crate::reactor::protocols::AMQP,
+        relayed: false,
+        origin,
+    })
 }
 
 /// A connection whose other end must take what is written to it.

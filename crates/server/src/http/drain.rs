@@ -1,6 +1,6 @@
 //! Draining a join that is paused: it runs until what waited has gone, and is then paused again.
 
-use super::handle::{AdminError, AdminHandle};
+use crate::handoff::admin::{AdminError, AdminHandle};
 use postroad_api::{JoinState, Request, Response};
 use std::time::Duration;
 

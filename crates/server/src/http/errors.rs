@@ -1,7 +1,7 @@
 //! Refusals as callers read them: `{"code","message","object","detail"}`.
 
-use super::handle::AdminError;
 use crate::auth::login::LoginError;
+use crate::handoff::admin::AdminError;
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};

@@ -1,7 +1,7 @@
 //! The rights that an invitation, or its acceptance, gives to the other broker: `allow`, and `queue` or `topic` to narrow it.
 
 use super::errors::{ApiError, ApiResult};
-use super::handle::{AdminError, Change};
+use crate::handoff::admin::{AdminError, Change};
 use postroad_api::Request;
 use postroad_model::definition::{AuthoritySettings, Noun, Plain, Right};
 use postroad_model::fields::{Members, Settings};

@@ -4,9 +4,10 @@ use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::{App, Origin};
 use crate::cluster::{
-    Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberInfo, MemberView, PACKETS, PROCESS,
-    RELAY, SECRET, SPEAKS, STATE, TWIN, Transport, send_state,
+    Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberGate, MemberInfo, MemberView,
+    PACKETS, PROCESS, RELAY, SECRET, SPEAKS, STATE, TWIN, send_state,
 };
+use crate::reactor::protocols::{AMQP, PROTOCOLS};
 use crate::reactor::websocket::Upgraded;
 use axum::body::Body;
 use axum::extract::{FromRequest, Path, Request, State};
@@ -15,12 +16,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use postroad_cluster::{TooOld, Unchanged};
-use postroad_config::{Protocol, member_url};
-use postroad_journal::Reader;
+use postroad_config::member_url;
 use postroad_model::refusal::Code;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// The way to make a broker of its own the first member of a cluster.
@@ -32,43 +31,10 @@ pub(crate) struct Founder {
     pub(crate) found: mpsc::UnboundedSender<String>,
 }
 
-/// How long the engine may take for an answer.
-const ANSWER: Duration = Duration::from_secs(10);
 /// Pieces of the state on their way to a member.
 const PIECES: usize = 4;
 
-/// The way to the other members, and for them.
-#[derive(Clone, Debug)]
-pub(crate) struct MemberGate {
-    transport: Transport,
-    engine: mpsc::UnboundedSender<FromMember>,
-    /// Present at a member that leads.
-    reader: Option<Reader>,
-    /// Held while the secret is rotated.
-    rotation: std::sync::Arc<tokio::sync::Mutex<()>>,
-}
-
 impl MemberGate {
-    /// Packets go to `transport`, everything else to `engine`.
-    pub(crate) fn new(transport: Transport, engine: mpsc::UnboundedSender<FromMember>) -> Self {
-        Self { transport, engine, reader: None, rotation: std::sync::Arc::default() }
-    }
-
-    /// The same for a member that leads, whose messages are read with this.
-    pub(crate) fn leads(self, reader: Reader) -> Self {
-        Self { reader: Some(reader), ..self }
-    }
-
-    /// Asks this member's loop. `None` if it can't answer now.
-    pub(crate) async fn answer<T>(
-        &self,
-        question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
-    ) -> Option<T> {
-        let (answer, answered) = oneshot::channel();
-        self.engine.send(question(answer)).ok()?;
-        tokio::time::timeout(ANSWER, answered).await.ok()?.ok()
-    }
-
     pub(super) async fn ask<T>(
         &self,
         question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
@@ -76,29 +42,10 @@ impl MemberGate {
         self.answer(question).await.ok_or_else(busy)
     }
 
-    /// Changes what the members have in common. `None` if they have not confirmed it in time.
-    pub(crate) async fn amend(&self, amendment: Amendment) -> Option<()> {
-        self.answer(|answer| FromMember::Amend(amendment, answer)).await
-    }
-
-    /// Whether this member's role has ended.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.engine.is_closed()
-    }
-
-    pub(crate) const fn transport(&self) -> &Transport {
-        &self.transport
-    }
-
-    /// The members; none while this one changes its role.
-    pub(crate) async fn members(&self) -> Vec<MemberView> {
-        self.ask(FromMember::List).await.unwrap_or_default()
-    }
-
     /// Whether a request shows what only members know.
     fn knows(&self, headers: &HeaderMap) -> bool {
         let shown = headers.get(SECRET).and_then(|shown| shown.to_str().ok());
-        shown.is_some_and(|shown| self.transport.common().secrets.admit(shown))
+        shown.is_some_and(|shown| self.transport().common().secrets.admit(shown))
     }
 }
 
@@ -162,7 +109,7 @@ pub(super) async fn join(
         let _ = found.send(own.address);
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
-    gate.transport.info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
+    gate.transport().info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
     let member =
         gate.ask(|answer| FromMember::Change(Change::Admit(info.address, info.level), answer)).await?;
     let member = member.map_err(|refusal| match refusal {
@@ -170,7 +117,7 @@ pub(super) async fn join(
         // Each of the other reasons may pass.
         _ => ApiError::unavailable(refusal.to_string()),
     })?;
-    Ok(Json(Joined { member, secret: gate.transport.common().secrets.shown() }))
+    Ok(Json(Joined { member, secret: gate.transport().common().secrets.shown() }))
 }
 
 /// Lets another member lead. This one ends its clients' connections.
@@ -283,18 +230,19 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
         return conflict(&"the member does not say its version: install the same on all members")
             .into_response();
     };
-    if let Err(mismatch) = gate.transport.info().check(&info) {
+    if let Err(mismatch) = gate.transport().info().check(&info) {
         return conflict(&mismatch).into_response();
     }
-    if gate.transport.refuses_twin(from, info.process, Origin::of(&request).peer.ip()) {
+    if gate.transport().refuses_twin(from, info.process, Origin::of(&request).peer.ip()) {
         let address = &info.address;
         return conflict(&format!(
             "{TWIN} {from} at {address}. If this one runs on a copy of its data folder, stop it"
         ))
         .into_response();
     }
-    let process = gate.transport.info().process.map(|process| [(PROCESS, HeaderValue::from(process))]);
-    (process, upgrade(request, move |connection| gate.transport.came(from, info, connection))).into_response()
+    let process = gate.transport().info().process.map(|process| [(PROCESS, HeaderValue::from(process))]);
+    (process, upgrade(request, move |connection| gate.transport().came(from, info, connection)))
+        .into_response()
 }
 
 /// The leader asks for messages that are damaged on its disk.
@@ -316,9 +264,7 @@ async fn relay(gate: MemberGate, request: Request, sockets: mpsc::UnboundedSende
         return stranger();
     }
     let speaks = text(&request, &SPEAKS);
-    let protocol =
-        [Protocol::Mqtt, Protocol::Stomp].into_iter().find(|protocol| speaks == Some(protocol.as_str()));
-    let protocol = protocol.unwrap_or(Protocol::Amqp);
+    let protocol = PROTOCOLS.iter().find(|row| speaks == Some(row.protocol.as_str())).unwrap_or(AMQP);
     upgrade(request, move |connection| {
         // A broker that stops serves nobody.
         let _ = sockets.send(Upgraded { protocol, relayed: true, ..connection });

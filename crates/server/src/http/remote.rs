@@ -2,9 +2,9 @@
 //! the broker that is meant hands it to its own routes.
 
 use super::errors::{ApiError, ApiResult};
-use super::handle::AdminHandle;
 use super::{App, rights, routes};
 use crate::auth::login::Caller;
+use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;

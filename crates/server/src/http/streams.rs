@@ -4,8 +4,8 @@
 use super::App;
 use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
-use super::handle::AdminHandle;
 use super::remote::look;
+use crate::handoff::admin::AdminHandle;
 use crate::stats::Statistics;
 use axum::Json;
 use axum::extract::State;

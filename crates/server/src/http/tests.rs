@@ -1,8 +1,8 @@
 //! The routes over a real engine in memory, one `Api` helper between the tests and axum.
 
-use super::handle::AdminCall;
 use super::{AdminHandle, ServerInfo, router};
 use crate::auth::login::Logins;
+use crate::handoff::admin::AdminCall;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, request};

@@ -3,49 +3,32 @@
 use super::ServerInfo;
 use super::errors::ApiError;
 use super::guard::{is_foreign, strange_host};
+use crate::reactor::protocols::{PROTOCOLS, Row};
 use crate::reactor::websocket::Upgraded;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use postroad_config::Protocol;
 use postroad_model::refusal::{Code, Refusal};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-
-/// The paths, as links and clients write them, with the protocol that is spoken there. `None`: the subprotocol chooses.
-const PATHS: [(&str, Option<Protocol>); 6] = [
-    ("/ws", None),
-    ("/ws/amqp", Some(Protocol::Amqp)),
-    ("/ws/mqtt", Some(Protocol::Mqtt)),
-    ("/mqtt", Some(Protocol::Mqtt)),
-    ("/ws/stomp", Some(Protocol::Stomp)),
-    ("/stomp", Some(Protocol::Stomp)),
-];
-/// The subprotocols, the preferred ones first.
-const SUBPROTOCOLS: [(&str, Protocol); 7] = [
-    ("amqp", Protocol::Amqp),
-    ("mqtt", Protocol::Mqtt),
-    ("mqttv3.1", Protocol::Mqtt),
-    ("v12.stomp", Protocol::Stomp),
-    ("v11.stomp", Protocol::Stomp),
-    ("v10.stomp", Protocol::Stomp),
-    ("stomp", Protocol::Stomp),
-];
 
 /// To who serves clients, and who may come.
 #[derive(Clone)]
 struct Gate {
     sockets: mpsc::UnboundedSender<Upgraded>,
     info: ServerInfo,
-    protocol: Option<Protocol>,
+    /// The protocols of the path, among which the subprotocol chooses.
+    protocols: &'static [Row],
 }
 
 /// The routes at which HTTP connections become connections of other protocols.
 pub(crate) fn websocket_routes(sockets: &mpsc::UnboundedSender<Upgraded>, info: &ServerInfo) -> Router {
-    PATHS.into_iter().fold(Router::new(), |router, (path, protocol)| {
-        let gate = Gate { sockets: sockets.clone(), info: info.clone(), protocol };
+    let own =
+        PROTOCOLS.iter().flat_map(|row| row.paths.iter().map(|path| (*path, std::slice::from_ref(row))));
+    own.chain([("/ws", PROTOCOLS)]).fold(Router::new(), |router, (path, protocols)| {
+        let gate = Gate { sockets: sockets.clone(), info: info.clone(), protocols };
         router.merge(Router::new().route(path, get(upgrade)).with_state(gate))
     })
 }
@@ -54,11 +37,10 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     if let Some(error) = stranger(&gate.info, &request) {
         return error.into_response();
     }
-    let served = || {
-        SUBPROTOCOLS.into_iter().filter(|(_, protocol)| gate.protocol.is_none_or(|only| only == *protocol))
-    };
-    // Pages that make their own WebSocket for STOMP often name no subprotocol.
-    let unnamed = served().filter(|(name, _)| *name == "stomp").map(|(_, protocol)| (None, protocol));
+    let served =
+        || gate.protocols.iter().flat_map(|row| row.subprotocols.iter().map(move |name| (*name, row)));
+    // Pages that make their own WebSocket for a text protocol often name no subprotocol.
+    let unnamed = gate.protocols.iter().filter(|row| row.is_text).map(|row| (None, row));
     let mut offers = served().map(|(name, protocol)| (Some(name), protocol)).chain(unnamed);
     let chosen = offers.find(|(name, _)| asks(request.headers(), *name));
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY);

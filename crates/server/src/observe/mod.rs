@@ -12,7 +12,7 @@ pub(crate) use histogram::Histogram;
 pub(crate) use history::{History, Passage, Past};
 pub(crate) use spans::Operation;
 
-use crate::engine_loop::Input;
+use crate::handoff::Input;
 use crate::stats::Statistics;
 use history::Recorder;
 use postroad_config::Config;

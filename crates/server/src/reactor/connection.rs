@@ -2,103 +2,37 @@
 //! writing, effects and time-outs go on side by side, so a peer that does not read never stops us from reading.
 
 use crate::auth::login::{Caller, Certified, LoginError, Logins, Users, Via};
-use crate::clock::Clock;
-use crate::engine_loop::Input;
+use crate::handoff::Input;
 use crate::handoff::mailbox::{Inbox, mailbox};
-use crate::reactor::buffer;
-use crate::reactor::protocols::{Adapter, Adapters};
-use crate::reactor::scheduler;
-use crate::reactor::scheduler::Pace;
 use crate::reactor::stream::Stream;
-use crate::reactor::tls::Certificates;
 use crate::reactor::unauthenticated::{GiveWay, Newcomer};
+use crate::reactor::{Adapter, Reactor, scheduler};
 use bytes::{Buf, BytesMut};
 use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::login::{Farewell, Login};
 use postroad_wire::Output;
 use std::future::{pending, poll_fn};
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use tokio::time::Sleep;
 
-/// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
-const READS_PER_TURN: usize = 4;
 /// Chunks written in one call.
 const WRITE_SLICES: usize = 64;
 /// Bytes after which a connection lets others write.
 const WRITTEN_AT_ONCE: usize = 2 << 20;
-/// Milliseconds that a client may take nothing of what waits for it, where no idle time-out says less.
-const PATIENCE_MS: u64 = 60_000;
-/// The same once the connection is over.
+/// Milliseconds that a client may take nothing of what waits for it once the connection is over.
 const CLOSED_PATIENCE_MS: u64 = 5_000;
-
-/// Parts that every connection needs.
-#[derive(Clone, Debug)]
-pub(crate) struct Shared {
-    /// What the protocol adapters allow and say.
-    pub adapters: Adapters,
-    /// Who may log in.
-    pub logins: Logins,
-    /// Certificates for TLS.
-    pub certificates: Certificates,
-    /// The way to the engine loop.
-    pub engine: mpsc::UnboundedSender<Input>,
-    /// The order in which busy connections are read.
-    pub turns: Turns,
-    /// The line of connections that have much to write.
-    pub pace: Pace,
-    /// Secrets of accepted invitations.
-    pub link_files: Arc<crate::auth::link_files::LinkFiles>,
-    /// Knows the other members, if this is one of a cluster.
-    pub transport: Option<crate::cluster::Transport>,
-    /// The clocks.
-    pub clock: Clock,
-    /// Turns true when the broker stops.
-    pub stop: watch::Receiver<bool>,
-}
-
-impl Shared {
-    /// Lets an AMQP client know the members' listeners of the kind that it came by.
-    pub(crate) fn offer_members(&self, adapter: &mut Adapter, tls: bool) {
-        if let (Some(transport), Adapter::Amqp(adapter)) = (&self.transport, adapter) {
-            // Clients replace their own list by this one, so it is whole or empty.
-            adapter.offer_members(
-                transport.listeners(tls).into_iter().collect::<Option<_>>().unwrap_or_default(),
-            );
-        }
-    }
-}
-
-/// Lets a few busy connections be read before each turn of the engine, in the order in which they asked. So their messages
-/// are still in the processor's cache when they are stored and delivered.
-#[derive(Clone, Debug)]
-pub(crate) struct Turns(Arc<Semaphore>);
-
-impl Default for Turns {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(READS_PER_TURN)))
-    }
-}
-
-impl Turns {
-    /// Waits for a turn, which lasts until the result is dropped. Connections that have much to write go first: else a publisher
-    /// would run ever further ahead of its subscribers.
-    async fn take(&self, pace: &Pace) -> Option<OwnedSemaphorePermit> {
-        pace.let_writers_pass().await;
-        Arc::clone(&self.0).acquire_owned().await.ok()
-    }
-}
 
 /// Somebody who has connected, and has not opened yet.
 #[derive(Debug)]
 pub(crate) struct Arrival {
-    /// From where.
-    pub peer: SocketAddr,
+    /// From where, and in which protocol.
+    pub via: Via,
     /// Its place among others that nobody knows.
     #[expect(dead_code, reason = "it counts until it is dropped")]
     pub newcomer: Newcomer,
@@ -111,23 +45,23 @@ pub(crate) struct Arrival {
 impl Arrival {
     /// The client has shown a certificate with this name. If that is a user's, the client needs no password.
     pub(crate) fn certify(&mut self, certified: Option<Certified>, adapter: &mut Adapter, logins: &Logins) {
-        let via = Via { protocol: adapter.protocol(), peer: self.peer };
-        self.certified = certified.filter(|certified| logins.by_certificate(certified, via).is_some());
+        self.certified = certified.filter(|certified| logins.by_certificate(certified, self.via).is_some());
         if let Some(certified) = &self.certified {
             adapter.certify(&certified.name);
         }
     }
 }
 
-/// Serves a connection until it ends; `arrival` is there unless this broker has made it. Of a call to a neighbour broker that came to nothing it says why.
+/// Serves a connection until it ends; `arrival` is there unless this broker has made it. Of a call to a neighbour broker that
+/// came to nothing it says why.
 pub(crate) async fn serve(
     stream: impl Stream,
     adapter: Adapter,
     conn: ConnId,
     arrival: Option<Arrival>,
-    shared: Shared,
+    reactor: Rc<Reactor>,
 ) -> Option<String> {
-    let mut connection = Connection::new(stream, adapter, conn, arrival, Arc::new(shared));
+    let mut connection = Connection::new(stream, adapter, conn, arrival, reactor);
     connection.serve().await;
     connection.adapter.unanswered()
 }
@@ -137,7 +71,7 @@ pub(crate) struct Connection<S> {
     stream: S,
     adapter: Adapter,
     conn: ConnId,
-    shared: Arc<Shared>,
+    reactor: Rc<Reactor>,
     inbox: Inbox,
     /// The timer and its time. Each read moves the deadline away, so the timer follows only when it has fired.
     timer: Option<(u64, Pin<Box<Sleep>>)>,
@@ -215,8 +149,7 @@ impl<S> Drop for Connection<S> {
     /// After a fault of the program in this connection, its messages go to other consumers.
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // An engine loop that is gone holds nothing.
-            let _ = self.shared.engine.send(Input::Unregister { conn: self.conn });
+            self.reactor.engine.send(Input::Unregister { conn: self.conn });
         }
     }
 }
@@ -228,16 +161,15 @@ impl<S: Stream> Connection<S> {
         adapter: Adapter,
         conn: ConnId,
         arrival: Option<Arrival>,
-        shared: Arc<Shared>,
+        reactor: Rc<Reactor>,
     ) -> Self {
         let (effects, inbox) = mailbox();
-        // An engine loop that is gone ends the connection by dropping its effects' sender.
-        let _ = shared.engine.send(Input::Register { conn, effects });
+        reactor.engine.send(Input::Register { conn, effects });
         Self {
             stream,
             adapter,
             conn,
-            shared,
+            reactor,
             inbox,
             timer: None,
             input: BytesMut::new(),
@@ -263,14 +195,13 @@ impl<S: Stream> Connection<S> {
         self.stream.say_goodbye();
         self.adapter.lost(&mut self.commands);
         self.send_commands();
-        // The engine loop forgets the connection and returns what it held; should it be gone, there is nothing to return to.
-        let _ = self.shared.engine.send(Input::Unregister { conn: self.conn });
+        self.reactor.engine.send(Input::Unregister { conn: self.conn });
         // Commands may still wait for the engine. The connection keeps its place so long, which bounds their memory.
         while poll_fn(|context| self.inbox.poll_recv(context)).await.is_some() {}
     }
 
     async fn run(&mut self) -> io::Result<()> {
-        let mut stop = self.shared.stop.clone();
+        let mut stop = self.reactor.stop.clone();
         let mut stop = pin!(stop.wait_for(|stop| *stop));
         let mut stopping = false;
         let mut is_busy = false;
@@ -292,7 +223,7 @@ impl<S: Stream> Connection<S> {
                         continue;
                     }
                     if is_busy {
-                        turn = Box::pin(self.shared.turns.take(&self.shared.pace)).await;
+                        turn = Box::pin(self.reactor.scheduler.turn_to_read()).await;
                     }
                     match self.read()? {
                         Read::End => return Ok(()),
@@ -349,8 +280,7 @@ impl<S: Stream> Connection<S> {
         if says_goodbye {
             // The last answer waits until the engine has carried out all commands: who has it may rely on what it did before.
             let (done, is_done) = oneshot::channel();
-            // An engine loop that is gone drops the sender as well.
-            let _ = self.shared.engine.send(Input::Await { conn: self.conn, done });
+            self.reactor.engine.send(Input::Await { conn: self.conn, done });
             let _ = is_done.await;
         }
     }
@@ -380,7 +310,7 @@ impl<S: Stream> Connection<S> {
     fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Woken> {
         let impatient = self.blocked.map(|since| since.saturating_add(self.patience()));
         let deadline = [self.adapter.next_deadline(), impatient].into_iter().flatten().min();
-        let (Some(deadline), clock) = (deadline, self.shared.clock) else { return Poll::Pending };
+        let (Some(deadline), clock) = (deadline, self.reactor.clock) else { return Poll::Pending };
         self.timer.take_if(|(at, _)| *at > deadline);
         loop {
             let set = || (deadline, Box::pin(tokio::time::sleep_until(clock.instant(deadline))));
@@ -394,7 +324,7 @@ impl<S: Stream> Connection<S> {
 
     /// A peer is not silent while a record or a message of it is coming, however slowly, nor while it is not read.
     fn pass_deadline(&mut self) {
-        let (now, received) = (self.shared.clock.mono(), self.stream.received());
+        let (now, received) = (self.reactor.clock.mono(), self.stream.received());
         if std::mem::replace(&mut self.received, received) != received || self.adapter.is_clogged() {
             self.adapter.note_life(now);
         }
@@ -408,18 +338,14 @@ impl<S: Stream> Connection<S> {
 
     /// How long the client may take nothing of what waits for it, in milliseconds.
     fn patience(&self) -> u64 {
-        match self.shared.adapters.amqp.idle_timeout_ms {
-            _ if self.adapter.is_closed() => CLOSED_PATIENCE_MS,
-            Some(ms) => ms.into(),
-            None => PATIENCE_MS,
-        }
+        if self.adapter.is_closed() { CLOSED_PATIENCE_MS } else { self.reactor.patience_ms }
     }
 
     /// Reads a bounded piece of what is there.
     fn read(&mut self) -> io::Result<Read> {
-        buffer::make_room(&mut self.input);
+        self.reactor.buffer.lend(&mut self.input);
         let read = self.take_input();
-        buffer::give_back(&mut self.input);
+        self.reactor.buffer.take_back(&mut self.input);
         read
     }
 
@@ -429,7 +355,7 @@ impl<S: Stream> Connection<S> {
             Poll::Ready(Ok(_)) => {
                 let full = self.input.len() == self.input.capacity();
                 self.received = self.stream.received();
-                self.adapter.input(self.shared.clock.mono(), &mut self.input, &mut self.commands);
+                self.adapter.input(self.reactor.clock.mono(), &mut self.input, &mut self.commands);
                 Ok(if full { Read::Part } else { Read::All })
             }
             Poll::Ready(Err(error)) => Err(error),
@@ -454,7 +380,7 @@ impl<S: Stream> Connection<S> {
                 }
                 Poll::Pending => {
                     if progress > 0 || self.blocked.is_none() {
-                        self.blocked = Some(self.shared.clock.mono());
+                        self.blocked = Some(self.reactor.clock.mono());
                     }
                     return Ok(());
                 }
@@ -464,7 +390,7 @@ impl<S: Stream> Connection<S> {
             }
         }
         if self.stream.has_unsent() {
-            self.blocked.get_or_insert(self.shared.clock.mono());
+            self.blocked.get_or_insert(self.reactor.clock.mono());
         } else {
             self.blocked = None;
         }
@@ -476,7 +402,7 @@ impl<S: Stream> Connection<S> {
     async fn write_in_line(&mut self, effects: Vec<Effect>) -> io::Result<()> {
         let mut effects = effects.into_iter();
         loop {
-            self.shared.pace.admit().await;
+            self.reactor.scheduler.admit().await;
             let began = Instant::now();
             loop {
                 // Each piece goes to the socket while its bytes are in the processor's cache.
@@ -487,7 +413,7 @@ impl<S: Stream> Connection<S> {
                     break;
                 }
             }
-            self.shared.pace.spend(began.elapsed());
+            self.reactor.scheduler.spend(began.elapsed());
             if effects.len() == 0 {
                 return Ok(());
             }
@@ -503,8 +429,7 @@ impl<S: Stream> Connection<S> {
     /// Has credentials looked at, if some came.
     fn begin_login(&mut self) {
         let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &self.arrival) else { return };
-        let (logins, via) =
-            (self.shared.logins.clone(), Via { protocol: self.adapter.protocol(), peer: arrival.peer });
+        let (logins, via) = (self.reactor.logins.clone(), arrival.via);
         let certified = arrival.certified.clone().filter(|certified| certified.name == request.user);
         self.login = Some(Box::pin(async move {
             if let Some(certified) = certified {
@@ -519,7 +444,7 @@ impl<S: Stream> Connection<S> {
         let login = match result {
             Ok(caller) => {
                 let login = Login::Accepted { brokers: Arc::clone(&caller.brokers) };
-                if let Some(users) = self.shared.logins.watch() {
+                if let Some(users) = self.reactor.logins.watch() {
                     self.removal = Some(Box::pin(removal(caller, users)));
                 }
                 login
@@ -527,9 +452,9 @@ impl<S: Stream> Connection<S> {
             Err(LoginError::Refused) => Login::Refused,
             Err(LoginError::TooMany) => Login::Unavailable,
         };
-        self.adapter.login_result(login, &mut self.commands);
+        self.adapter.login_result(&login, &mut self.commands);
         // Frames behind the client's credentials wait in the buffer.
-        self.adapter.input(self.shared.clock.mono(), &mut self.input, &mut self.commands);
+        self.adapter.input(self.reactor.clock.mono(), &mut self.input, &mut self.commands);
     }
 
     /// Closes a connection whose login counts no more.
@@ -544,9 +469,8 @@ impl<S: Stream> Connection<S> {
         if !self.commands.is_empty() {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
-            // An engine loop that is gone ends the connection by dropping its effects' sender.
             let (commands, brake) = (std::mem::take(&mut self.commands), self.inbox.brake());
-            let _ = self.shared.engine.send(Input::Commands { conn: self.conn, commands, brake });
+            self.reactor.engine.send(Input::Commands { conn: self.conn, commands, brake });
         }
     }
 }

@@ -1,21 +1,21 @@
 //! Calls to neighbour brokers: the addresses of a link in their order, a connection, a login.
 
-use crate::engine_loop::Input;
-use crate::reactor::connection;
-use crate::reactor::connection::Shared;
-use crate::reactor::listener::Connections;
-use crate::reactor::protocols::Adapter;
+use crate::handoff::Input;
+use crate::reactor::listener::keep_backlog_out;
+use crate::reactor::protocols::AMQP;
 use crate::reactor::socket::Wire;
 use crate::reactor::stream::Stream;
 use crate::reactor::tls::{Certificates, Tls};
 use crate::reactor::websocket;
 use crate::reactor::websocket::WebSocket;
+use crate::reactor::{Reactor, connection};
 use postroad_adapter_amqp::{Adapter as Caller, Dialled};
 use postroad_amqp::InitiateSasl;
 use postroad_config::Password;
 use postroad_durable::Dial;
 use postroad_engine::Command;
 use postroad_model::definition::{Endpoint, LinkAuth, LinkSettings, Transport};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -24,51 +24,43 @@ use tokio::sync::mpsc;
 /// How long one address may take to connect.
 const CONNECT: Duration = Duration::from_secs(5);
 
-/// Makes the calls that the engine asks for, until the broker stops. Runs within a `LocalSet`.
-pub(crate) async fn answer_dials(
-    mut dials: mpsc::UnboundedReceiver<Dial>,
-    connections: Arc<Connections>,
-    mut shared: Shared,
-) {
+/// Makes the calls that the engine asks for, until the broker stops.
+pub(super) async fn answer_dials(reactor: Rc<Reactor>, mut dials: mpsc::UnboundedReceiver<Dial>) {
+    let mut stop = reactor.stop.clone();
     loop {
         let dial = tokio::select! {
             dial = dials.recv() => dial,
-            _ = shared.stop.wait_for(|stop| *stop) => return,
+            _ = stop.wait_for(|stop| *stop) => return,
         };
         let Some(dial) = dial else { return };
-        let (connections, shared) = (Arc::clone(&connections), shared.clone());
+        let reactor = Rc::clone(&reactor);
         tokio::task::spawn_local(async move {
-            if let Err(reason) = call(&dial, &connections, &shared).await {
+            if let Err(reason) = call(&dial, &reactor).await {
                 let command = Command::CallFailed { call: dial.call, reason };
-                // An engine loop that is gone needs no answer.
-                let _ = shared.engine.send(Input::Command(Box::new(command)));
+                reactor.engine.send(Input::Command(Box::new(command)));
             }
         });
     }
 }
 
 /// Tries each address until a neighbour answers, and serves the connection to its end.
-async fn call(dial: &Dial, connections: &Arc<Connections>, shared: &Shared) -> Result<(), String> {
-    let (files, link) = (Arc::clone(&shared.link_files), LinkSettings::clone(&dial.settings));
+async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
+    let (files, link) = (Arc::clone(&reactor.link_files), LinkSettings::clone(&dial.settings));
     let link =
         tokio::task::spawn_blocking(move || files.localise(link)).await.map_err(|error| error.to_string())?;
     let login = login(link.auth.as_ref()).await?;
     let mut reasons = Vec::new();
     for address in &dial.settings.address {
-        let mut stop = shared.stop.clone();
+        let mut stop = reactor.stop.clone();
         let connected = tokio::select! {
-            connected = connect(address, &link, &shared.certificates) => connected,
+            connected = connect(address, &link, &reactor.certificates) => connected,
             _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
         };
         let ended = match connected {
-            Ok((peer, Connected::Tcp(stream))) => {
-                serve(stream, peer, dial, login.clone(), connections, shared).await
-            }
-            Ok((peer, Connected::Tls(stream))) => {
-                serve(*stream, peer, dial, login.clone(), connections, shared).await
-            }
+            Ok((peer, Connected::Tcp(stream))) => serve(stream, peer, dial, login.clone(), reactor).await,
+            Ok((peer, Connected::Tls(stream))) => serve(*stream, peer, dial, login.clone(), reactor).await,
             Ok((peer, Connected::WebSocket(stream))) => {
-                serve(*stream, peer, dial, login.clone(), connections, shared).await
+                serve(*stream, peer, dial, login.clone(), reactor).await
             }
             Err(reason) => Some(reason),
         };
@@ -86,17 +78,16 @@ async fn serve(
     Peer { host, address }: Peer,
     dial: &Dial,
     login: InitiateSasl,
-    connections: &Arc<Connections>,
-    shared: &Shared,
+    reactor: &Rc<Reactor>,
 ) -> Option<String> {
-    let Some(seat) = connections.enter() else {
+    let Some(seat) = reactor.connections.enter() else {
         return Some("this broker has as many connections as max_connections allows".into());
     };
     let (conn, Dial { call, settings, hello }) = (seat.conn, dial.clone());
     let dialled = Dialled { call, hello, settings, host, login };
-    let config = Arc::clone(&shared.adapters.amqp);
-    let adapter = Adapter::Amqp(Box::new(Caller::call(conn, config, dialled, address, shared.clock.mono())));
-    connection::serve(stream, adapter, conn, None, shared.clone()).await
+    let config = Arc::clone(&reactor.adapters.links);
+    let adapter = Box::new(Caller::call(conn, config, dialled, address, reactor.clock.mono()));
+    connection::serve(stream, adapter, conn, None, Rc::clone(reactor)).await
 }
 
 /// A connection to a neighbour.
@@ -126,7 +117,7 @@ async fn connect(
         let stream = TcpStream::connect((host.as_str(), port)).await.map_err(|error| error.to_string())?;
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        crate::reactor::listener::keep_backlog_out(&stream, postroad_config::Protocol::Amqp);
+        keep_backlog_out(&stream, AMQP.unsent);
         let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
         let wire = if tls {
             Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)

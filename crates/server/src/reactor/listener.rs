@@ -1,15 +1,17 @@
 //! Listeners: sockets that are bound before anything else is promised, and the loops that accept from them.
 
-use crate::reactor::connection::{Arrival, Connection, Shared};
+use crate::auth::login::Via;
+use crate::reactor::connection::{Arrival, Connection};
 use crate::reactor::entrance::Entrance;
-use crate::reactor::protocols::Adapter;
-use crate::reactor::tls;
+use crate::reactor::protocols::{Accepted, Row};
 use crate::reactor::tls::Tls;
 use crate::reactor::unauthenticated::Newcomers;
-use postroad_config::Protocol;
+use crate::reactor::{Adapter, Reactor, tls};
+use crate::startup::broker::Bound;
 use postroad_durable::ConnIds;
 use postroad_engine::ConnId;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -66,7 +68,8 @@ impl Connections {
 
     /// Somebody has connected from this address: a seat for the connection, unless there are too many. Then the operator is
     /// told, once.
-    pub(crate) async fn arrive(self: &Arc<Self>, peer: SocketAddr) -> Option<(Seat, Arrival)> {
+    pub(crate) async fn arrive(self: &Arc<Self>, via: Via) -> Option<(Seat, Arrival)> {
+        let peer = via.peer;
         let (newcomer, give_way) = self.newcomers.enter(peer.ip());
         let mut seat = self.enter();
         if seat.is_none() {
@@ -83,7 +86,7 @@ impl Connections {
                 "max_connections is reached: further connections are refused"
             );
         }
-        Some((seat?, Arrival { peer, newcomer, give_way, certified: None }))
+        Some((seat?, Arrival { via, newcomer, give_way, certified: None }))
     }
 
     /// A seat for a new connection, unless there are too many.
@@ -111,14 +114,15 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener
     Ok(socket.into())
 }
 
-/// Accepts connections of clients that speak AMQP, MQTT or STOMP, with TLS or without, until the broker stops. Runs within a `LocalSet`.
-pub(crate) async fn accept(
-    mut listener: Entrance,
-    (protocol, tls): (Protocol, bool),
-    connections: Arc<Connections>,
-    shared: Shared,
-) {
-    let (mut stop, shared) = (shared.stop.clone(), Arc::new(shared));
+/// Accepts the clients of one listener until the broker stops.
+pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound) {
+    let Bound { protocol, address, tls, options, socket, .. } = bound;
+    let mut listener = match tokio::net::TcpListener::from_std(socket) {
+        Ok(socket) => Entrance::new(socket, options),
+        Err(error) => return tracing::error!(%address, %error, "the listener can't be served"),
+    };
+    tracing::info!(tls, %address, "serving {}", row.title);
+    let mut stop = reactor.stop.clone();
     let mut failing = false;
     loop {
         let accepted = tokio::select! {
@@ -138,30 +142,37 @@ pub(crate) async fn accept(
                 continue;
             }
         };
-        let Some((seat, arrival)) = connections.arrive(peer).await else { continue };
+        let Some((seat, arrival)) = reactor.connections.arrive(Via { protocol, peer }).await else {
+            continue;
+        };
         let conn = seat.conn;
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%peer, %error, "TCP_NODELAY can't be set");
         }
-        keep_backlog_out(&stream, protocol);
+        keep_backlog_out(&stream, row.unsent);
         // The time for the login runs from here, and a handshake takes part of it.
-        let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-        shared.offer_members(&mut adapter, tls);
-        adapter.check_user_ids(listener.options.check_user_id);
-        let shared = Arc::clone(&shared);
+        let client = Accepted {
+            conn,
+            peer: peer.to_string(),
+            now_ms: reactor.clock.mono(),
+            checks_user_id: options.check_user_id,
+            is_websocket: false,
+            members: &|| reactor.members(tls),
+        };
+        let (adapter, reactor) = (reactor.adapters.accept(row, client), Rc::clone(&reactor));
         // Two kinds of task: connections without TLS take no memory for it.
         if tls {
             tokio::task::spawn_local(async move {
                 if let Some(mut connection) =
-                    Box::pin(shake_hands(stream, adapter, conn, arrival, shared)).await
+                    Box::pin(shake_hands(stream, adapter, conn, arrival, reactor)).await
                 {
                     connection.serve().await;
                 }
                 drop(seat);
             });
         } else {
-            let mut connection = Connection::new(stream, adapter, conn, Some(arrival), shared);
+            let mut connection = Connection::new(stream, adapter, conn, Some(arrival), reactor);
             tokio::task::spawn_local(async move {
                 connection.serve().await;
                 drop(seat);
@@ -171,9 +182,8 @@ pub(crate) async fn accept(
 }
 
 /// Keeps the backlog of a slow peer in its adapter. The system would take megabytes of it, and tell of progress only when a third of
-/// that has gone. A client of MQTT must get its PINGRESP soon, which can go first only in the adapter.
-pub(crate) fn keep_backlog_out(stream: &TcpStream, protocol: Protocol) {
-    let unsent = if protocol == Protocol::Mqtt { 32 << 10 } else { 256 << 10 };
+/// that has gone.
+pub(super) fn keep_backlog_out(stream: &TcpStream, unsent: u32) {
     #[cfg(target_os = "linux")]
     if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(unsent) {
         tracing::debug!(%error, "TCP_NOTSENT_LOWAT can't be set");
@@ -188,15 +198,15 @@ async fn shake_hands(
     mut adapter: Adapter,
     conn: ConnId,
     mut arrival: Arrival,
-    shared: Arc<Shared>,
+    reactor: Rc<Reactor>,
 ) -> Option<Box<Connection<Tls>>> {
-    let mut stop = shared.stop.clone();
+    let mut stop = reactor.stop.clone();
     let accepted = tokio::select! {
-        accepted = shared.certificates.accept(stream) => accepted,
+        accepted = reactor.certificates.accept(stream) => accepted,
         () = arrival.give_way.told() => return None,
         _ = stop.wait_for(|stop| *stop) => return None,
     };
-    let stream = accepted.inspect_err(|error| tls::report(arrival.peer, error)).ok()?;
-    arrival.certify(shared.certificates.certified(&stream), &mut adapter, &shared.logins);
-    Some(Box::new(Connection::new(*stream, adapter, conn, Some(arrival), shared)))
+    let stream = accepted.inspect_err(|error| tls::report(arrival.via.peer, error)).ok()?;
+    arrival.certify(reactor.certificates.certified(&stream), &mut adapter, &reactor.logins);
+    Some(Box::new(Connection::new(*stream, adapter, conn, Some(arrival), reactor)))
 }

@@ -14,3 +14,106 @@ pub(crate) mod tls;
 pub(crate) mod unauthenticated;
 pub(crate) mod websocket;
 pub(crate) mod websocket_frames;
+
+use crate::auth::link_files::LinkFiles;
+use crate::auth::login::Logins;
+use crate::clock::Clock;
+use crate::cluster::Transport;
+use crate::handoff::EngineHandle;
+use crate::startup::broker::Bound;
+use buffer::ReadBuffer;
+use listener::Connections;
+use postroad_config::Config;
+use postroad_durable::Dial;
+use protocols::{Adapters, PROTOCOLS};
+use scheduler::Scheduler;
+use std::rc::Rc;
+use std::sync::Arc;
+use tls::Certificates;
+use tokio::sync::{mpsc, watch};
+use websocket::Upgraded;
+
+/// Milliseconds that a client may take nothing of what waits for it, where there is no idle time-out.
+const PATIENCE_MS: u64 = 60_000;
+
+/// The adapter of one connection, whatever it speaks.
+type Adapter = Box<dyn postroad_adapter::ProtocolAdapter>;
+
+/// A thread that serves connections, with all that they share.
+pub(crate) struct Reactor {
+    adapters: Adapters,
+    scheduler: Scheduler,
+    buffer: ReadBuffer,
+    connections: Arc<Connections>,
+    /// Milliseconds that a client may take nothing of what waits for it.
+    patience_ms: u64,
+    /// Secrets of accepted invitations.
+    link_files: Arc<LinkFiles>,
+    logins: Logins,
+    pub(crate) certificates: Certificates,
+    /// Knows the other members, if this is one of a cluster.
+    transport: Option<Transport>,
+    engine: EngineHandle,
+    clock: Clock,
+    /// Turns true when the broker stops.
+    pub(crate) stop: watch::Receiver<bool>,
+}
+
+impl Reactor {
+    pub(crate) fn new(
+        config: &Config,
+        (logins, certificates): (Logins, Certificates),
+        transport: Option<Transport>,
+        engine: EngineHandle,
+        clock: Clock,
+        stop: watch::Receiver<bool>,
+    ) -> Self {
+        let limits = &config.limits;
+        Self {
+            adapters: Adapters::new(config),
+            scheduler: Scheduler::default(),
+            buffer: ReadBuffer::default(),
+            connections: Arc::new(Connections::new(
+                usize::try_from(limits.max_connections).unwrap_or(usize::MAX),
+            )),
+            patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
+            link_files: Arc::new(LinkFiles::of(config)),
+            logins,
+            certificates,
+            transport,
+            engine,
+            clock,
+            stop,
+        }
+    }
+
+    /// Serves listeners, connections that came by HTTP, and the engine's calls to neighbours, until the broker stops. Runs
+    /// within a `LocalSet`.
+    pub(crate) async fn run(
+        self,
+        listeners: Vec<Bound>,
+        upgraded: mpsc::UnboundedReceiver<Upgraded>,
+        dials: mpsc::UnboundedReceiver<Dial>,
+    ) {
+        let reactor = Rc::new(self);
+        let mut tasks = tokio::task::JoinSet::new();
+        for bound in listeners {
+            if let Some(row) = PROTOCOLS.iter().find(|row| row.protocol == bound.protocol) {
+                tasks.spawn_local(listener::accept(Rc::clone(&reactor), row, bound));
+            }
+        }
+        tasks.spawn_local(websocket::accept(Rc::clone(&reactor), upgraded));
+        tasks.spawn_local(dial::answer_dials(reactor, dials));
+        while let Some(ended) = tasks.join_next().await {
+            if let Err(error) = ended {
+                tracing::error!(%error, "a listener ended");
+            }
+        }
+    }
+
+    /// The listeners of the cluster's members, with TLS or without. Clients replace their own list by this one, so it is whole
+    /// or empty.
+    fn members(&self, tls: bool) -> Option<Vec<(String, u16)>> {
+        Some(self.transport.as_ref()?.listeners(tls).into_iter().collect::<Option<_>>().unwrap_or_default())
+    }
+}

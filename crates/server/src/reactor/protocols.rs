@@ -1,174 +1,128 @@
-//! The protocol adapters: one face for all of them, and what each is told, from the configuration.
+//! The table of protocols: a row for each, with all that the server must know of it.
 
-use bytes::BytesMut;
-use postroad_adapter_amqp::{AdapterConfig, DeadLetterView, Staging};
+use postroad_adapter::ProtocolAdapter;
+use postroad_adapter_amqp::{self as amqp, AdapterConfig, DeadLetterView, Staging};
 use postroad_adapter_mqtt as mqtt;
 use postroad_adapter_stomp as stomp;
 use postroad_amqp::AcceptSasl;
-use postroad_amqp_codec::AmqpError;
-use postroad_amqp_codec::error::condition;
 use postroad_config::{Config, DeadLetterCompat, Protocol, SecurityMode};
-use postroad_engine::{Command, ConnId, Effect};
-use postroad_model::login::{Farewell, Login, LoginRequest};
-use postroad_wire::{Budget, Output};
-use std::net::SocketAddr;
+use postroad_engine::ConnId;
+use postroad_wire::Budget;
 use std::sync::Arc;
 
-/// The settings of all adapters.
-#[derive(Clone, Debug)]
+/// A protocol that clients speak.
+#[derive(Debug)]
+pub(crate) struct Row {
+    pub(crate) protocol: Protocol,
+    /// Its name in the log.
+    pub(crate) title: &'static str,
+    /// Its own paths for WebSocket; `/ws` serves all.
+    pub(crate) paths: &'static [&'static str],
+    /// Its subprotocols of WebSocket, the preferred one first.
+    pub(crate) subprotocols: &'static [&'static str],
+    /// Over WebSocket each frame is a message of its own, and may be text.
+    pub(crate) is_text: bool,
+    /// Bytes that may wait unsent in the system. An urgent answer can go first only while the others are in the adapter.
+    pub(crate) unsent: u32,
+    /// Reads the settings. AMQP's are given, because links share their limits with clients.
+    configure: fn(&Config, &Arc<AdapterConfig>) -> Factory,
+}
+
+/// All of them. Where a client offers several subprotocols, the earlier row wins.
+pub(crate) const PROTOCOLS: &[Row] = &[
+    Row {
+        protocol: Protocol::Amqp,
+        title: "AMQP 1.0",
+        paths: &["/ws/amqp"],
+        subprotocols: &["amqp"],
+        is_text: false,
+        unsent: 256 << 10,
+        configure: |_, settings| amqp_factory(Arc::clone(settings)),
+    },
+    Row {
+        protocol: Protocol::Mqtt,
+        title: "MQTT",
+        paths: &["/ws/mqtt", "/mqtt"],
+        subprotocols: &["mqtt", "mqttv3.1"],
+        is_text: false,
+        unsent: 32 << 10,
+        configure: |config, _| mqtt_factory(Arc::new(mqtt_config(config))),
+    },
+    Row {
+        protocol: Protocol::Stomp,
+        title: "STOMP",
+        paths: &["/ws/stomp", "/stomp"],
+        subprotocols: &["v12.stomp", "v11.stomp", "v10.stomp", "stomp"],
+        is_text: true,
+        unsent: 256 << 10,
+        configure: |config, _| stomp_factory(Arc::new(stomp_config(config))),
+    },
+];
+
+/// The protocol of links.
+pub(crate) const AMQP: &Row = &PROTOCOLS[0];
+
+/// A client that has just connected.
+pub(crate) struct Accepted<'a> {
+    pub(crate) conn: ConnId,
+    /// Its address, for people.
+    pub(crate) peer: String,
+    pub(crate) now_ms: u64,
+    /// Its listener refuses a message that names another sender than the login.
+    pub(crate) checks_user_id: bool,
+    pub(crate) is_websocket: bool,
+    /// The listeners of the cluster's members that are like its own, if it is to be told of them.
+    pub(crate) members: &'a dyn Fn() -> Option<Vec<(String, u16)>>,
+}
+
+type Factory = Box<dyn Fn(Accepted<'_>) -> Box<dyn ProtocolAdapter> + Send>;
+
+/// Makes the adapters of all protocols.
 pub(crate) struct Adapters {
-    /// AMQP's.
-    pub(crate) amqp: Arc<AdapterConfig>,
-    /// MQTT's.
-    pub(crate) mqtt: Arc<mqtt::AdapterConfig>,
-    /// STOMP's.
-    pub(crate) stomp: Arc<stomp::AdapterConfig>,
+    /// The settings for calls to neighbours.
+    pub(crate) links: Arc<AdapterConfig>,
+    factories: std::collections::BTreeMap<Protocol, Factory>,
 }
 
 impl Adapters {
     /// As the configuration says.
     pub(crate) fn new(config: &Config) -> Self {
-        Self {
-            amqp: Arc::new(adapter_config(config)),
-            mqtt: Arc::new(mqtt_config(config)),
-            stomp: Arc::new(stomp_config(config)),
-        }
+        let links = Arc::new(adapter_config(config));
+        let factories = PROTOCOLS.iter().map(|row| (row.protocol, (row.configure)(config, &links))).collect();
+        Self { links, factories }
     }
 
-    /// The adapter for a client that has just connected, and speaks this protocol. HTTP has none.
-    pub(crate) fn accept(&self, protocol: Protocol, conn: ConnId, peer: SocketAddr, now_ms: u64) -> Adapter {
-        let peer = peer.to_string();
-        match protocol {
-            Protocol::Mqtt => {
-                Adapter::Mqtt(Box::new(mqtt::Adapter::new(conn, Arc::clone(&self.mqtt), peer, now_ms)))
-            }
-            Protocol::Stomp => {
-                Adapter::Stomp(Box::new(stomp::Adapter::new(conn, Arc::clone(&self.stomp), peer, now_ms)))
-            }
-            Protocol::Amqp | Protocol::Http => Adapter::Amqp(Box::new(postroad_adapter_amqp::Adapter::new(
-                conn,
-                Arc::clone(&self.amqp),
-                peer,
-                now_ms,
-            ))),
-        }
+    /// The adapter for a client.
+    pub(crate) fn accept(&self, row: &Row, client: Accepted<'_>) -> Box<dyn ProtocolAdapter> {
+        self.factories[&row.protocol](client)
     }
 }
 
-/// The adapter of one connection, whatever it speaks.
-#[derive(Debug)]
-pub(crate) enum Adapter {
-    Amqp(Box<postroad_adapter_amqp::Adapter>),
-    Mqtt(Box<mqtt::Adapter>),
-    Stomp(Box<stomp::Adapter>),
+fn amqp_factory(settings: Arc<AdapterConfig>) -> Factory {
+    Box::new(move |client| {
+        let mut adapter = amqp::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
+        adapter.check_user_ids(client.checks_user_id);
+        if let Some(members) = (client.members)() {
+            adapter.offer_members(members);
+        }
+        Box::new(adapter)
+    })
 }
 
-macro_rules! each {
-    ($adapter:expr, $one:ident => $call:expr) => {
-        match $adapter {
-            Adapter::Amqp($one) => $call,
-            Adapter::Mqtt($one) => $call,
-            Adapter::Stomp($one) => $call,
-        }
-    };
+fn mqtt_factory(settings: Arc<mqtt::AdapterConfig>) -> Factory {
+    Box::new(move |client| {
+        Box::new(mqtt::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms))
+    })
 }
 
-impl Adapter {
-    pub(crate) const fn protocol(&self) -> Protocol {
-        match self {
-            Self::Amqp(_) => Protocol::Amqp,
-            Self::Mqtt(_) => Protocol::Mqtt,
-            Self::Stomp(_) => Protocol::Stomp,
+fn stomp_factory(settings: Arc<stomp::AdapterConfig>) -> Factory {
+    Box::new(move |client| {
+        let mut adapter = stomp::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
+        if client.is_websocket {
+            adapter.keep_frames_apart();
         }
-    }
-
-    /// Says whether messages are refused whose `user-id` is not that of the login. Only AMQP has one.
-    pub(crate) fn check_user_ids(&mut self, checks: bool) {
-        if let Self::Amqp(adapter) = self {
-            adapter.check_user_ids(checks);
-        }
-    }
-
-    pub(crate) fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
-        each!(self, adapter => adapter.input(now_ms, bytes, commands));
-    }
-
-    pub(crate) fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        each!(self, adapter => adapter.effect(effect, commands));
-    }
-
-    pub(crate) fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
-        each!(self, adapter => adapter.output(out, commands));
-    }
-
-    pub(crate) fn is_clogged(&self) -> bool {
-        each!(self, adapter => adapter.is_clogged())
-    }
-
-    /// The peer lives, although there is no input for the adapter.
-    pub(crate) fn note_life(&mut self, now_ms: u64) {
-        each!(self, adapter => adapter.note_life(now_ms));
-    }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        each!(self, adapter => adapter.is_closed())
-    }
-
-    pub(crate) fn next_deadline(&self) -> Option<u64> {
-        each!(self, adapter => adapter.next_deadline())
-    }
-
-    pub(crate) fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
-        each!(self, adapter => adapter.deadline(now_ms, commands));
-    }
-
-    pub(crate) fn lost(&mut self, commands: &mut Vec<Command>) {
-        each!(self, adapter => adapter.lost(commands));
-    }
-
-    pub(crate) fn report_unread(&self, bytes: usize) {
-        each!(self, adapter => adapter.report_unread(bytes));
-    }
-
-    pub(crate) fn certify(&mut self, user: &str) {
-        each!(self, adapter => adapter.certify(user));
-    }
-
-    pub(crate) fn poll_login(&mut self) -> Option<LoginRequest> {
-        each!(self, adapter => adapter.poll_login())
-    }
-
-    pub(crate) fn login_result(&mut self, login: Login, commands: &mut Vec<Command>) {
-        match self {
-            Self::Amqp(adapter) => adapter.login_result(login, commands),
-            Self::Mqtt(adapter) => adapter.login_result(&login, commands),
-            Self::Stomp(adapter) => adapter.login_result(&login, commands),
-        }
-    }
-
-    /// Ends the connection by the broker's decision.
-    pub(crate) fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
-        match self {
-            Self::Amqp(adapter) => adapter.shut_down(match farewell {
-                Farewell::Stopping => AmqpError::new(condition::CONNECTION_FORCED, "the broker is stopping"),
-                Farewell::Removed(text) => AmqpError::new(condition::UNAUTHORIZED_ACCESS, text),
-            }),
-            Self::Mqtt(adapter) => adapter.shut_down(farewell, commands),
-            Self::Stomp(adapter) => adapter.shut_down(farewell, commands),
-        }
-    }
-
-    /// Only brokers that were called have something to say of the end.
-    pub(crate) fn note_end(&mut self, reason: &str) {
-        if let Self::Amqp(adapter) = self {
-            adapter.note_end(reason);
-        }
-    }
-
-    /// Why a call to a neighbour broker came to nothing.
-    pub(crate) fn unanswered(&self) -> Option<String> {
-        if let Self::Amqp(adapter) = self { adapter.unanswered() } else { None }
-    }
+        Box::new(adapter)
+    })
 }
 
 fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
@@ -228,7 +182,7 @@ fn dead_letter_view(config: &Config) -> DeadLetterView {
         expose_properties: config.dead_letters.expose_properties,
         compat: match config.dead_letters.compat {
             DeadLetterCompat::None => None,
-            DeadLetterCompat::Artemis => Some(postroad_adapter_amqp::DeadLetterCompat::Artemis),
+            DeadLetterCompat::Artemis => Some(amqp::DeadLetterCompat::Artemis),
         },
     }
 }

@@ -1,19 +1,21 @@
-//! Time for bulk writing, which the connections of a thread share.
+//! Shares a reactor's time among its connections.
 //!
 //! The runtime runs its tasks in the order in which they were woken. If a thousand subscribers each have much to write, a client with one
 //! message would wait for all of them. So bulk work stands in a line of its own, and stops after a slice of time until all other tasks have run.
 //! A connection that sends much stands in the same line before it is read again.
 
 use postroad_engine::Effect;
+use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 /// Time of bulk work between two rounds of the other tasks.
 pub(crate) const SLICE: Duration = Duration::from_millis(4);
 /// The longest time that a busy connection is not read because others write.
 const READERS_WAIT: Duration = Duration::from_millis(50);
+/// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
+const READS_PER_TURN: usize = 4;
 /// Effects that are no bulk work.
 const FEW: usize = 16;
 /// The same in bytes of messages.
@@ -46,38 +48,49 @@ fn bytes_of(effect: &Effect) -> usize {
     }
 }
 
-/// The line for bulk work. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Pace(Arc<Line>);
-
-#[derive(Debug, Default)]
-struct Line {
-    /// Held by the first in the line; the others get it in the order in which they came.
+/// Decides which connection of a reactor may do much work now.
+#[derive(Debug)]
+pub(crate) struct Scheduler {
+    /// Held by the first in the line for bulk work; the others get it in the order in which they came.
     first: Mutex<()>,
-    /// Nanoseconds of the slice that are spent.
-    spent: AtomicU64,
+    /// The part of the slice that is spent.
+    spent: Cell<Duration>,
+    /// Turns of busy connections to be read.
+    reads: Arc<Semaphore>,
 }
 
-impl Pace {
-    /// Waits until bulk work may be done. While the slice lasts and nobody waits, that is at once.
-    pub(crate) async fn admit(&self) {
-        let _first = self.0.first.lock().await;
-        if Duration::from_nanos(self.0.spent.load(Ordering::Relaxed)) >= SLICE {
-            tokio::task::yield_now().await;
-            self.0.spent.store(0, Ordering::Relaxed);
+impl Default for Scheduler {
+    fn default() -> Self {
+        Self {
+            first: Mutex::default(),
+            spent: Cell::default(),
+            reads: Arc::new(Semaphore::new(READS_PER_TURN)),
         }
     }
+}
 
-    /// Waits for the bulk work that stands in the line now, but not for long.
-    pub(crate) async fn let_writers_pass(&self) {
-        // Behind a very long line the caller goes on without its turn.
-        let _ = tokio::time::timeout(READERS_WAIT, self.admit()).await;
+impl Scheduler {
+    /// Waits until bulk work may be done. While the slice lasts and nobody waits, that is at once.
+    pub(crate) async fn admit(&self) {
+        let _first = self.first.lock().await;
+        if self.spent.get() >= SLICE {
+            tokio::task::yield_now().await;
+            self.spent.take();
+        }
     }
 
     /// Notes bulk work that was done.
     pub(crate) fn spend(&self, time: Duration) {
-        let nanos = u64::try_from(time.min(SLICE).as_nanos()).unwrap_or_default();
-        self.0.spent.fetch_add(nanos, Ordering::Relaxed);
+        self.spent.set(self.spent.get() + time.min(SLICE));
+    }
+
+    /// Waits until a busy connection may be read; its turn lasts until the result is dropped. A few have one before each turn
+    /// of the engine, so their messages are still in the processor's cache when they are stored and delivered. Connections
+    /// that have much to write go first: else a publisher would run ever further ahead of its subscribers.
+    pub(crate) async fn turn_to_read(&self) -> Option<OwnedSemaphorePermit> {
+        // Behind a very long line the reader goes on all the same.
+        let _ = tokio::time::timeout(READERS_WAIT, self.admit()).await;
+        Arc::clone(&self.reads).acquire_owned().await.ok()
     }
 }
 
@@ -92,9 +105,9 @@ mod tests {
     fn a_small_task_waits_for_one_slice_and_bulk_work_keeps_its_order() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         LocalSet::new().block_on(&runtime, async {
-            let (pace, done) = (Pace::default(), Rc::new(RefCell::new(Vec::new())));
+            let (pace, done) = (Rc::new(Scheduler::default()), Rc::new(RefCell::new(Vec::new())));
             let writer = |number: usize| {
-                let (pace, done) = (pace.clone(), Rc::clone(&done));
+                let (pace, done) = (Rc::clone(&pace), Rc::clone(&done));
                 spawn_local(async move {
                     pace.admit().await;
                     done.borrow_mut().push(number);
@@ -116,18 +129,18 @@ mod tests {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         LocalSet::new().block_on(&runtime, async {
-            let pace = Pace::default();
-            let write = |pace: Pace| async move {
+            let pace = Rc::new(Scheduler::default());
+            let write = |pace: Rc<Scheduler>| async move {
                 pace.admit().await;
                 pace.spend(SLICE);
             };
-            let writers: Vec<_> = (0..10).map(|_| spawn_local(write(pace.clone()))).collect();
+            let writers: Vec<_> = (0..10).map(|_| spawn_local(write(Rc::clone(&pace)))).collect();
             tokio::task::yield_now().await;
-            pace.let_writers_pass().await;
+            assert!(pace.turn_to_read().await.is_some());
             assert!(writers.iter().all(tokio::task::JoinHandle::is_finished));
 
-            let (_line, began) = (pace.0.first.lock().await, tokio::time::Instant::now());
-            pace.let_writers_pass().await;
+            let (_line, began) = (pace.first.lock().await, tokio::time::Instant::now());
+            assert!(pace.turn_to_read().await.is_some());
             assert_eq!(began.elapsed(), READERS_WAIT);
         });
     }

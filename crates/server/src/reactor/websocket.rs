@@ -1,19 +1,18 @@
 //! AMQP and MQTT over WebSocket (OASIS AMQP WebSocket Binding 1.0; MQTT 5.0, section 6): the bytes of a connection in binary
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
-use crate::reactor::connection;
-use crate::reactor::connection::Shared;
-use crate::reactor::listener::{Connections, keep_backlog_out};
-use crate::reactor::protocols::Adapter;
+use crate::auth::login::Via;
+use crate::reactor::listener::keep_backlog_out;
+use crate::reactor::protocols::{Accepted, Row};
 use crate::reactor::socket::{Detached, Wire};
 use crate::reactor::stream::Stream;
 use crate::reactor::websocket_frames::{PIECE, Pieces};
+use crate::reactor::{Reactor, connection};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Sink, Stream as Messages};
-use postroad_config::Protocol;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -41,26 +40,23 @@ pub(crate) struct Upgraded {
     /// Bytes that came behind the request.
     pub read: Bytes,
     /// What is spoken from now on.
-    pub protocol: Protocol,
+    pub protocol: &'static Row,
     /// Another member of the cluster passes it on as it is, without WebSocket.
     pub relayed: bool,
     /// The client.
     pub origin: crate::http::Origin,
 }
 
-/// Serves those who came by HTTP, until nobody can come any more. Runs within a `LocalSet`.
-pub(crate) async fn accept(
-    mut upgraded: mpsc::UnboundedReceiver<Upgraded>,
-    connections: Arc<Connections>,
-    mut shared: Shared,
-) {
+/// Serves those who came by HTTP, until nobody can come any more.
+pub(super) async fn accept(reactor: Rc<Reactor>, mut upgraded: mpsc::UnboundedReceiver<Upgraded>) {
+    let mut stop = reactor.stop.clone();
     loop {
         let next = tokio::select! {
             next = upgraded.recv() => next,
-            _ = shared.stop.wait_for(|stop| *stop) => return,
+            _ = stop.wait_for(|stop| *stop) => return,
         };
-        let Some(Upgraded { socket, read, protocol, relayed, origin }) = next else { return };
-        let (connections, shared) = (Arc::clone(&connections), shared.clone());
+        let Some(Upgraded { socket, read, protocol: row, relayed, origin }) = next else { return };
+        let reactor = Rc::clone(&reactor);
         tokio::task::spawn_local(async move {
             let peer = origin.peer;
             let stream = match socket.attach() {
@@ -68,31 +64,39 @@ pub(crate) async fn accept(
                 Err(error) => return tracing::warn!(%peer, %error, "a WebSocket can't be served"),
             };
             if let Some(socket) = stream.socket() {
-                keep_backlog_out(socket, protocol);
+                keep_backlog_out(socket, row.unsent);
             }
-            let Some((seat, mut arrival)) = connections.arrive(peer).await else { return };
+            let Some((seat, mut arrival)) =
+                reactor.connections.arrive(Via { protocol: row.protocol, peer }).await
+            else {
+                return;
+            };
             let conn = seat.conn;
-            let mut adapter = shared.adapters.accept(protocol, conn, peer, shared.clock.mono());
-            adapter.check_user_ids(origin.checks_user_id);
-            arrival.certify(origin.certificate(), &mut adapter, &shared.logins);
+            let client = Accepted {
+                conn,
+                peer: peer.to_string(),
+                now_ms: reactor.clock.mono(),
+                checks_user_id: origin.checks_user_id,
+                is_websocket: !relayed,
+                members: &|| reactor.members(origin.tls).filter(|_| relayed),
+            };
+            let mut adapter = reactor.adapters.accept(row, client);
+            arrival.certify(origin.certificate(), &mut adapter, &reactor.logins);
             if relayed {
-                shared.offer_members(&mut adapter, origin.tls);
                 match stream {
                     Wire::Plain(stream) => {
-                        connection::serve(stream, adapter, conn, Some(arrival), shared).await
+                        connection::serve(stream, adapter, conn, Some(arrival), reactor).await
                     }
                     Wire::Tls(stream) => {
-                        connection::serve(*stream, adapter, conn, Some(arrival), shared).await
+                        connection::serve(*stream, adapter, conn, Some(arrival), reactor).await
                     }
                 };
                 return;
             }
-            if let Adapter::Stomp(adapter) = &mut adapter {
-                adapter.keep_frames_apart();
-            }
-            let stream = Pieces::new(stream, &read, protocol == Protocol::Stomp);
+            let stream = Pieces::new(stream, &read, row.is_text);
             let socket = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config(PIECE))).await;
-            connection::serve(WebSocket::new(socket, protocol), adapter, conn, Some(arrival), shared).await;
+            connection::serve(WebSocket::new(socket, row.is_text), adapter, conn, Some(arrival), reactor)
+                .await;
         });
     }
 }
@@ -105,7 +109,7 @@ pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String
     let (socket, _) = client_async_with_config(request, Pieces::uncut(stream), Some(config(MAX_MESSAGE)))
         .await
         .map_err(refused)?;
-    Ok(WebSocket::new(socket, Protocol::Amqp))
+    Ok(WebSocket::new(socket, false))
 }
 
 fn config(largest: usize) -> WebSocketConfig {
@@ -128,7 +132,7 @@ pub(crate) struct WebSocket {
     ended: bool,
     /// A message of ours waits for the connection.
     unsent: bool,
-    is_stomp: bool,
+    is_text: bool,
     /// Bytes of a large frame of STOMP that are still to be sent, as fragments of its message.
     rest_of_frame: usize,
     /// The peer has answered a ping, and the reader does not know yet.
@@ -136,14 +140,13 @@ pub(crate) struct WebSocket {
 }
 
 impl WebSocket {
-    fn new(socket: WebSocketStream<Pieces>, protocol: Protocol) -> Self {
-        let is_stomp = protocol == Protocol::Stomp;
+    fn new(socket: WebSocketStream<Pieces>, is_text: bool) -> Self {
         Self {
             socket,
             incoming: Bytes::new(),
             ended: false,
             unsent: false,
-            is_stomp,
+            is_text,
             rest_of_frame: 0,
             has_answered: false,
         }
@@ -191,7 +194,7 @@ impl Stream for WebSocket {
         while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.incoming = bytes,
-                Some(Ok(Message::Pong(_))) => self.has_answered = self.is_stomp,
+                Some(Ok(Message::Pong(_))) => self.has_answered = self.is_text,
                 Some(Ok(Message::Text(_))) => {
                     let text = "AMQP and MQTT come in binary messages, not in text";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, text)));
@@ -223,17 +226,17 @@ impl Stream for WebSocket {
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let mut context = Context::from_waker(Waker::noop());
         ready!(self.poll_flush(&mut context))?;
-        let (rest, kind) = match (self.is_stomp, self.rest_of_frame) {
+        let (rest, kind) = match (self.is_text, self.rest_of_frame) {
             (false, _) => (MESSAGE, Data::Binary),
             (true, 0) => first_frame(chunks),
             (true, rest) => (rest, Data::Continue),
         };
         let bytes = gather(chunks, rest.min(MESSAGE));
         let len = bytes.len();
-        self.rest_of_frame = if self.is_stomp { rest - len } else { 0 };
+        self.rest_of_frame = if self.is_text { rest - len } else { 0 };
         let message = Message::Frame(Frame::message(bytes, OpCode::Data(kind), self.rest_of_frame == 0));
         Pin::new(&mut self.socket).start_send(message).map_err(io_error)?;
-        if self.is_stomp && len == 1 {
+        if self.is_text && len == 1 {
             // A ping goes with each heart-beat. A page in the background sends no heart-beats, but its browser answers.
             Pin::new(&mut self.socket).start_send(Message::Ping(Bytes::new())).map_err(io_error)?;
         }

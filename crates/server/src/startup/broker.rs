@@ -3,25 +3,20 @@
 //! Start: read the journal, apply the configuration, bind every socket, and only then accept. Stop: tell the clients,
 //! finish what is on its way to the disk, mark the clean stop.
 
-use crate::auth::link_files::LinkFiles;
 use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
-use crate::cluster::{Amendment, LeaderTasks};
+use crate::cluster::{Amendment, LeaderTasks, MemberGate};
 use crate::engine_loop::loader::Loader;
-use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers, Input};
-use crate::http::{
-    AdminError, AdminHandle, Backups, Founder, Limits, MemberGate, Origin, Places, Reach, ReloadCall,
-    ServerInfo,
-};
+use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers};
+use crate::handoff::admin::{AdminError, AdminHandle, ReloadCall};
+use crate::handoff::{EngineHandle, Input};
+use crate::http::{Backups, Founder, Limits, Origin, Places, Reach, ServerInfo};
 use crate::observe::Observer;
-use crate::reactor::connection::{Shared, Turns};
-use crate::reactor::dial::answer_dials;
+use crate::reactor::Reactor;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::keepalive::watch_peers;
-use crate::reactor::listener::{Connections, accept, bind};
-use crate::reactor::protocols::Adapters;
+use crate::reactor::listener::bind;
 use crate::reactor::tls::Certificates;
-use crate::reactor::websocket;
 use crate::reactor::websocket::Upgraded;
 use crate::startup::define::{define, exchange_users, localise_links, redefine};
 use crate::startup::storage::Storage;
@@ -106,7 +101,7 @@ pub struct Broker {
     config: watch::Sender<Config>,
     gate: Option<MemberGate>,
     certificates: Certificates,
-    engine: mpsc::UnboundedSender<Input>,
+    engine: EngineHandle,
     stop: watch::Sender<bool>,
     ended: oneshot::Receiver<Result<(), EngineLoopError>>,
     threads: Vec<JoinHandle<()>>,
@@ -157,7 +152,7 @@ impl Broker {
         let made = exchange_users(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
-        let (to_engine, inbox) = mpsc::unbounded_channel();
+        let (to_engine, inbox) = EngineHandle::new();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
         admin.read_file(config, &applied);
@@ -165,18 +160,9 @@ impl Broker {
         logins.know(made);
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
-        let shared = Shared {
-            adapters: Adapters::new(config),
-            logins: logins.clone(),
-            certificates: certificates.clone(),
-            engine: to_engine.clone(),
-            turns: Turns::default(),
-            pace: crate::reactor::scheduler::Pace::default(),
-            link_files: Arc::new(LinkFiles::of(config)),
-            transport: gate.as_ref().map(|gate| gate.transport().clone()),
-            clock,
-            stop: stopped.clone(),
-        };
+        let transport = gate.as_ref().map(|gate| gate.transport().clone());
+        let credentials = (logins.clone(), certificates.clone());
+        let reactor = Reactor::new(config, credentials, transport, to_engine.clone(), clock, stopped);
         let backups = Backups::of(Some(reader.clone()));
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let reach = Reach::of(config, &addresses);
@@ -192,7 +178,7 @@ impl Broker {
         let (report, ended) = oneshot::channel();
         let operators = Operators { admin: admin.clone(), info, asked };
         let threads =
-            spawn_threads(config, engine_thread, bound, engine_task, (shared, dials), operators, report)?;
+            spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, frames = recovered.frames, took_ms = clock.mono(), "started");
         let reloads = Some(reloads);
         Ok(Self {
@@ -299,7 +285,7 @@ impl Broker {
     pub fn stop(self) -> Result<(), ServeError> {
         // Receivers that are gone have ended already.
         let _ = self.stop.send(true);
-        let _ = self.engine.send(Input::Stop);
+        self.engine.send(Input::Stop);
         for thread in self.threads {
             if thread.join().is_err() {
                 return Err(ServeError::EngineGone);
@@ -370,34 +356,27 @@ fn spawn_threads(
     engine_thread: EngineThread,
     bound: Vec<Bound>,
     engine: EngineLoop,
-    (shared, dials): (Shared, mpsc::UnboundedReceiver<Dial>),
+    (reactor, dials): (Reactor, mpsc::UnboundedReceiver<Dial>),
     operators: Operators,
     report: oneshot::Sender<Result<(), EngineLoopError>>,
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
     let (http, others): (Vec<Bound>, Vec<Bound>) =
         bound.into_iter().partition(|b| b.protocol == Protocol::Http);
-    let limit = usize::try_from(config.limits.max_connections).unwrap_or(usize::MAX);
-    let connections = Arc::new(Connections::new(limit));
-    let (stop, certificates) = (shared.stop.clone(), shared.certificates.clone());
+    let (stop, certificates) = (reactor.stop.clone(), reactor.certificates.clone());
     let engine_loop = async move {
         // Nobody waits for the report of a broker that was dropped.
         let _ = report.send(engine.run().await);
     };
-    let calling = answer_dials(dials, Arc::clone(&connections), shared.clone());
     let (sockets, upgraded) = mpsc::unbounded_channel();
-    let by_http = websocket::accept(upgraded, Arc::clone(&connections), shared.clone());
-    let serving = serve_clients(others, connections, shared);
-    let reactor = async {
-        tokio::join!(serving, by_http, calling);
-    };
+    let reactor = move || reactor.run(others, upgraded, dials);
     let mut threads = Vec::new();
     match engine_thread {
         EngineThread::Own => {
             threads.push(spawn("engine", move || engine_loop)?);
-            threads.push(spawn("reactor", move || reactor)?);
+            threads.push(spawn("reactor", reactor)?);
         }
         EngineThread::Reactor => threads.push(spawn("reactor", move || async move {
-            tokio::join!(engine_loop, reactor);
+            tokio::join!(engine_loop, reactor());
         })?),
     }
     let notices = Notices::load(config, operators.info.statistics.clone());
@@ -426,30 +405,6 @@ fn spawn<F: Future<Output = ()> + 'static>(
         });
     };
     thread.spawn(run).map_err(ServeError::Thread)
-}
-
-async fn serve_clients(bound: Vec<Bound>, connections: Arc<Connections>, shared: Shared) {
-    let mut loops = Vec::new();
-    for Bound { protocol, address, tls, options, socket, .. } in bound {
-        match tokio::net::TcpListener::from_std(socket).map(|socket| Entrance::new(socket, options)) {
-            Ok(listener) => {
-                let name = match protocol {
-                    Protocol::Mqtt => "MQTT",
-                    Protocol::Stomp => "STOMP",
-                    Protocol::Amqp | Protocol::Http => "AMQP 1.0",
-                };
-                tracing::info!(tls, %address, "serving {name}");
-                let accepting = accept(listener, (protocol, tls), Arc::clone(&connections), shared.clone());
-                loops.push(tokio::task::spawn_local(accepting));
-            }
-            Err(error) => tracing::error!(%address, %error, "the listener can't be served"),
-        }
-    }
-    for accepting in loops {
-        if let Err(error) = accepting.await {
-            tracing::error!(%error, "a listener ended");
-        }
-    }
 }
 
 /// Access for operators: the way to the engine, facts about the process, and requests from other brokers.

@@ -3,8 +3,8 @@
 use crate::ServeError;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
+use crate::handoff::admin::{AdminError, AdminHandle};
 use crate::handoff::mailbox::EffectSender;
-use crate::http::{AdminError, AdminHandle};
 use postroad_api::{Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing};
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;

@@ -2,7 +2,7 @@
 //! at most, however many scrape.
 
 use super::{AT_ONCE, Statistics};
-use crate::http::{AdminError, AdminHandle};
+use crate::handoff::admin::{AdminError, AdminHandle};
 use postroad_api::{
     ConsoleRequest, CountRequest, Counts, InterestRequest, InterestedView, ObjectView, Request, Response,
 };

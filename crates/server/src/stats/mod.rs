@@ -22,7 +22,8 @@ pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
 use crate::auth::certificates::Certificates;
 use crate::clock::Clock;
-use crate::http::{AdminError, AdminHandle, compare_streams};
+use crate::handoff::admin::{AdminError, AdminHandle};
+use crate::http::compare_streams;
 use postroad_api::{
     ConsoleRequest, CountRequest, Counts, LinkState, Request, Response, StatusView, StoreCount, StoreKind,
 };
@@ -80,7 +81,7 @@ impl Statistics {
         self,
         admin: AdminHandle,
         certificates: Certificates,
-        gate: Option<crate::http::MemberGate>,
+        gate: Option<crate::cluster::MemberGate>,
         mut stop: watch::Receiver<bool>,
     ) {
         let mut ticks = tokio::time::interval(PERIOD);

@@ -3,7 +3,7 @@
 //! The file is no part of the journal. There, a notice a day would keep old segments alive.
 
 use super::Statistics;
-use crate::http::AdminHandle;
+use crate::handoff::admin::AdminHandle;
 use postroad_amqp_codec::message::{Body, Header, Message};
 use postroad_amqp_codec::{Encode, Map, Value};
 use postroad_api::{ConsoleRequest, Notice, Request};

@@ -1,6 +1,7 @@
 //! Messages from client to client: the client's protocol engine, the protocol adapter, and the broker's engine and journal in
 //! their engine, joined by buffers in place of sockets. A batch for the disk is dropped, and counts as synced.
 
+use postroad_adapter_amqp::ProtocolAdapter;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};

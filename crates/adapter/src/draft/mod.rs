@@ -1,10 +1,8 @@
 //! Messages of protocols other than AMQP, as the broker stores them, and back.
 //!
-//! **What it is.** [`Draft`]: the fields that all protocols know under some name. An adapter fills it from what its client
-//! sent, and [`Draft::into_incoming`] makes the message that is stored. [`Draft::of`] reads any stored message, whoever sent it.
-//! No translation is stored, so what came over a protocol goes out over the same one unchanged.
-//!
-//! **What it must never know.** Protocols. What a protocol alone has is kept as a [`Note`] that its adapter names.
+//! An adapter fills a [`Draft`] from what its client sent, and [`Draft::into_incoming`] makes the message that is stored.
+//! [`Draft::of`] reads any stored message, whoever sent it. No translation is stored, so what came over a protocol goes out
+//! over the same one unchanged. What one protocol alone has is kept as a [`Note`] that its adapter names.
 
 mod json;
 mod read;

@@ -1,7 +1,7 @@
 //! From a stored message to a draft.
 
-use crate::json::json;
-use crate::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
+use super::json::json;
+use super::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::decode::Decode;
 use postroad_amqp_codec::message::{MessageId, ValueRef, find_in_map, map_entries};

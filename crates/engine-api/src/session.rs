@@ -1,10 +1,13 @@
 //! What the adapter of MQTT asks of a session, and what it is told.
 
-use crate::command::{ConsumerKey, ProducerKey};
+use crate::command::{ConsumerKey, LinkNo, ProducerKey};
 use postroad_model::id::EventId;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_record::{FilterOptions, Will};
+
+/// The link of a session's queue, as its adapter knows it.
+pub const SESSION_LINK: LinkNo = LinkNo(1);
 
 /// A request of a client to its session. The answers are [`SessionEvent`]s.
 #[derive(Clone, Debug)]
@@ -166,4 +169,10 @@ pub enum SessionEvent {
         /// Which.
         id: u16,
     },
+}
+
+/// Whether the client's adapter reads a shared subscription or a queue for a filter, so that the session only remembers it.
+#[must_use]
+pub fn is_elsewhere(filter: &str) -> bool {
+    ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
 }

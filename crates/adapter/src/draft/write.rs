@@ -1,6 +1,6 @@
 //! From a draft to a message that enters the broker.
 
-use crate::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
+use super::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::{
     Body as Sections, Header, Properties, write_application_properties, write_message_annotations,

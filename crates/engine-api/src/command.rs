@@ -1,10 +1,11 @@
 //! Commands: everything that the world tells the engine. A protocol adapter turns its protocol into these, and keeps
 //! no state that the engine has.
 
-use crate::admin;
 use crate::session::SessionAsk;
 use bytes::Bytes;
+use postroad_api as admin;
 use postroad_model::address::Address;
+use postroad_model::id::BodyId;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::{ExpiryPolicy, Start};
@@ -96,7 +97,8 @@ pub enum ProducerTarget {
 
 impl ProducerTarget {
     /// The address, if all messages have one.
-    pub(crate) const fn address(&self) -> Option<&Address> {
+    #[must_use]
+    pub const fn address(&self) -> Option<&Address> {
         match self {
             Self::Address(address) | Self::Heard(address) => Some(address),
             Self::PerMessage | Self::Temporary(_) => None,
@@ -272,7 +274,9 @@ pub struct Caller {
 }
 
 impl Caller {
-    pub(crate) fn of(neighbour: &Neighbour) -> Self {
+    /// Who a neighbour says it is.
+    #[must_use]
+    pub fn of(neighbour: &Neighbour) -> Self {
         let Neighbour { hello, user, address, .. } = neighbour;
         Self { name: hello.name.clone(), user: user.clone(), address: address.clone() }
     }
@@ -554,7 +558,7 @@ pub enum Command {
     /// Messages that were asked for were read.
     Loaded {
         /// Each that was asked for.
-        loaded: Vec<crate::message::loading::Loaded>,
+        loaded: Vec<Loaded>,
     },
     /// A client that speaks MQTT asks something of its session.
     Session {
@@ -585,4 +589,13 @@ pub struct Arriving {
     pub message: Incoming,
     /// Facts that came with the message.
     pub carried: Carried,
+}
+
+/// Result of reading a message.
+#[derive(Clone, Debug)]
+pub struct Loaded {
+    /// Which message.
+    pub body: BodyId,
+    /// Its bytes, or why they can't be had, with the place.
+    pub bytes: Result<Bytes, String>,
 }

@@ -1,0 +1,13 @@
+//! What the engine and those who drive it say to each other: a [`Command`] goes in, and [`Effect`]s come out.
+//!
+//! Protocol adapters depend on this crate and not on the engine. It has types only: it must never know how a command is
+//! carried out, nor in which protocol it came.
+
+pub mod command;
+pub mod effect;
+mod session;
+
+pub use command::*;
+pub use effect::*;
+pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
+pub use session::*;
