@@ -22,7 +22,8 @@ FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 # Names that are no flag, code or setting of today's program.
 OTHER_NAMES = re.compile(
     r"""AMQ_\w+ | DELAYED_DELIVERY | retain_publication | took_ms  # in messages, frames and the log
-    | --cacert | --only | clean_session | connection_details | mosquitto_pub | ssl_domain | try_private | pn_\w+ | PN_\w+  # of other programs
+    | --cacert | --only | clean_session | connection_details | mosquitto_pub | ssl_domain | try_private  # of other programs
+    | pn_\w+ | PN_\w+  # of Proton for C
     | REFUSED_BY_ALL | STORE_(EXISTS|FULL|IN_USE) | UNKNOWN_(BROKER|QUEUE)  # of release 9d49bd3
     """,
     re.VERBOSE,
