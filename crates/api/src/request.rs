@@ -375,6 +375,15 @@ pub enum Request {
     },
     /// The users of the configuration with their groups; `None`: everybody is let in, and may do everything.
     SetUsers(Option<BTreeMap<String, Vec<String>>>),
+    /// A user of a directory or a token issuer has logged in.
+    AdmitCompanyUser {
+        /// Its name at this broker.
+        user: String,
+        /// Its groups, sorted.
+        groups: Vec<String>,
+    },
+    /// The disk has no more free space than is kept for administrators, or has more again.
+    DiskLow(bool),
     /// The broker's settings in the configuration. What can change in a running broker changes
     /// ([`BrokerSettings::follow`]).
     SetBroker(Box<BrokerSettings>),
@@ -418,6 +427,8 @@ pub enum ConsoleRequest {
         address: String,
         /// The message, as AMQP encodes it.
         message: Bytes,
+        /// The user who sends it, where users log in; `None` for the broker itself.
+        user: Option<String>,
     },
     /// Asks which clients hold an event, and which have returned its message.
     Custody {

@@ -147,6 +147,7 @@ impl Engine {
     pub fn take_output(&mut self, out: &mut Output) {
         self.broker.send_loads();
         self.retry_requests();
+        self.storage().keep_requests();
         self.broker
             .storage
             .state

@@ -750,6 +750,20 @@ pub enum Record {
         /// Whether they are kept from now on.
         kept: bool,
     },
+    /// A user of a directory or a token issuer has logged in, or is forgotten.
+    CompanyUser {
+        /// Its name.
+        user: String,
+        /// Its groups; `None` if it is forgotten.
+        groups: Option<Vec<String>>,
+        /// When.
+        at: WallMs,
+    },
+    /// A user or neighbour was given a request whose reply-to is a temporary destination of another broker.
+    MayAnswer {
+        /// The destination, `@`, its broker, NUL, and the user.
+        key: String,
+    },
 }
 
 impl Record {
@@ -763,7 +777,7 @@ impl Record {
             | Self::Met { .. }
             | Self::LoggedIn { .. }
             | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
-            Self::BrokerKnown { .. } | Self::FilterKept { .. } => 2,
+            Self::BrokerKnown { .. } | Self::FilterKept { .. } | Self::CompanyUser { .. } | Self::MayAnswer { .. } => 2,
             _ => 0,
         }
     }

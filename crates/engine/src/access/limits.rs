@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 
 /// Connections at most that only administrators get.
 const KEPT_CONNECTIONS: u32 = 16;
+/// Bytes of messages that everybody may store on a disk that is low. The journal has room for them in the files that it reuses.
+const ALWAYS_STORED: u64 = 1 << 20;
 /// Milliseconds after which the stored bytes of a user are counted again, and the same for a user who seems to be at the limit.
 const RECOUNT_MS: (u64, u64) = (1_000, 10);
 
@@ -90,6 +92,29 @@ impl State {
         self.person(user).is_none()
     }
 
+    /// Whether some of the disk or of the memory for messages may be left to administrators only.
+    #[inline]
+    fn is_short(&self) -> bool {
+        self.access.is_disk_low || self.bodies.resident() > self.settings.memory
+    }
+
+    /// Refuses a message of a user who is no administrator, if it would take their part of the disk or of the memory.
+    #[cold]
+    fn check_kept_room(&self, user: &str, durable: bool) -> Result<(), Refusal> {
+        let memory = self.settings.memory;
+        if self.may_take_last(user) {
+            Ok(())
+        } else if durable && self.access.is_disk_low && self.bodies.bytes() > ALWAYS_STORED {
+            let text = "the rest of this broker's disk is kept for administrators: make room, or lower admin_disk under [limits]. Consumers can go on";
+            Err(Refusal::new(Code::DiskFull, "admin_disk", text))
+        } else if self.bodies.resident() > memory.saturating_add(memory / 8) {
+            let text = "the rest of the memory for messages is kept for administrators: wait for consumers, or raise memory under [limits]";
+            Err(Refusal::new(Code::LimitReached, "memory", text))
+        } else {
+            Ok(())
+        }
+    }
+
     /// The user of the neighbour on this connection, where users log in.
     #[inline]
     pub(crate) fn neighbour_user(&self, conn: ConnId) -> Option<&str> {
@@ -129,7 +154,12 @@ impl State {
 
     /// The same for a message of a neighbour.
     #[inline]
-    pub(crate) fn charge_neighbour(&mut self, conn: ConnId, size: u64) -> Result<(), Refusal> {
+    pub(crate) fn charge_neighbour(&mut self, conn: ConnId, size: u64, durable: bool) -> Result<(), Refusal> {
+        if self.is_short()
+            && let Some(user) = self.neighbour_user(conn)
+        {
+            self.check_kept_room(user, durable)?;
+        }
         if self.settings.user_limits.is_empty() {
             return Ok(());
         }
@@ -143,6 +173,26 @@ impl State {
         let open =
             self.links.inflows.values().filter(|flow| Some(flow.peer) == peer && flow.producer.is_some());
         self.check_limit(user, Limit::Links, || open.count() as u64 + 1)
+    }
+
+    /// Refuses one more dead letter of a user in this queue.
+    fn check_dead_letter_limits(&self, user: &str, queue: StoreKey, size: u64) -> Result<(), Refusal> {
+        let (count, bytes) =
+            self.store(queue).map(|queue: &Store| queue.senders.of(user)).unwrap_or_default();
+        self.check_limit(user, Limit::DeadLetters, || count + 1)?;
+        self.check_limit(user, Limit::DeadLetterBytes, || bytes + size)
+    }
+
+    /// Whether a neighbour's answer to a temporary queue that is gone is discarded, as the messages in that queue were. That is so beyond
+    /// the dead letters of a neighbour with limited rights: it can never be delivered, so it must not wait and hold up the link.
+    pub(crate) fn discards_late_answer(&self, conn: ConnId, queue: StoreKey, size: u64, why: &Refusal) -> bool {
+        let link = self.links.of_conn(conn).filter(|_| why.code == Code::TempGone);
+        let Some(user) = link.and_then(|link| self.party(link)).map(|party| party.person.user) else { return false };
+        let is_beyond = self.check_dead_letter_limits(user, queue, size).is_err();
+        if is_beyond {
+            tracing::warn!(user, "an answer to a temporary queue that is gone was discarded: its neighbour has too many dead letters");
+        }
+        is_beyond
     }
 
     /// Refuses to make one more dead letter of a message that a neighbour had no right to bring. The message waits there.
@@ -159,10 +209,7 @@ impl State {
             Code::NotAuthorized | Code::BadAddress | Code::ForgedOrigin | Code::RouteLoop | Code::HopLimit
         );
         let Some(user) = self.neighbour_user(conn).filter(|_| needs_no_right) else { return Ok(()) };
-        let (count, bytes) =
-            self.store(queue).map(|queue: &Store| queue.senders.of(user)).unwrap_or_default();
-        let checked = self.check_limit(user, Limit::DeadLetters, || count + 1);
-        let checked = checked.and_then(|()| self.check_limit(user, Limit::DeadLetterBytes, || bytes + size));
+        let checked = self.check_dead_letter_limits(user, queue, size);
         let (user, now) = (user.to_owned(), self.now.mono);
         let paused = &mut self.access.usage.paused;
         if let Err(full) = checked {
@@ -200,6 +247,23 @@ impl Broker {
             self.check_connections(&neighbour.user)?;
         }
         Ok(key)
+    }
+
+    /// Refuses a client's message that would take the administrators' part of the disk or of the memory.
+    #[inline]
+    pub(crate) fn check_kept_room(&self, conn: ConnId, durable: bool) -> Result<(), Refusal> {
+        let state = &self.storage.state;
+        let client = state.is_short().then(|| self.clients.conns.get(&conn)).flatten();
+        client.map_or(Ok(()), |conn| state.check_kept_room(&conn.client.user, durable))
+    }
+
+    /// Whether the producers of a connection get no credit, because messages fill the memory. Administrators get it for longer.
+    #[inline]
+    pub(crate) fn lacks_memory(&self, conn: ConnId) -> bool {
+        let state = &self.storage.state;
+        let (held, memory) = (state.bodies.resident(), state.settings.memory);
+        let is_admin = || state.knows_users() && state.may_take_last(self.user_of(conn));
+        held > memory && (held > memory.saturating_add(memory / 4) || !is_admin())
     }
 
     /// Counts a message of a client against the limits of its user, or refuses it.

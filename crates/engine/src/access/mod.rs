@@ -4,6 +4,7 @@
 //! placed again with their next message, and consumers that lost their right are closed at once.
 
 mod border;
+mod company;
 pub(crate) mod limits;
 mod neighbours;
 mod replies;
@@ -28,6 +29,7 @@ use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::{BrokerSettings, ObjectType};
+use postroad_record::Record;
 use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
 use postroad_topics::{below, upwards};
 use std::collections::BTreeMap;
@@ -38,10 +40,22 @@ pub(crate) struct Access {
     pub(crate) entries: Entries,
     /// The groups of each user of the configuration file; `None` while everybody is let in without a login, and may do everything.
     people: Option<BTreeMap<String, Vec<String>>>,
+    /// The groups of the users of a directory or a token issuer.
+    company: company::CompanyUsers,
     /// The temporary queues that users may answer to.
     requests: replies::Requests,
     /// What users with limits have used up.
     usage: limits::Usage,
+    /// The rest of the disk is kept for administrators.
+    pub(crate) is_disk_low: bool,
+}
+
+impl Access {
+    /// The records of a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        self.company.visit(visit);
+        self.requests.visit(visit);
+    }
 }
 
 /// Entries that are looked through for what they say of the topics of one subscription.
@@ -97,7 +111,7 @@ fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) 
         .map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
     tracing::warn!(%user, right = word, on = %what, %decided, "refused for lack of a right");
     let advice = match subject {
-        Subject::Temporary(_) => "it takes a request that names it as reply-to, or the right for all queues",
+        Subject::Temporary(_) => "it takes a request that names it as reply-to, or an entry for the queues '$tmp.>'",
         _ => "'postroad explain right' says why, 'postroad authority create' gives it",
     };
     let text = format!("the user '{user}' lacks the right '{word}' for {what}: {advice}");
@@ -161,7 +175,7 @@ impl State {
     /// Whether a user who once logged in does not exist any more.
     pub(crate) fn was_deleted(&self, user: &str) -> bool {
         let is_unknown = self.access.people.as_ref().is_some_and(|people| !people.contains_key(user));
-        is_unknown && self.plain::<UserSettings>(user).is_none()
+        is_unknown && self.plain::<UserSettings>(user).is_none() && !self.is_company_user(user)
     }
 
     /// The facts about a user that rights depend on; `None` if he may do everything.
@@ -170,10 +184,12 @@ impl State {
         Some(Person { user, groups }).filter(|person| !person.is_admin())
     }
 
-    /// The groups of a user: those of the file, else those that an operator named. `None` if nobody is asked for a right.
+    /// The groups of a user: those of the file, else those that an operator named, else those of its last login. `None` if nobody
+    /// is asked for a right.
     fn groups_of(&self, user: &str) -> Option<&[String]> {
         let in_file = self.access.people.as_ref()?.get(user);
         let groups = in_file.or_else(|| self.plain::<UserSettings>(user).map(|user| &user.groups));
+        let groups = groups.or_else(|| self.access.company.groups(user));
         Some(groups.map(Vec::as_slice).unwrap_or_default())
     }
 
@@ -187,9 +203,12 @@ impl State {
         self.check_right(user, Right::Connect, &Subject::Broker)
     }
 
-    /// Whether entries let a user connect as a broker; `None` if they say nothing.
+    /// Whether entries let a user connect as a broker; `None` if they say nothing. A company user never may.
     pub(crate) fn may_link(&self, user: &str) -> Option<bool> {
         self.access.people.as_ref()?;
+        if self.is_company_user(user) {
+            return Some(false);
+        }
         let Verdict { allowed, entry } = self.verdict(user, Right::Link, &Subject::Broker);
         entry.map(|_| allowed)
     }

@@ -12,8 +12,8 @@ use crate::join::Join;
 use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
-use postroad_access::{Person, Verdict};
-use postroad_model::definition::{Definition, LinkRights, Right};
+use postroad_access::{On, Person, Verdict};
+use postroad_model::definition::{BASE_TOPIC, Definition, LinkRights, Right};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -131,18 +131,21 @@ impl State {
         })
     }
 
-    /// As [`Self::check_bringing`], for a publication that has no channel of its own.
+    /// As [`Self::check_bringing`], for a publication that has no channel of its own. `target` is the store that its flow names.
     pub(crate) fn check_publication(
         &self,
         conn: ConnId,
-        store: StoreKey,
+        target: Option<StoreKey>,
         carried: &Carried,
     ) -> Result<(), Refusal> {
-        match carried.topic.as_ref().filter(|_| self.topics.log == Some(store)) {
-            Some(name) => {
-                self.check_bringing(conn, &Subject::Topic(self.topics.abroad.inward(name).to_string()))
-            }
-            None => Ok(()),
+        let Some(name) = carried.topic.as_ref().filter(|_| self.knows_users()) else { return Ok(()) };
+        let is_published = match target {
+            Some(store) => self.topics.log == Some(store),
+            None => carried.transit.as_ref().and_then(|it| it.destination.as_ref()).is_some_and(|to| to.store == crate::topic::TOPICS),
+        };
+        match is_published {
+            true => self.check_bringing(conn, &Subject::Topic(self.topics.abroad.inward(name).to_string())),
+            false => Ok(()),
         }
     }
 
@@ -191,8 +194,27 @@ impl State {
             true if is_temporary(queue) => {
                 self.check_bringing(conn, &self.temporary_subject(queue, Some(broker)))
             }
-            true => self.check_bringing(conn, &Subject::Queue(queue.to_owned())),
+            true => {
+                self.check_bringing(conn, &Subject::Queue(queue.to_owned()))?;
+                let Some(party) = self.links.of_conn(conn).and_then(|link| self.party(link)) else { return Ok(()) };
+                self.denial_of_topic(party, Right::Send, queue).map_or(Ok(()), |denial| {
+                    refuse_unless(denial, party.person.user, Right::Send, &Subject::Topic(queue.to_owned()))
+                })
+            }
         }
+    }
+
+    /// The entry that denies a neighbour the topic or channel of this name: an address at another broker does not say its kind. Entries
+    /// for all topics don't count, as they would stop messages for all queues.
+    fn denial_of_topic(&self, party: Party<'_>, right: Right, name: &str) -> Option<Verdict> {
+        if !self.access.entries.has_denials() {
+            return None;
+        }
+        let is_named = |on: &On| matches!(on, On::Topic(name) | On::Own(name) if name != BASE_TOPIC);
+        let way = self.way_of_subject(party.person.user, &Subject::Topic(name.to_owned()));
+        // The channel need not exist here.
+        let way = std::iter::once(On::Topic(name.to_owned())).chain(way).filter(is_named);
+        Some(self.access.entries.may(party.person, right, way)).filter(|it| !it.allowed && it.entry.is_some())
     }
 
     /// Whether an entry denies a neighbour to receive something.
@@ -212,7 +234,7 @@ impl State {
                 .filter(|to| !is_temporary(&to.store) && to.store != crate::topic::TOPICS)
                 .is_some_and(|to| {
                     let party = self.links.of_conn(conn).and_then(|link| self.party(link));
-                    party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())))
+                    party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())) || self.denial_of_topic(party, Right::Receive, &to.store).is_some())
                 })
     }
 

@@ -6,19 +6,22 @@
 use super::Subject;
 use crate::link::peer::connect::Link;
 use crate::state::State;
+use crate::storage::Storage;
 use crate::store::Store;
 use postroad_access::Person;
 use postroad_model::definition::Right;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
-use postroad_record::StoredEvent;
+use postroad_record::{Record, StoredEvent};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 /// The latest pairs of user and temporary destination that are remembered at least. Twice as many are at most.
 const REMEMBERED: usize = 50_000;
+/// The same for those on disk.
+const KEPT: usize = 10_000;
 /// Bytes of the longest name and broker that are remembered. Real ones are shorter.
 const LONGEST: usize = 128;
 
@@ -37,26 +40,84 @@ impl ReplyTo {
     }
 }
 
-/// Who was given a request that names which temporary destination: the newer half, and the older one. Nobody tells this broker
-/// when a destination of another one ends, so the oldest are forgotten. Deliveries only look at the state, hence the cell.
+/// The latest keys: the newer half, and the older one. Nobody tells this broker when a destination of another one ends, so the oldest
+/// are forgotten.
 #[derive(Debug, Default)]
-pub(super) struct Requests(RefCell<[BTreeSet<Box<str>>; 2]>);
+struct Latest<const HALF: usize>([BTreeSet<Box<str>>; 2]);
 
-impl Requests {
-    fn note(&self, key: Box<str>) {
-        let [newer, older] = &mut *self.0.borrow_mut();
-        if newer.insert(key) && newer.len() >= REMEMBERED {
+impl<const HALF: usize> Latest<HALF> {
+    fn insert(&mut self, key: Box<str>) {
+        let [newer, older] = &mut self.0;
+        if newer.insert(key) && newer.len() >= HALF {
             *older = std::mem::take(newer);
         }
     }
 
+    fn contains(&self, key: &str) -> bool {
+        self.0.iter().any(|half| half.contains(key))
+    }
+}
+
+/// Who was given a request that names which temporary destination. Deliveries only look at the state, hence the cells.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    seen: RefCell<Latest<REMEMBERED>>,
+    /// Those for destinations of other brokers, which outlive a restart of this one.
+    kept: Latest<KEPT>,
+    /// Those that are to be kept at the end of the turn.
+    unwritten: RefCell<Vec<String>>,
+}
+
+impl Requests {
+    fn note(&self, to: &ReplyTo, user: &str) {
+        let key = to.key_for(user);
+        if to.broker.is_some() && !self.kept.0[0].contains(&key) {
+            let mut unwritten = self.unwritten.borrow_mut();
+            if unwritten.last().is_none_or(|last| **last != *key) {
+                unwritten.push(key.to_string());
+            }
+        }
+        self.seen.borrow_mut().insert(key);
+    }
+
     /// Whether it is remembered. One that is used counts as new.
-    fn recall(&self, key: Box<str>) -> bool {
-        let is_known = self.0.borrow().iter().any(|half| half.contains(&key));
+    fn recall(&self, to: &ReplyTo, user: &str) -> bool {
+        let key = to.key_for(user);
+        let is_known = self.seen.borrow().contains(&key) || self.kept.contains(&key);
         if is_known {
-            self.note(key);
+            self.note(to, user);
         }
         is_known
+    }
+
+    /// The records of a checkpoint. The older half is full or empty, so they bring back the same halves.
+    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        for key in self.kept.0.iter().rev().flatten() {
+            visit(Record::MayAnswer { key: key.to_string() });
+        }
+    }
+}
+
+impl Storage {
+    /// Writes who was given requests in this turn. It is a step of its own, for which no delivery waits.
+    #[inline]
+    pub(crate) fn keep_requests(&mut self) {
+        if !self.state.access.requests.unwritten.get_mut().is_empty() {
+            self.write_requests();
+        }
+    }
+
+    #[cold]
+    fn write_requests(&mut self) {
+        for key in self.state.access.requests.unwritten.take() {
+            let is_kept = self.state.access.requests.kept.0[0].contains(key.as_str());
+            let record = Record::MayAnswer { key };
+            if !is_kept && !self.state.disk_full && record.level() <= self.state.level {
+                self.record(record, true);
+                self.work.end_long_step();
+            }
+        }
+        self.work.commit();
     }
 }
 
@@ -66,6 +127,11 @@ pub(super) fn is_temporary(name: &str) -> bool {
 }
 
 impl State {
+    /// Applies [`Record::MayAnswer`].
+    pub(crate) fn apply_may_answer(&mut self, key: String) {
+        self.access.requests.kept.insert(key.into());
+    }
+
     pub(super) fn temporary_named(&self, name: &str) -> Option<&Store> {
         let key = is_temporary(name).then(|| self.queues.get(name).or_else(|| self.channels.get(name)))??;
         self.store(*key)
@@ -92,7 +158,7 @@ impl State {
                 })
             }
         };
-        self.access.requests.recall(to.key_for(person.user)) || is_own()
+        self.access.requests.recall(to, person.user) || is_own()
     }
 
     /// Whether messages for a queue of another broker leave over this link.
@@ -124,7 +190,7 @@ impl State {
             && let Some(Subject::Temporary(to)) = self.subject_of_reply(message)
             && to.name.len() + to.broker.as_ref().map_or(0, String::len) <= LONGEST
         {
-            self.access.requests.note(to.key_for(user));
+            self.access.requests.note(&to, user);
         }
     }
 }

@@ -171,10 +171,10 @@ impl State {
     pub(crate) fn screen_answer(&mut self, conn: ConnId, screen: Screen, text: String) -> String {
         let mut answer: Value = serde_json::from_str(&self.told_to(conn, text)).unwrap_or_default();
         let is_success = answer["status"] == 200;
+        hide_users(&mut answer);
         let Some(body) = answer.get_mut("body").filter(|body| is_success && body.is_object()) else {
             return answer.to_string();
         };
-        hide_users(body);
         let party = self.links.of_conn(conn).and_then(|link| self.party(link));
         let is_seen = |item: &Value| {
             let text = |member: &str| item[member].as_str().unwrap_or_default();
@@ -208,6 +208,20 @@ fn store(is_queue: bool, name: &str) -> Subject {
     if is_queue { Subject::Queue(name.to_owned()) } else { Subject::Topic(normalise_channel_name(name)) }
 }
 
+/// A sentence without the names of users. The broker writes them as `user 'NAME'`, and as `neighbour 'NAME'` for the user of a link.
+fn without_users(text: &str) -> String {
+    let (mut shown, mut rest) = (String::new(), text);
+    let begin = |text: &str| ["user '", "neighbour '"].iter().filter_map(|word| Some(text.find(word)? + word.len())).min();
+    while let Some((before, name)) = begin(rest).map(|at| rest.split_at(at)) {
+        // A name may have a quote in it.
+        let is_end = |at: &usize| !name[at + 1..].starts_with(char::is_alphanumeric);
+        let end = name.match_indices('\'').map(|(at, _)| at).find(is_end).unwrap_or(name.len());
+        shown.extend([before, "..."]);
+        rest = &name[end..];
+    }
+    shown + rest
+}
+
 /// Blanks the names of users, and removes the notices of changes: they tell of users and rights.
 fn hide_users(value: &mut Value) {
     match value {
@@ -223,6 +237,20 @@ fn hide_users(value: &mut Value) {
                 }
             }
         }
+        Value::String(text) => *text = without_users(text),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_name_no_users() {
+        let mut answer = json!({ "routes": [{ "why": "its user 'o'neil' lacks 'receive' (user 'jo')", "user": "jo" }] });
+        hide_users(&mut answer);
+        assert_eq!(answer, json!({ "routes": [{ "why": "its user '...' lacks 'receive' (user '...')", "user": "" }] }));
+        assert_eq!(without_users("denies the neighbour 'b"), "denies the neighbour '...");
     }
 }

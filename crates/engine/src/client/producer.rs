@@ -203,8 +203,8 @@ impl Broker {
         &mut self,
         producer: impl FnOnce(ProducerKey) -> Producer,
     ) -> Option<(ProducerKey, u64)> {
-        let short = self.storage.state.bodies.resident() > self.storage.state.settings.memory;
         let key = self.clients.producers.insert(producer);
+        let short = self.lacks_memory(self.clients.producers.get(key)?.conn);
         let producer = self.clients.producers.get_mut(key)?;
         let room = self.storage.state.free_window(producer);
         producer.granted = if short { 0 } else { producer.window().min(room) };
@@ -310,14 +310,14 @@ impl Broker {
 
     /// Gives a producer credit again, once what it sent is safe: that is the back-pressure.
     pub(crate) fn replenish(&mut self, key: ProducerKey, after: Step) {
-        let store = self.clients.producers.get(key).and_then(Producer::store);
+        let Some((conn, store)) = self.clients.producers.get(key).map(|it| (it.conn, it.store())) else { return };
         if store.is_some_and(|store| {
             self.storage.state.is_backpressured(store) || self.storage.state.is_behind(store)
         }) {
             return;
         }
         let slow = store.is_some_and(|store| self.storage.state.is_catching_up(store));
-        let short = self.storage.state.bodies.resident() > self.storage.state.settings.memory;
+        let short = self.lacks_memory(conn);
         let Some(producer) = self.clients.producers.get_mut(key) else { return };
         if short {
             // Unused credit is taken back: the size of the next messages is not known.

@@ -87,6 +87,7 @@ impl Broker {
             Err(refusal) => return self.keep_refused(conn, &message, refusal),
         };
         if let Some((durable, values)) = self.storage.state.room_for_admitted(&admitted, &message.message) {
+            self.check_kept_room(conn, durable || admitted.retain)?;
             self.make_room(admitted.store, durable, &values)?;
         }
         Ok(self.let_in(conn, admitted, Sent::New(message.message)))
@@ -131,7 +132,7 @@ impl Broker {
         self.storage.prove_identity(key);
         let body = self.storage.state.bodies.take_in(sent);
         if let Some(name) = retained {
-            self.retain(&name, body, &facts, report);
+            self.retain(&name, body, &facts, extra.as_deref());
         }
         if is_wanted && !(may_skip_log && self.storage.fill_directly(key, body, &facts, &mut extra)) {
             self.store_event(key, body, &facts, extra);

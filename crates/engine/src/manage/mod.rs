@@ -121,6 +121,11 @@ impl Engine {
             Request::ListConfigured => self.state().list_configured(),
             Request::ListDifferences { after } => self.state().list_differences(after),
             Request::SetUsers(users) => self.set_users(users),
+            Request::AdmitCompanyUser { user, groups } => self.broker.admit_company_user(&user, groups)?,
+            Request::DiskLow(is_low) => {
+                self.storage().state.access.is_disk_low = is_low;
+                Response::Done
+            }
             Request::Applying(begins) => self.set_applying(begins),
             Request::SetBroker(settings) => self.set_broker(&settings),
             Request::ExplainRight { user, right, on } => self.state().right_of(&user, right, on)?,
@@ -175,7 +180,7 @@ impl Engine {
 
     fn serve_console(&mut self, reply: u64, request: ConsoleRequest) -> Result<Option<Response>, Refusal> {
         let response = match request {
-            ConsoleRequest::Send { address, message } => self.send(&address, &message)?,
+            ConsoleRequest::Send { address, message, user } => self.send(&address, &message, user)?,
             ConsoleRequest::CheckJoin { name, settings } => {
                 self.storage().new_join(name, settings)?;
                 Response::Done

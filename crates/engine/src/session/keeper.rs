@@ -260,6 +260,7 @@ impl<'a> SessionKeeper<'a> {
         let report = state.reports_for(&user, ReportOptions::default(), &message).unwrap_or_default();
         let expires = if ttl_ms == 0 { 0 } else { state.now.wall.saturating_add(ttl_ms) };
         let facts = Facts { durable, priority: 4, expires, stays_on_disk: false };
+        let publisher = Extra::publisher_of(state.knows_users().then_some(user.as_str()), None);
         let is_empty = message.data().is_some_and(|data| data.is_empty());
         let body = state.bodies.next_id();
         state.bodies.insert(body, message);
@@ -271,7 +272,7 @@ impl<'a> SessionKeeper<'a> {
             &topic,
             body,
             &facts,
-            Extra { report, ..Extra::default() },
+            Extra { report, publisher, ..Extra::default() },
             retain && !is_empty,
         );
         self.state().bodies.release(body, false);

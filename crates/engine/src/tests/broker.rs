@@ -540,7 +540,8 @@ impl Broker {
         self.clients.insert(client.to_owned(), conn);
         let client = Client {
             id: client.to_owned(),
-            user: "anonymous".into(),
+            // A client named `USER@ID` has logged in.
+            user: client.split_once('@').map_or("anonymous", |(user, _)| user).into(),
             address: format!("10.0.0.1:{conn}"),
             sole: false,
         };

@@ -40,6 +40,7 @@ mod renaming;
 mod resting;
 mod retries;
 mod returns;
+mod rights;
 mod runs;
 mod schedule;
 mod selectors;

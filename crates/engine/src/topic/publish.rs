@@ -44,7 +44,7 @@ impl Broker {
         let channel = self.storage.state.channels.get(topic).copied();
         let is_needed = channel.map(|key| self.admit_to_channel(key, body, &facts)).transpose()?;
         if retain {
-            self.retain(&name, body, &facts, extra.report);
+            self.retain(&name, body, &facts, Some(&extra));
         }
         match channel {
             Some(key) if is_needed == Some(true) => {

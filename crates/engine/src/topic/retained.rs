@@ -44,12 +44,14 @@ impl Broker {
         self.storage.state.charge_search(searched, "queued commands have", filter)
     }
 
-    /// Keeps a publication in place of the one that its topic has now. It keeps the marks of `report`, which say who may answer it.
-    pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts, report: ReportOptions) {
+    /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
+    pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
         let key = self.storage.retained_log();
         let before = self.storage.state.topics.kept.get(topic).copied();
         self.storage.prove_identity(key);
-        let extra = Extra { topic: Some(topic.clone()), report: report.only_marks(), ..Extra::default() };
+        let publisher = Extra::publisher_of(of.and_then(Extra::sender), None);
+        let report = of.map_or_else(ReportOptions::default, |of| of.report.only_marks());
+        let extra = Extra { topic: Some(topic.clone()), publisher, report, ..Extra::default() };
         // A retained state outlives a restart, whatever its QoS.
         let facts =
             Facts { stays_on_disk: facts.stays_on_disk || !self.storage.state.disk_full, ..facts.clone() };

@@ -185,6 +185,7 @@ impl<'a> Coordinator<'a> {
                 let room = engine.broker.storage.state.room_for_admitted(&admitted, &message.message);
                 if let (Some((durable, values)), Some(store)) = (room, engine.broker.storage.state.store(key))
                 {
+                    engine.broker.check_kept_room(conn, durable)?;
                     engine.broker.storage.state.check_room(store, durable, &values)?;
                 }
                 Ok(admitted)

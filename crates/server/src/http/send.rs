@@ -35,6 +35,7 @@ postroad_model::described!(Sent);
 /// Sends a message with a text body. The answer comes when it is stored.
 pub(super) async fn send(
     State(app): State<App>,
+    caller: Option<Extension<crate::Caller>>,
     Params(NoParams {}): Params<NoParams>,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<(Extension<Noted>, Json<Value>)> {
@@ -52,9 +53,10 @@ pub(super) async fn send(
     }
     let address = sent.to.clone();
     let message = Bytes::from(encoded(sent, properties)?);
+    let user = caller.map(|Extension(caller)| caller.user);
     match app
         .admin
-        .request(Request::Console(ConsoleRequest::Send { address: address.clone(), message }))
+        .request(Request::Console(ConsoleRequest::Send { address: address.clone(), message, user }))
         .await?
     {
         // The content of messages must not appear in the log.

@@ -102,7 +102,7 @@ impl Intake<'_> {
         self.check_claims(number, &carried)?;
         carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
         let size = message.message.len() as u64;
-        self.broker.storage.state.charge_neighbour(self.conn, size).map_err(Stop::Refused)?;
+        self.broker.storage.state.charge_neighbour(self.conn, size, stored).map_err(Stop::Refused)?;
         let taken = match self.way(&carried) {
             // A copy that the link's filters stop is no dead letter: its original stays where it was published.
             _ if self.is_filtered(&carried) => Ok(()),
@@ -151,9 +151,7 @@ impl Intake<'_> {
     /// Where a message goes; if nowhere, why it is a dead letter.
     fn way(&mut self, carried: &Carried) -> Result<Way, Refusal> {
         let (storage, conn) = (&mut self.broker.storage, self.conn);
-        if let Some(store) = self.target {
-            storage.state.check_publication(conn, store, carried)?;
-        }
+        storage.state.check_publication(conn, self.target, carried)?;
         storage.check_origin(conn, carried)?;
         if let (Some((known, way)), Some(transit)) = (&self.latest, &carried.transit)
             && Arc::ptr_eq(known, transit)
@@ -310,12 +308,11 @@ impl Intake<'_> {
     /// A message without a way becomes a dead letter of the broker that found out.
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
-        self.broker.storage.state.check_dead_letters(
-            self.conn,
-            queue,
-            message.message.len() as u64,
-            refusal,
-        )?;
+        let size = message.message.len() as u64;
+        if self.state().discards_late_answer(self.conn, queue, size, refusal) {
+            return Ok(());
+        }
+        self.broker.storage.state.check_dead_letters(self.conn, queue, size, refusal)?;
         // A retry must not run a command as the user whom the neighbour names.
         let transit =
             carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
