@@ -33,6 +33,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("maven", "command -v mvn"),
     ("mosquitto-clients", "command -v mosquitto_pub"),
     ("haproxy", "command -v haproxy || test -x /usr/sbin/haproxy"),
+    ("slapd", "command -v slapd || test -x /usr/sbin/slapd"),
     ("chromium", HAS_BROWSER),
 ];
 
@@ -67,6 +68,12 @@ pub(crate) fn run() -> Result<(), String> {
             [as_root, &["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"], arguments].concat();
         run::status(Command::new(words[0]).args(&words[1..]))
     };
+    if packages.contains(&"slapd") {
+        // Without a configuration the package starts no service. The tests bring their own.
+        let preseed = "echo slapd slapd/no_configuration boolean true | debconf-set-selections";
+        let words = [as_root, &["sh", "-c", preseed]].concat();
+        run::must(Command::new(words[0]).args(&words[1..]))?;
+    }
     // One source that can't be reached fails the update, though the others may have the packages.
     apt(&["update"])?;
     apt(&[&["install", "--yes", "--no-install-recommends"], &packages[..]].concat())?;

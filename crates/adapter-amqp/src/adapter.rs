@@ -456,8 +456,13 @@ impl ProtocolAdapter for Adapter {
                 self.speaks_for = self.speaks_for.take().map(|_| Arc::clone(brokers));
                 SaslCode::Ok
             }
-            Login::Refused => SaslCode::Auth,
-            Login::Unavailable => SaslCode::SysTemp,
+            Login::Company { user } => {
+                self.user.clone_from(user);
+                self.speaks_for = self.speaks_for.take().map(|_| Arc::default());
+                SaslCode::Ok
+            }
+            Login::Refused | Login::Denied(_) => SaslCode::Auth,
+            Login::Unavailable(_) => SaslCode::SysTemp,
         };
         let _ = self.amqp.sasl_outcome(code);
         self.pump(commands);

@@ -350,10 +350,10 @@ impl ProtocolAdapter for Adapter {
                 let user = connect.user.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
                 self.open(*connect, user, commands);
             }
+            Login::Company { user } => self.open(*connect, user.clone(), commands),
             Login::Refused => self.turn_away(reason::BAD_LOGIN, "unknown user or wrong password"),
-            Login::Unavailable => {
-                self.turn_away(reason::SERVER_UNAVAILABLE, "too many logins failed: try later");
-            }
+            Login::Denied(why) => self.turn_away(reason::BAD_LOGIN, why),
+            Login::Unavailable(why) => self.turn_away(reason::SERVER_UNAVAILABLE, why),
         }
     }
 }

@@ -16,6 +16,8 @@ pub struct AdapterConfig {
     pub unfinished: Arc<Budget>,
     /// Seconds that a session may outlive its connection.
     pub max_session_expiry: u32,
+    /// Deliveries of version 5 name their sender in a user property.
+    pub show_sender: bool,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
     pub seed: u64,
 }
@@ -28,6 +30,7 @@ impl Default for AdapterConfig {
             max_packet: 4 << 20,
             max_session_expiry: 30 * 24 * 3_600,
             unfinished: Budget::new(64 << 20),
+            show_sender: false,
             seed: 0,
         }
     }

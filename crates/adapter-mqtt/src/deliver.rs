@@ -178,6 +178,14 @@ impl Delivering {
     }
 }
 
+/// Adds the user property with the real sender, in place of any that the publisher wrote (AU-17).
+fn name_sender(properties: &mut Vec<(String, String)>, delivery: &Delivery) {
+    const SENDER: &str = "postroad-sender";
+    properties.retain(|(name, _)| name != SENDER);
+    let sender = delivery.annotations.sender.as_deref().map(postroad_mqtt::made_safe);
+    properties.extend(sender.map(|sender| (SENDER.to_owned(), sender)));
+}
+
 impl Adapter {
     /// The client reads the queue of its session.
     pub(crate) fn consuming(&mut self, consumer: ConsumerKey, sent_up_to: EventId) {
@@ -206,6 +214,9 @@ impl Adapter {
         let mut has_new_alias = false;
         if self.version == Version::V5 {
             let (payload, mut properties) = packet_parts(&delivery.message);
+            if self.config.show_sender {
+                name_sender(&mut properties.user, delivery);
+            }
             properties.subscription_ids = ids;
             properties.message_expiry = delivery.ttl_ms.map(|ms| ms.div_ceil(1_000));
             properties.topic_alias = self.delivering.alias_for(&mut publish.topic);

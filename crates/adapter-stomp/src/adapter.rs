@@ -376,10 +376,9 @@ impl ProtocolAdapter for Adapter {
         let Stage::LoggingIn(user) = &self.stage else { return };
         match login {
             Login::Accepted { .. } => self.open(user.clone(), commands),
+            Login::Company { user } => self.open(user.clone(), commands),
             Login::Refused => self.fail("login refused", "unknown user or wrong password", None, commands),
-            Login::Unavailable => {
-                self.fail("login refused", "too many logins failed: try later", None, commands);
-            }
+            Login::Denied(why) | Login::Unavailable(why) => self.fail("login refused", why, None, commands),
         }
     }
 }

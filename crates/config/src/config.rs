@@ -1,5 +1,6 @@
 //! The configuration as the broker uses it: typed, complete, every default filled in.
 
+use crate::company::{LdapSettings, OauthSettings, Provider};
 use crate::names::Names;
 use crate::telemetry::{LogSettings, TraceSettings};
 use postroad_api::Written;
@@ -43,6 +44,10 @@ pub struct Config {
     pub traces: TraceSettings,
     /// `[security]`.
     pub security: SecuritySettings,
+    /// `[ldap]`.
+    pub ldap: Option<Provider<LdapSettings>>,
+    /// `[oauth]`.
+    pub oauth: Option<Provider<OauthSettings>>,
     /// `[tls]`.
     pub tls: TlsSettings,
     /// `[cluster]`.
@@ -66,6 +71,12 @@ impl Config {
         config.broker.auto_create_channels = vec![String::from("#")];
         config.listeners = Listener::loopback();
         config
+    }
+
+    /// Whether a directory or a token issuer has users for this broker.
+    #[must_use]
+    pub const fn has_company_logins(&self) -> bool {
+        self.ldap.is_some() || self.oauth.is_some()
     }
 
     /// How a broker with this configuration will resolve an address.
@@ -94,6 +105,8 @@ impl Config {
             log: LogSettings::default(),
             traces: TraceSettings::default(),
             security: SecuritySettings::default(),
+            ldap: None,
+            oauth: None,
             tls: TlsSettings::default(),
             cluster: crate::ClusterSettings::default(),
             listeners: Vec::new(),
@@ -109,6 +122,8 @@ impl Config {
         for path in [certificate, key, ca, client_ca, client_crl].into_iter().flatten() {
             *path = folder.join(&*path);
         }
+        self.ldap.iter_mut().for_each(|ldap| ldap.anchor(folder));
+        self.oauth.iter_mut().for_each(|oauth| oauth.anchor(folder));
         for user in &mut self.users {
             if let Some(Password::File(path)) = &mut user.password {
                 *path = folder.join(&*path);
@@ -183,6 +198,10 @@ pub struct LimitSettings {
     pub login_timeout: u64,
     /// Milliseconds that a session of MQTT may outlive its connection: `max_session_expiry` of `[mqtt]`.
     pub max_session_expiry: u64,
+    /// Whether deliveries of MQTT 5 name their sender: `show_sender` of `[mqtt]`.
+    pub show_sender: bool,
+    /// Bytes of the disk that are kept for administrators; `None`: 256 MiB, or a sixteenth of a smaller disk.
+    pub admin_disk: Option<u64>,
 }
 
 impl Default for LimitSettings {
@@ -195,6 +214,8 @@ impl Default for LimitSettings {
             idle_timeout: 60_000,
             login_timeout: 10_000,
             max_session_expiry: 30 * 24 * 3_600_000,
+            show_sender: false,
+            admin_disk: None,
         }
     }
 }
@@ -215,7 +236,7 @@ pub enum SecurityMode {
     /// Everybody is let in, with or without a login.
     #[default]
     Open,
-    /// Only users of `[[user]]` with their password.
+    /// Only users who log in.
     Secure,
 }
 

@@ -15,6 +15,7 @@
 
 mod check;
 mod cluster;
+mod company;
 mod config;
 mod diagnostic;
 mod example;
@@ -28,6 +29,7 @@ mod telemetry;
 mod value;
 
 pub use cluster::{ClusterSettings, member_url};
+pub use company::{LdapSettings, OauthSettings, Provider};
 pub use config::{
     Config, DEFAULT_DATA_DIR, DeadLetterCompat, DeadLetterSettings, Definition, LimitSettings, Listener,
     ListenerOptions, Password, Protocol, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,

@@ -2,7 +2,7 @@
 import { ask, askAll, enc, post, query, useLive, usePath } from './api.js';
 import { age, clock, Command, count, Fault, Field, Head, html, line, Mark, Nothing, Panel, plain, plural, Spark, State, Sure, to, tone, useAction } from './parts.js';
 import { Stores } from './broker.js';
-import { useState } from './preact.js';
+import { useEffect, useState } from './preact.js';
 
 /** Whose are the messages in delivery? */
 export function ClientTable({ brokers, wanted = '', limit = 50 }) {
@@ -67,6 +67,11 @@ export function Login({ onDone }) {
     const form = new FormData(event.target);
     action.run(() => post('/session', { user: form.get('user'), password: form.get('password') }), '');
   };
+  const [offered, offer] = useState(false), company = useAction(), failed = new URLSearchParams(location.search).has('login');
+  useEffect(() => { ask('/session/openid').then(openid => offer(openid.offered), () => offer(false)) }, []);
+  const leave = () => company.run(() => post('/session/openid').then(page => location.assign(page.url)), '');
   return html`<main id="main" class="login"><form class="panel" onSubmit=${log}><header><h1>Postroad</h1></header><div class="sheet"><${Field} label="User"><input class="text" name="user" required autofocus autocomplete="username"/></${Field}>
-    <${Field} label="Password"><input class="text" name="password" type="password" autocomplete="current-password"/></${Field}>${action.said}<button class="btn main" disabled=${action.busy}>Log in</button></div></form></main>`;
+    <${Field} label="Password"><input class="text" name="password" type="password" autocomplete="current-password"/></${Field}>${action.said}<button class="btn main" disabled=${action.busy}>Log in</button>
+    ${offered && html`<button class="btn" type="button" disabled=${company.busy} onClick=${leave}>Use your company account</button>${company.said}`}
+    ${offered && failed && html`<p class="fault" role="alert">The company login failed. The broker's log says why.</p>`}</div></form></main>`;
 }

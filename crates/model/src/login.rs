@@ -46,10 +46,17 @@ pub enum Login {
         /// The brokers that may connect as this user, by name.
         brokers: Arc<[String]>,
     },
-    /// The login is wrong, or the user may not connect.
+    /// A directory or a token issuer says who the client is, whatever name it gave. It is no broker.
+    Company {
+        /// The user's name at this broker.
+        user: String,
+    },
+    /// The name or the password is wrong.
     Refused,
-    /// The login can't be checked now.
-    Unavailable,
+    /// The login is wrong for this reason, which the client may know.
+    Denied(&'static str),
+    /// The login can't be checked now, for this reason.
+    Unavailable(&'static str),
 }
 
 /// Why the broker ends a connection.

@@ -777,7 +777,10 @@ impl Record {
             | Self::Met { .. }
             | Self::LoggedIn { .. }
             | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
-            Self::BrokerKnown { .. } | Self::FilterKept { .. } | Self::CompanyUser { .. } | Self::MayAnswer { .. } => 2,
+            Self::BrokerKnown { .. }
+            | Self::FilterKept { .. }
+            | Self::CompanyUser { .. }
+            | Self::MayAnswer { .. } => 2,
             _ => 0,
         }
     }

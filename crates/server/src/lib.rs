@@ -24,8 +24,10 @@ mod reactor;
 mod salvage;
 mod startup;
 mod stats;
+mod web;
 
 pub use crate::auth::certificates::check_certificates;
+pub use crate::auth::company::check_company_logins;
 pub use crate::auth::login::{Caller, LoginError, Logins, Users, Via};
 pub use crate::startup::broker::Broker;
 pub use crate::startup::offline::{check_data, leave_cluster, separate};
@@ -116,6 +118,14 @@ pub enum ServeError {
         user: String,
         /// The system's error.
         source: std::io::Error,
+    },
+    /// The settings of a directory or a token issuer can't be used.
+    #[error("{table} can't be used: {reason}")]
+    Company {
+        /// `[ldap]` or `[oauth]`.
+        table: &'static str,
+        /// Why not.
+        reason: String,
     },
     /// A certificate or its key can't be used.
     #[error(transparent)]

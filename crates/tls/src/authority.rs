@@ -98,7 +98,11 @@ impl Authority {
                 format!("the authority in {} has not issued it", own.display()),
             ));
         }
-        let before = if earlier.exists() { crate::revocation::entries(earlier)? } else { Vec::new() };
+        let before = if earlier.exists() {
+            crate::revocation::entries(earlier, std::slice::from_ref(&own_der))?
+        } else {
+            Vec::new()
+        };
         if before.iter().any(|entry| entry.issuer != issuer) {
             return Err(FileError::new(
                 earlier,

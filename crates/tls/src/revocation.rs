@@ -1,6 +1,5 @@
 //! Revoked certificates of clients. rustls takes only the first list of an issuer, and asks no list about an authority that is itself
-//! trusted. Here every list counts, for every certificate between a client and its root. The lists are the operator's own files, so
-//! their signatures are not checked.
+//! trusted. Here every list counts, for every certificate between a client and its root.
 
 use crate::FileError;
 use rustls::client::danger::HandshakeSignatureValid;
@@ -12,7 +11,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, X509Certificate};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, X509Certificate, X509Error};
 
 /// The certificates that are revoked, and the authorities of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,8 +29,9 @@ pub(crate) struct Entry {
     pub(crate) since: u64,
 }
 
-/// The entries of all lists in a PEM file.
-pub(crate) fn entries(file: &Path) -> Result<Vec<Entry>, FileError> {
+/// The entries of all lists in a PEM file. A list that names one of these authorities must have its signature. That of another authority
+/// counts unchecked: only clients show its certificate, and a list can only lock somebody out.
+pub(crate) fn entries(file: &Path, authorities: &[CertificateDer<'_>]) -> Result<Vec<Entry>, FileError> {
     let read =
         CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let lists = read.map_err(|error| FileError::pem(file, "revocation list", &error))?;
@@ -42,6 +42,13 @@ pub(crate) fn entries(file: &Path) -> Result<Vec<Entry>, FileError> {
     for der in &lists {
         let (_, list) = CertificateRevocationList::from_der(der)
             .map_err(|error| FileError::new(file, format!("a revocation list is damaged: {error}")))?;
+        if is_forged(&list, authorities) {
+            let issuer = list.issuer();
+            return Err(FileError::new(
+                file,
+                format!("a revocation list names the authority '{issuer}', which has not signed it"),
+            ));
+        }
         let revoked = list.iter_revoked_certificates();
         let revoked = revoked
             .filter(|entry| entry.reason_code().is_none_or(|(_, why)| why != ReasonCode::RemoveFromCRL));
@@ -52,6 +59,19 @@ pub(crate) fn entries(file: &Path) -> Result<Vec<Entry>, FileError> {
         }));
     }
     Ok(entries)
+}
+
+fn is_forged(list: &CertificateRevocationList<'_>, authorities: &[CertificateDer<'_>]) -> bool {
+    let authorities = authorities.iter().filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1));
+    let mut named =
+        authorities.filter(|authority| authority.subject().as_raw() == list.issuer().as_raw()).peekable();
+    let is_wrong = |authority: X509Certificate<'_>| {
+        !matches!(
+            list.verify_signature(authority.public_key()),
+            Ok(()) | Err(X509Error::SignatureUnsupportedAlgorithm)
+        )
+    };
+    named.peek().is_some() && named.all(is_wrong)
 }
 
 /// A certificate is known by its issuer and its serial number (RFC 5280, section 4.1.2.2).
@@ -68,7 +88,7 @@ impl Revocations {
         authorities: Vec<CertificateDer<'static>>,
         lists: Option<&Path>,
     ) -> Result<Self, FileError> {
-        let entries = lists.map(entries).transpose()?.unwrap_or_default();
+        let entries = lists.map(|file| entries(file, &authorities)).transpose()?.unwrap_or_default();
         Ok(Self {
             revoked: entries.iter().map(|entry| id(&entry.issuer, &entry.serial)).collect(),
             authorities,

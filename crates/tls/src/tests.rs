@@ -74,3 +74,26 @@ fn a_certificate_with_two_common_names_names_nobody() {
     assert_eq!(Facts::of_der(der).unwrap().name, None);
     assert!((0..der.len()).all(|length| Facts::of_der(&der[..length]).is_none()));
 }
+
+#[test]
+fn a_revocation_list_needs_the_signature_of_the_authority_that_it_names() {
+    let files = Files(tempfile::tempdir().unwrap());
+    let mut params = CertificateParams::default();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let ca = files.write("ca.pem", &params.self_signed(&own).unwrap().pem());
+    let read = |key: &KeyPair| {
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: rcgen::date_time_ymd(2025, 1, 1),
+            next_update: rcgen::date_time_ymd(2026, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: Vec::new(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        let list = list.signed_by(&rcgen::Issuer::from_params(&params, key)).unwrap();
+        ClientAuthorities::read(&ca, Some(&files.write("crl.pem", &list.pem().unwrap())))
+    };
+    read(&own).unwrap();
+    assert!(read(&other).unwrap_err().reason.contains("has not signed it"));
+}

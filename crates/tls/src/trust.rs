@@ -3,6 +3,7 @@
 use crate::revocation::{Revocations, Verifier};
 use crate::{FileError, Identity, certificates, provider};
 use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
@@ -25,6 +26,15 @@ impl Trust {
         let authorities = certificates(file)?;
         let roots = roots(file, &authorities)?;
         Ok(Self::new(authorities, roots))
+    }
+
+    /// The authorities in the text of a file that [`Self::of_file`] has taken, and nobody else.
+    #[must_use]
+    pub fn of_pem(text: &str) -> Self {
+        let authorities: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.iter().cloned());
+        Self::new(authorities, roots)
     }
 
     /// The authorities that this machine trusts, read when they are first needed. A machine may have none.

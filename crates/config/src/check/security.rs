@@ -47,7 +47,8 @@ pub(super) fn check(draft: &Draft, allow_open_remote: bool, sink: &Sink<'_>) {
             "write [tls] client_ca = \"FILE\"",
         );
     }
-    if security.mode == SecurityMode::Secure && draft.users.is_empty() {
+    let has_users = !draft.users.is_empty() || draft.config.has_company_logins();
+    if security.mode == SecurityMode::Secure && !has_users {
         let message = "logins are demanded and there are no users, so nobody can log in";
         sink.error(
             Code::NoUsers,
@@ -56,7 +57,7 @@ pub(super) fn check(draft: &Draft, allow_open_remote: bool, sink: &Sink<'_>) {
             "add a [[user]] with a name and a password_file",
         );
     }
-    if security.mode == SecurityMode::Open && !draft.users.is_empty() {
+    if security.mode == SecurityMode::Open && has_users {
         let message = "there are users, but with mode = \"open\" everybody is let in without a login";
         sink.warn(
             Code::Conflict,

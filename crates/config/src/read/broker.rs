@@ -146,6 +146,7 @@ pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &
     set(&mut limits.max_frame_size, frame.and_then(|size| u32::try_from(size).ok()));
     set(&mut limits.idle_timeout, at_least_one(&mut table, "idle_timeout"));
     set(&mut limits.login_timeout, at_least_one(&mut table, "login_timeout"));
+    limits.admin_disk = table.size("admin_disk", 0..=1 << 50);
     set(&mut broker.memory, table.size("memory", 1 << 20..=1 << 50));
     set(&mut broker.client_memory, table.size("client_memory", 1 << 20..=1 << 50));
     set(&mut broker.cache, table.size("cache", 1 << 20..=1 << 50));
@@ -179,6 +180,7 @@ pub(super) fn user_limits(mut table: Table<'_>) -> Option<UserLimits> {
 /// Reads `[mqtt]`.
 pub(super) fn mqtt(mut table: Table<'_>, limits: &mut LimitSettings) {
     set(&mut limits.max_session_expiry, at_least_one(&mut table, "max_session_expiry"));
+    set(&mut limits.show_sender, table.boolean("show_sender"));
     table.finish();
 }
 
@@ -262,7 +264,7 @@ pub(super) fn dead_letter_rule(mut table: Table<'_>) -> Option<DeadLetterRule> {
     Some(DeadLetterRule { when, action: action?, to, attempts, interval })
 }
 
-fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u64> {
+pub(super) fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u64> {
     let duration = table.duration(key)?;
     if duration == 0 {
         let at = table.place(key);

@@ -2,6 +2,7 @@
 
 mod broker;
 mod cluster;
+mod company;
 mod listener;
 mod things;
 
@@ -85,6 +86,13 @@ fn telemetry(root: &mut Table<'_>, config: &mut Config) {
     }
 }
 
+fn logins(root: &mut Table<'_>, has_users: bool, config: &mut Config) -> Places {
+    config.ldap = root.table("ldap", "[ldap]").map(company::ldap);
+    config.oauth = root.table("oauth", "[oauth]").map(company::oauth);
+    let has_users = has_users || config.has_company_logins();
+    broker::security(root.table("security", "[security]"), has_users, &mut config.security)
+}
+
 /// Reads a whole file.
 pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     let mut config = Config::with_file(broker_name);
@@ -126,8 +134,7 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     let limits = root.tables("user_limits", "[[user_limits]]");
     config.broker.user_limits = limits.into_iter().filter_map(broker::user_limits).collect();
     let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();
-    let security = root.table("security", "[security]");
-    let security = broker::security(security, !users.is_empty(), &mut config.security);
+    let security = logins(&mut root, !users.is_empty(), &mut config);
     if let Some(table) = root.table("tls", "[tls]") {
         broker::tls(table, &mut config.tls);
     }

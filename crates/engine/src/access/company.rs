@@ -64,7 +64,11 @@ impl State {
 
 impl Broker {
     /// A company user has logged in with these groups. They hold for all its connections from now on.
-    pub(crate) fn admit_company_user(&mut self, user: &str, groups: Vec<String>) -> Result<Response, Refusal> {
+    pub(crate) fn admit_company_user(
+        &mut self,
+        user: &str,
+        groups: Vec<String>,
+    ) -> Result<Response, Refusal> {
         self.forget_company_users();
         let state = &self.storage.state;
         if state.is_local_user(user) {
@@ -108,8 +112,7 @@ impl Broker {
             return;
         }
         let subscribers = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
-        let sessions = state.sessions.all.values().map(|session| session.user.as_str());
-        for user in subscribers.map(|topics| topics.user.as_str()).chain(sessions) {
+        for user in subscribers.map(|topics| topics.user.as_str()).chain(state.sessions.users()) {
             idle.remove(user);
         }
         let gone = idle.into_iter().filter(|user| self.clients.conns_of(user).next().is_none());

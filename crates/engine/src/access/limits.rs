@@ -185,12 +185,23 @@ impl State {
 
     /// Whether a neighbour's answer to a temporary queue that is gone is discarded, as the messages in that queue were. That is so beyond
     /// the dead letters of a neighbour with limited rights: it can never be delivered, so it must not wait and hold up the link.
-    pub(crate) fn discards_late_answer(&self, conn: ConnId, queue: StoreKey, size: u64, why: &Refusal) -> bool {
+    pub(crate) fn discards_late_answer(
+        &self,
+        conn: ConnId,
+        queue: StoreKey,
+        size: u64,
+        why: &Refusal,
+    ) -> bool {
         let link = self.links.of_conn(conn).filter(|_| why.code == Code::TempGone);
-        let Some(user) = link.and_then(|link| self.party(link)).map(|party| party.person.user) else { return false };
+        let Some(user) = link.and_then(|link| self.party(link)).map(|party| party.person.user) else {
+            return false;
+        };
         let is_beyond = self.check_dead_letter_limits(user, queue, size).is_err();
         if is_beyond {
-            tracing::warn!(user, "an answer to a temporary queue that is gone was discarded: its neighbour has too many dead letters");
+            tracing::warn!(
+                user,
+                "an answer to a temporary queue that is gone was discarded: its neighbour has too many dead letters"
+            );
         }
         is_beyond
     }

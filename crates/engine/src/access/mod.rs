@@ -111,7 +111,9 @@ fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) 
         .map_or_else(|| "no entry allows it".to_owned(), |(name, on)| format!("'{name}' on {on}"));
     tracing::warn!(%user, right = word, on = %what, %decided, "refused for lack of a right");
     let advice = match subject {
-        Subject::Temporary(_) => "it takes a request that names it as reply-to, or an entry for the queues '$tmp.>'",
+        Subject::Temporary(_) => {
+            "it takes a request that names it as reply-to, or an entry for the queues '$tmp.>'"
+        }
         _ => "'postroad explain right' says why, 'postroad authority create' gives it",
     };
     let text = format!("the user '{user}' lacks the right '{word}' for {what}: {advice}");

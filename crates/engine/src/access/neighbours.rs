@@ -141,7 +141,11 @@ impl State {
         let Some(name) = carried.topic.as_ref().filter(|_| self.knows_users()) else { return Ok(()) };
         let is_published = match target {
             Some(store) => self.topics.log == Some(store),
-            None => carried.transit.as_ref().and_then(|it| it.destination.as_ref()).is_some_and(|to| to.store == crate::topic::TOPICS),
+            None => carried
+                .transit
+                .as_ref()
+                .and_then(|it| it.destination.as_ref())
+                .is_some_and(|to| to.store == crate::topic::TOPICS),
         };
         match is_published {
             true => self.check_bringing(conn, &Subject::Topic(self.topics.abroad.inward(name).to_string())),
@@ -196,7 +200,9 @@ impl State {
             }
             true => {
                 self.check_bringing(conn, &Subject::Queue(queue.to_owned()))?;
-                let Some(party) = self.links.of_conn(conn).and_then(|link| self.party(link)) else { return Ok(()) };
+                let Some(party) = self.links.of_conn(conn).and_then(|link| self.party(link)) else {
+                    return Ok(());
+                };
                 self.denial_of_topic(party, Right::Send, queue).map_or(Ok(()), |denial| {
                     refuse_unless(denial, party.person.user, Right::Send, &Subject::Topic(queue.to_owned()))
                 })
@@ -234,7 +240,10 @@ impl State {
                 .filter(|to| !is_temporary(&to.store) && to.store != crate::topic::TOPICS)
                 .is_some_and(|to| {
                     let party = self.links.of_conn(conn).and_then(|link| self.party(link));
-                    party.is_some_and(|party| self.is_denied(party, &Subject::Queue(to.store.clone())) || self.denial_of_topic(party, Right::Receive, &to.store).is_some())
+                    party.is_some_and(|party| {
+                        self.is_denied(party, &Subject::Queue(to.store.clone()))
+                            || self.denial_of_topic(party, Right::Receive, &to.store).is_some()
+                    })
                 })
     }
 

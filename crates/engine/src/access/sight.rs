@@ -211,7 +211,9 @@ fn store(is_queue: bool, name: &str) -> Subject {
 /// A sentence without the names of users. The broker writes them as `user 'NAME'`, and as `neighbour 'NAME'` for the user of a link.
 fn without_users(text: &str) -> String {
     let (mut shown, mut rest) = (String::new(), text);
-    let begin = |text: &str| ["user '", "neighbour '"].iter().filter_map(|word| Some(text.find(word)? + word.len())).min();
+    let begin = |text: &str| {
+        ["user '", "neighbour '"].iter().filter_map(|word| Some(text.find(word)? + word.len())).min()
+    };
     while let Some((before, name)) = begin(rest).map(|at| rest.split_at(at)) {
         // A name may have a quote in it.
         let is_end = |at: &usize| !name[at + 1..].starts_with(char::is_alphanumeric);
@@ -248,9 +250,13 @@ mod tests {
 
     #[test]
     fn reasons_name_no_users() {
-        let mut answer = json!({ "routes": [{ "why": "its user 'o'neil' lacks 'receive' (user 'jo')", "user": "jo" }] });
+        let mut answer =
+            json!({ "routes": [{ "why": "its user 'o'neil' lacks 'receive' (user 'jo')", "user": "jo" }] });
         hide_users(&mut answer);
-        assert_eq!(answer, json!({ "routes": [{ "why": "its user '...' lacks 'receive' (user '...')", "user": "" }] }));
+        assert_eq!(
+            answer,
+            json!({ "routes": [{ "why": "its user '...' lacks 'receive' (user '...')", "user": "" }] })
+        );
         assert_eq!(without_users("denies the neighbour 'b"), "denies the neighbour '...");
     }
 }

@@ -310,7 +310,9 @@ impl Broker {
 
     /// Gives a producer credit again, once what it sent is safe: that is the back-pressure.
     pub(crate) fn replenish(&mut self, key: ProducerKey, after: Step) {
-        let Some((conn, store)) = self.clients.producers.get(key).map(|it| (it.conn, it.store())) else { return };
+        let Some((conn, store)) = self.clients.producers.get(key).map(|it| (it.conn, it.store())) else {
+            return;
+        };
         if store.is_some_and(|store| {
             self.storage.state.is_backpressured(store) || self.storage.state.is_behind(store)
         }) {

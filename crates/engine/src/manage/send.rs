@@ -15,7 +15,12 @@ const NOBODY: ConnId = ConnId(u64::MAX);
 
 impl Engine {
     /// Publishes to an address, as a client of this user would.
-    pub(super) fn send(&mut self, address: &str, message: &Bytes, user: Option<String>) -> Result<Response, Refusal> {
+    pub(super) fn send(
+        &mut self,
+        address: &str,
+        message: &Bytes,
+        user: Option<String>,
+    ) -> Result<Response, Refusal> {
         let address = Address::parse(address, None)?;
         let incoming = Incoming::parse_owned(message)?;
         let placed = self.storage().place(&address, Intent::Put)?;
@@ -26,7 +31,8 @@ impl Engine {
             self.broker.clients.admit(NOBODY, Conn::new(client));
             charged = self.broker.charge(NOBODY, incoming.message.len());
         }
-        let sent = charged.and_then(|()| self.broker.publish_into(NOBODY, placed, &address.options, incoming));
+        let sent =
+            charged.and_then(|()| self.broker.publish_into(NOBODY, placed, &address.options, incoming));
         self.broker.clients.forget(NOBODY);
         sent.map(|_| Response::Done)
     }

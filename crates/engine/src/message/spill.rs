@@ -55,7 +55,11 @@ impl Broker {
         while bytes < BYTES_PER_TASK {
             let state = &self.storage.state;
             let is_much = state.bodies.resident() > state.settings.memory / 2;
-            if !is_much || state.disk_full || state.access.is_disk_low || self.reads.spill.under_way >= UNDER_WAY {
+            if !is_much
+                || state.disk_full
+                || state.access.is_disk_low
+                || self.reads.spill.under_way >= UNDER_WAY
+            {
                 return false;
             }
             let (found, at) = state.bodies.next_unwritten(self.reads.spill.at);

@@ -65,6 +65,11 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
+    /// The user of each session.
+    pub(crate) fn users(&self) -> impl Iterator<Item = &str> {
+        self.all.values().map(|session| session.user.as_str())
+    }
+
     /// The clock was set forward. No client has been away for longer by that.
     pub(crate) fn note_jump(&mut self, by: u64) {
         for (key, _) in self.all.iter().filter(|(_, session)| session.left != 0) {

@@ -62,7 +62,10 @@ fn the_groups_of_the_latest_login_count() {
     assert_eq!(broker.synced.len(), steps, "a login that changes nothing writes nothing");
     admit(&mut broker, "ldap:ann", &[]).unwrap();
     continue_with(&mut broker, "ended A = NOT_AUTHORIZED");
-    assert_eq!(send(&mut broker, "ldap:ann@1", "ORDERS", &Draft::new("2")).unwrap_err().code, Code::NotAuthorized);
+    assert_eq!(
+        send(&mut broker, "ldap:ann@1", "ORDERS", &Draft::new("2")).unwrap_err().code,
+        Code::NotAuthorized
+    );
 }
 
 #[test]
@@ -89,7 +92,10 @@ fn groups_outlive_a_restart_and_are_kept_for_subscribers_only() {
     continue_with(&mut broker, "publish topic://t/x 1");
     broker.wait(8 * 24 * 3_600_000);
     admit(&mut broker, "ldap:cy", &[]).unwrap();
-    assert_eq!([groups_of(&mut broker, "ldap:ann"), groups_of(&mut broker, "ldap:bob")], [vec!["shops"], vec![]]);
+    assert_eq!(
+        [groups_of(&mut broker, "ldap:ann"), groups_of(&mut broker, "ldap:bob")],
+        [vec!["shops"], vec![]]
+    );
     continue_with(&mut broker, "consume S topic://t/# durable=S conn=ldap:ann@1\ngot S = 1");
 }
 
@@ -118,7 +124,8 @@ fn the_last_of_the_memory_is_for_administrators() {
     let draft = Draft { nondurable: true, ..Draft::new(&"x".repeat(100)) };
     let refusal = (0..1_000).find_map(|_| send(&mut broker, "jo@1", "Q", &draft).err()).unwrap();
     assert!(refusal.message.contains("kept for administrators"), "{refusal}");
-    let producer = broker.producer("admin", ProducerTarget::Address(Address::parse("Q", None).unwrap())).unwrap();
+    let producer =
+        broker.producer("admin", ProducerTarget::Address(Address::parse("Q", None).unwrap())).unwrap();
     assert!(broker.producers[&producer].credit > 0);
     send(&mut broker, "admin", "Q", &draft).unwrap();
 }
@@ -140,7 +147,8 @@ fn request(net: &mut Network, to: &str) -> String {
     let node = TemporaryNode { lifetime: Lifetime::OnClose, private: false, is_topic: false };
     net.brokers[0].consume("R", "asker", ConsumerSpec::new(ConsumerSource::Temporary(node)), 9).unwrap();
     let name = net.brokers[0].consumers["R"].resolved.as_ref().unwrap().address.clone();
-    send(&mut net.brokers[0], "asker", to, &Draft { reply_to: Some(name.clone()), ..Draft::new("ask") }).unwrap();
+    send(&mut net.brokers[0], "asker", to, &Draft { reply_to: Some(name.clone()), ..Draft::new("ask") })
+        .unwrap();
     net.settle();
     name
 }
@@ -154,7 +162,10 @@ fn the_right_to_answer_outlives_a_restart() {
     net.link(1, "a", 0, LinkSettings::default());
     net.settle();
     let reply_to = format!("{}@a", request(&mut net, "ASK@b"));
-    assert_eq!(send(&mut net.brokers[1], "jo@1", &reply_to, &Draft::new("early")).unwrap_err().code, Code::NotAuthorized);
+    assert_eq!(
+        send(&mut net.brokers[1], "jo@1", &reply_to, &Draft::new("early")).unwrap_err().code,
+        Code::NotAuthorized
+    );
     continue_with(&mut net.brokers[1], "consume A ASK conn=jo@1\ngot A = ask\nack A ask");
     net.crash(1);
     net.cut();
@@ -220,7 +231,11 @@ fn a_denied_topic_stops_addressed_messages_in_both_directions() {
             send(&mut net.brokers[from], "C", &format!("{channel}@{name}"), &Draft::new("x")).unwrap();
         }
         net.settle();
-        assert_eq!(["secret", "open"].map(|it| stored(&mut net.brokers[to], it).unwrap().len()), [0, 1], "to {name}");
+        assert_eq!(
+            ["secret", "open"].map(|it| stored(&mut net.brokers[to], it).unwrap().len()),
+            [0, 1],
+            "to {name}"
+        );
     }
     continue_with(&mut net.brokers[0], "view DLQ depth=2");
 }

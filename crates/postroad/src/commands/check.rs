@@ -52,7 +52,7 @@ impl CheckCommand {
 fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
     let (config, report) = postroad_config::load(file, options);
     let mut found = report.diagnostics;
-    let Some(config) = config else { return found };
+    let Some(mut config) = config else { return found };
     let of_users = config.users.iter().filter_map(|user| match &user.password {
         Some(Password::File(path)) => Some((format!("user '{}'", user.name), path.clone())),
         _ => None,
@@ -77,6 +77,19 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
         let advice = format!("name another file under [tls] in {}, or mend this one", file.display());
         let place = error.file.display().to_string();
         found.push(Diagnostic::of_file(Code::FileUnreadable, &place, error.to_string(), &advice));
+    }
+    let secrets =
+        [config.ldap.as_mut().map(|it| &mut it.secret), config.oauth.as_mut().map(|it| &mut it.secret)];
+    for secret in secrets.into_iter().flatten() {
+        secret.take_if(|secret| matches!(secret, Password::Environment(_)));
+    }
+    if let Err(error) = postroad_server::check_company_logins(&config) {
+        found.push(Diagnostic::of_file(
+            Code::BadValue,
+            &file.display().to_string(),
+            error.to_string(),
+            "mend that table",
+        ));
     }
     found
 }

@@ -1,8 +1,11 @@
 //! Logins for all protocols: the configured users, and limits for those who guess passwords.
 
 use crate::ServeError;
+use crate::auth::company::{Company, Providers};
+use crate::auth::issuer::is_token;
 use crate::auth::passwords::{Code, Password};
 use crate::auth::throttle::Guesses;
+use crate::http::AdminHandle;
 use postroad_config::{Config, Protocol, SecurityMode};
 use postroad_model::definition::UserSettings;
 use postroad_tls::Revocations;
@@ -16,7 +19,7 @@ use tokio::time::Instant;
 
 /// Every refusal takes at least this long, and as long as the latest slow comparison of a password did. So the time does not show whether
 /// a user exists.
-const REFUSAL: Duration = Duration::from_millis(100);
+pub(super) const REFUSAL: Duration = Duration::from_millis(100);
 /// On an overloaded machine a comparison can take longer still.
 const LONGEST_REFUSAL: Duration = Duration::from_secs(1);
 
@@ -40,6 +43,21 @@ pub(crate) enum Proof {
     Password(u64),
     /// With a certificate: its id, and those of its authorities.
     Certificate(Arc<[String]>),
+    /// At the directory or the issuer whose settings have this mark. It ends at a time, in milliseconds since 1970, if there is one.
+    Company { mark: u64, until: Option<u64> },
+}
+
+impl Caller {
+    /// The time that is left of a login that ends by itself.
+    pub(crate) fn time_left(&self) -> Option<Duration> {
+        let Proof::Company { until, .. } = self.proof else { return None };
+        until.map(|until| Duration::from_millis(until.saturating_sub(since_1970())))
+    }
+
+    /// Whether a directory or an issuer has named the user.
+    pub(crate) const fn is_of_company(&self) -> bool {
+        matches!(self.proof, Proof::Company { .. })
+    }
 }
 
 /// A client certificate that a handshake has verified.
@@ -71,6 +89,12 @@ pub enum LoginError {
         "login refused: too many logins of this user failed from your address. Try again in some seconds"
     )]
     TooMany,
+    /// A token or a login at the issuer is not good, for this reason.
+    #[error("login refused: {0}")]
+    Denied(&'static str),
+    /// The login can't be checked now, for this reason.
+    #[error("login refused: {0}")]
+    Unavailable(&'static str),
 }
 
 /// The users that may log in, and their passwords.
@@ -78,6 +102,7 @@ pub enum LoginError {
 pub struct Users {
     known: BTreeMap<String, User>,
     revoked: Arc<Revocations>,
+    company: Company,
 }
 
 #[derive(Clone)]
@@ -118,10 +143,13 @@ impl Users {
             let certificate = user.certificate;
             Ok((user.name.clone(), User { password, certificate, groups, brokers, invited_until: 0 }))
         };
-        Ok(Self {
-            known: config.users.iter().map(read).collect::<Result<_, ServeError>>()?,
-            ..Self::default()
-        })
+        let known = config.users.iter().map(read).collect::<Result<_, ServeError>>()?;
+        Ok(Self { known, ..Self::default() }.with_company(Providers::read(config)?))
+    }
+
+    /// These users, and those of a directory and an issuer.
+    pub(crate) fn with_company(self, providers: Providers) -> Self {
+        Self { company: Company::new(providers), ..self }
     }
 
     /// Users whose passwords are kept as codes: those whom operators made, and all of a cluster.
@@ -140,6 +168,15 @@ impl Users {
     /// Why somebody who was let in is out; `None` while the login counts.
     pub(crate) fn why_out(&self, caller: &Caller) -> Option<&'static str> {
         let user = self.known.get(&caller.user);
+        if let Proof::Company { mark, .. } = caller.proof {
+            return match user {
+                Some(_) => Some("has the name of a new local user"),
+                None if !self.company.has(mark) => Some("has logged in by settings that have changed"),
+                None => {
+                    (caller.time_left() == Some(Duration::ZERO)).then_some("has a token that has expired")
+                }
+            };
+        }
         let Some(user) =
             user.filter(|user| caller.brokers.iter().all(|broker| user.brokers.contains(broker)))
         else {
@@ -201,6 +238,8 @@ pub struct Logins {
     accepted: Arc<Accepted>,
     /// How long the latest slow comparison of a password took.
     comparing: Arc<Mutex<Duration>>,
+    /// The engine, which keeps the groups of company users.
+    pub(super) engine: Option<AdminHandle>,
 }
 
 /// Users whose invitation was accepted, until that is kept.
@@ -225,7 +264,18 @@ impl Logins {
             guesses: Arc::default(),
             accepted: Arc::default(),
             comparing: Arc::default(),
+            engine: None,
         }
+    }
+
+    /// The same logins for a running broker.
+    pub(crate) fn with_engine(self, engine: AdminHandle) -> Self {
+        Self { engine: Some(engine), ..self }
+    }
+
+    /// The directory and the issuer. Where everybody is let in, none is asked.
+    pub(super) fn company(&self) -> Company {
+        if self.open { Company::default() } else { self.users.borrow().company.clone() }
     }
 
     /// Whether everybody is let in.
@@ -235,8 +285,9 @@ impl Logins {
     }
 
     /// The configuration file has other users from now on.
-    pub(crate) fn replace(&self, file: Users) {
+    pub(crate) fn replace(&self, mut file: Users) {
         let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        file.company.inherit(&sources.file.company);
         sources.file = file;
         self.follow(&sources);
     }
@@ -259,8 +310,8 @@ impl Logins {
         };
         let existed = replace(&mut sources.made);
         if !sources.file.known.contains_key(name) {
-            // A new user concerns no connection.
-            self.users.send_if_modified(replace);
+            // A new user concerns no connection, unless a company user has its name.
+            self.users.send_if_modified(|users| replace(users) || name.contains(':'));
         }
         let change = if new.is_empty() {
             "deleted"
@@ -307,7 +358,7 @@ impl Logins {
         let mut known = sources.made.known.clone();
         known.extend(sources.file.known.clone());
         let revoked = Arc::clone(&self.users.borrow().revoked);
-        let old = self.users.send_replace(Users { known, revoked });
+        let old = self.users.send_replace(Users { known, revoked, company: sources.file.company.clone() });
         let new = self.users.borrow();
         let names = |users: &Users, is_one: &dyn Fn(&str, &User) -> bool| -> String {
             let users = users.known.iter().filter(|(name, user)| is_one(name, user));
@@ -358,12 +409,23 @@ impl Logins {
         None
     }
 
-    /// Looks at a login. Where others of the same user from the same address have failed lately, that takes its time. One that
+    /// Looks at a login: a token goes to the issuer, and the name of no local user to the directory. Where others of the same user from the same address have failed lately, that takes its time. One that
     /// fails is logged.
     ///
     /// # Errors
     /// [`LoginError`]; it does not tell whether the user exists.
     pub async fn log_in(&self, user: &str, password: &str, via: Via) -> Result<Caller, LoginError> {
+        let Company { directory, issuer } = self.company();
+        let directory = directory.filter(|_| !self.users.borrow().known.contains_key(user));
+        // These futures are large, and most logins need neither.
+        match directory {
+            _ if issuer.is_some() && is_token(password) => Box::pin(self.by_token(password, via)).await,
+            Some(directory) => Box::pin(self.by_directory(&directory, (user, password), via)).await,
+            None => self.by_password(user, password, via).await,
+        }
+    }
+
+    async fn by_password(&self, user: &str, password: &str, via: Via) -> Result<Caller, LoginError> {
         let address = via.peer.ip();
         let came = Instant::now();
         let mut turn = Some(self.guesses(|guesses| guesses.turn_of(user)).lock_owned().await);
@@ -413,7 +475,7 @@ impl Logins {
     }
 
     /// Notes how long a comparison took, and says how long a refusal takes.
-    fn time_of_refusal(&self, took: Duration) -> Duration {
+    pub(super) fn time_of_refusal(&self, took: Duration) -> Duration {
         let mut comparing = self.comparing.lock().unwrap_or_else(PoisonError::into_inner);
         if took > REFUSAL / 4 {
             *comparing = took;
@@ -421,7 +483,7 @@ impl Logins {
         (*comparing).clamp(REFUSAL, LONGEST_REFUSAL)
     }
 
-    fn guesses<T>(&self, with: impl FnOnce(&mut Guesses) -> T) -> T {
+    pub(super) fn guesses<T>(&self, with: impl FnOnce(&mut Guesses) -> T) -> T {
         with(&mut self.guesses.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

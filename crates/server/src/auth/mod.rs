@@ -1,8 +1,14 @@
-//! Credentials: users, passwords and certificates, and the throttle for those who guess.
+//! Credentials: users, passwords and certificates, logins by a company's directory or issuer, and the throttle for those who guess.
 
+pub(crate) mod admin_disk;
 pub(crate) mod certificates;
+pub(crate) mod company;
+mod company_login;
+mod directory;
+mod issuer;
 pub(crate) mod link_files;
 pub(crate) mod login;
+pub(crate) mod openid;
 pub(crate) mod passwords;
 pub(crate) mod secured;
 pub(crate) mod throttle;

@@ -1,6 +1,8 @@
 //! Settings, users and secrets that all members have in common. They are replicated as JSON, and change by entries of the log.
 
 use crate::ServeError;
+use crate::auth::company::Providers;
+use crate::auth::login::Users;
 use crate::auth::passwords::{is_kept_as, keep};
 use crate::cluster::Secrets;
 use postroad_config::{Config, DeadLetterSettings, SecurityMode, User};
@@ -66,6 +68,8 @@ pub(crate) struct Settings {
     pub(super) mode: SecurityMode,
     /// Passwords are salted codes; empty for a user without one.
     pub(crate) users: BTreeMap<String, UserSettings>,
+    #[serde(default)]
+    company: Providers,
 }
 
 impl Settings {
@@ -86,7 +90,13 @@ impl Settings {
             max_message_size: config.broker.max_message_size.min(LONGEST_MESSAGE),
             ..with_memory(&config.broker, &BrokerSettings::default())
         };
-        Ok(Self { broker, dead_letters: config.dead_letters, mode: config.security.mode, users })
+        let company = Providers::read(config)?;
+        Ok(Self { broker, dead_letters: config.dead_letters, mode: config.security.mode, users, company })
+    }
+
+    /// Those who may log in.
+    pub(crate) fn logins(self) -> Users {
+        Users::made(self.users).with_company(self.company)
     }
 
     /// The settings that a file proposes in place of these. Takes a tenth of a second or more for each new password.
@@ -124,6 +134,9 @@ impl Settings {
         }
         if self.users != other.users {
             found.push("[[user]]".to_owned());
+        }
+        if self.company != other.company {
+            found.push("[ldap] or [oauth]".to_owned());
         }
         Ok(found)
     }

@@ -1,7 +1,6 @@
 //! The roles of a member, one after the other: it follows, leads, fetches the state, and begins again on its folder.
 
 use crate::auth::link_files::LinkFiles;
-use crate::auth::login::Users;
 use crate::clock::Clock;
 use crate::cluster::MemberGate;
 use crate::cluster::call::hex;
@@ -233,7 +232,7 @@ impl Node<'_> {
         tracing::info!(member = identity.me, "leading");
         let settings = self.settings(transport, owner)?;
         let config = settings.at(&self.config);
-        let (gate, users) = (gate.leads(reader.clone()), Users::made(settings.users));
+        let (gate, users) = (gate.leads(reader.clone()), settings.logins());
         let engine = follower.lead(&config.broker, self.clock.now().wall);
         let storage = Storage { engine, writer, reader, recovered };
         let leading = Some(Leading { leader: LeaderTasks::new(inbox, transport.clone()), gate, users });

@@ -97,7 +97,8 @@ impl ApiError {
     /// A login was given and refused.
     pub(super) fn login_refused(error: LoginError) -> Self {
         let status = match error {
-            LoginError::Refused => StatusCode::UNAUTHORIZED,
+            LoginError::Refused | LoginError::Denied(_) => StatusCode::UNAUTHORIZED,
+            LoginError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             LoginError::TooMany => StatusCode::TOO_MANY_REQUESTS,
         };
         Self::of_http(status, "LOGIN_REFUSED", "login", error.to_string())

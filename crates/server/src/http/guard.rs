@@ -51,6 +51,9 @@ pub(super) async fn guard(State(app): State<App>, mut request: Request, next: Ne
 
 async fn log_in(logins: &Logins, headers: &HeaderMap, origin: Origin) -> Result<Caller, ApiError> {
     let via = Via { protocol: Protocol::Http, peer: origin.peer };
+    if let Some(token) = authorization(headers, "bearer").filter(|_| logins.takes_tokens()) {
+        return logins.by_token(token, via).await.map_err(ApiError::login_refused);
+    }
     let Some((user, password)) = credentials(headers) else {
         return origin
             .certificate()
@@ -60,13 +63,15 @@ async fn log_in(logins: &Logins, headers: &HeaderMap, origin: Origin) -> Result<
     logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)
 }
 
+/// The credentials of a request, if they are of this scheme.
+fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let (written, credentials) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    written.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
+}
+
 /// Name and password of HTTP Basic (RFC 7617).
 fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
-    let (scheme, coded) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return None;
-    }
-    let text = String::from_utf8(STANDARD.decode(coded.trim()).ok()?).ok()?;
+    let text = String::from_utf8(STANDARD.decode(authorization(headers, "basic")?).ok()?).ok()?;
     let (name, password) = text.split_once(':')?;
     Some((name.to_owned(), password.to_owned()))
 }

@@ -30,6 +30,7 @@ mod members;
 mod metrics;
 mod named_objects;
 mod network;
+mod openid;
 mod origin;
 mod overview;
 mod paging;
@@ -167,6 +168,8 @@ pub fn router(handle: AdminHandle, info: ServerInfo) -> Router {
         .route("/healthz", get(status::healthz))
         .route("/readyz", get(status::readyz))
         .route("/api/v1/session", post(session::log_in))
+        .route("/api/v1/session/openid", get(openid::offered).post(openid::begin))
+        .route(openid::CALLBACK, get(openid::finish))
         .with_state(app)
         .merge(console::routes());
     with_fallbacks(open.merge(guarded))

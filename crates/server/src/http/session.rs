@@ -10,7 +10,7 @@ use super::guard::{foreign_page, is_foreign};
 use super::origin::Origin;
 use crate::auth::login::{Caller, Via};
 use axum::extract::{FromRequest, Request, State};
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use postroad_config::Protocol;
@@ -20,7 +20,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A login ends when it was not used for so long.
+/// A login ends when it was not used for so long. That of a company user ends so long after it began: nobody tells the broker who
+/// has left the company.
 const IDLE: Duration = Duration::from_secs(12 * 3_600);
 /// Logins at a time. Beyond that the one that was not used for the longest time ends: of the same user, if there is one.
 const MOST: usize = 1_000;
@@ -34,7 +35,14 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Session {
     caller: Caller,
+    began: Instant,
     used: Instant,
+}
+
+impl Session {
+    fn is_over(&self) -> bool {
+        (if self.caller.is_of_company() { self.began } else { self.used }).elapsed() >= IDLE
+    }
 }
 
 impl Sessions {
@@ -46,7 +54,7 @@ impl Sessions {
     fn begin(&self, caller: Caller) -> String {
         let token = format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple());
         let mut open = self.open();
-        open.retain(|_, session| session.used.elapsed() < IDLE);
+        open.retain(|_, session| !session.is_over());
         if open.len() >= MOST
             && let Some(oldest) = open
                 .iter()
@@ -55,21 +63,21 @@ impl Sessions {
         {
             open.remove(&oldest);
         }
-        open.insert(token.clone(), Session { caller, used: Instant::now() });
+        open.insert(token.clone(), Session { caller, began: Instant::now(), used: Instant::now() });
         token
     }
 
     /// The user who logged in with this token.
     fn caller(&self, token: &str) -> Option<Caller> {
         let mut open = self.open();
-        let session = open.get_mut(token).filter(|session| session.used.elapsed() < IDLE)?;
+        let session = open.get_mut(token).filter(|session| !session.is_over())?;
         session.used = Instant::now();
         Some(session.caller.clone())
     }
 }
 
 /// The cookie's name has the port in it, because browsers send cookies to all ports of a host.
-fn cookie_name(headers: &HeaderMap) -> String {
+pub(super) fn cookie_name(headers: &HeaderMap) -> String {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let port =
         host.rsplit_once(':').map(|(_, port)| port).filter(|port| port.bytes().all(|b| b.is_ascii_digit()));
@@ -77,7 +85,11 @@ fn cookie_name(headers: &HeaderMap) -> String {
 }
 
 fn token(headers: &HeaderMap) -> Option<&str> {
-    let name = cookie_name(headers);
+    cookie(headers, &cookie_name(headers))
+}
+
+/// The value of a cookie of the request.
+pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|value| value.to_str().ok());
     let mut cookies =
         cookies.flat_map(|value| value.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
@@ -119,11 +131,9 @@ async fn try_log_in(app: &App, mut request: Request) -> ApiResult<Response> {
         return Err(foreign_page(&request));
     }
     let via = Via { protocol: Protocol::Http, peer: Origin::of(&request).peer };
-    let name = cookie_name(request.headers());
+    let headers = request.headers().clone();
     // The page's own address says whether the browser uses TLS, also behind a proxy.
-    let origin = request.headers().get(header::ORIGIN);
-    let secure =
-        if origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:")) { "; Secure" } else { "" };
+    let secure = headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     axum::extract::DefaultBodyLimit::max(MAX_LOGIN).apply(&mut request);
     let JsonBody(mut body) = JsonBody::from_request(request, &()).await?;
     let mut text = |key: &str| match body.remove(key) {
@@ -132,13 +142,14 @@ async fn try_log_in(app: &App, mut request: Request) -> ApiResult<Response> {
     };
     let (user, password) = (text("user")?, text("password")?);
     let caller = app.info.logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?;
-    let token = app.info.sessions.begin(caller);
-    let mut response = Json(json!({ "broker": app.info.name, "user": user, "open": false })).into_response();
-    let cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict{secure}");
-    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
-        response.headers_mut().insert(header::SET_COOKIE, cookie);
-    }
-    Ok(response)
+    let answer = Json(json!({ "broker": app.info.name, "user": caller.user, "open": false }));
+    Ok(([(header::SET_COOKIE, begin_session(app, &headers, caller, secure))], answer).into_response())
+}
+
+/// The cookie for somebody who has just logged in.
+pub(super) fn begin_session(app: &App, headers: &HeaderMap, caller: Caller, secure: bool) -> String {
+    let (name, token) = (cookie_name(headers), app.info.sessions.begin(caller));
+    format!("{name}={token}; Path=/; HttpOnly; SameSite=Strict{}", if secure { "; Secure" } else { "" })
 }
 
 /// Ends the login.

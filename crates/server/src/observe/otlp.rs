@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, SystemTime};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 /// Spans that may wait for the thread.
 const WAITING: usize = 16_384;
@@ -56,7 +55,7 @@ impl Exporter {
 }
 
 fn send_all(url: &str, broker: &str, ended: &Receiver<Ended>, timings: &Timings) {
-    let (agent, mut failing) = (agent(), false);
+    let (agent, mut failing) = (crate::web::agent(&Trust::of_system(), PATIENCE).build().new_agent(), false);
     while let Ok(first) = ended.recv() {
         let spans: Vec<Value> = [first].into_iter().chain(ended.try_iter()).take(BATCH).map(span).collect();
         let sent = agent.post(url).content_type("application/json").send(request(broker, &spans).to_string());
@@ -75,20 +74,6 @@ fn send_all(url: &str, broker: &str, ended: &Receiver<Ended>, timings: &Timings)
             std::thread::sleep(REST);
         }
     }
-}
-
-fn agent() -> ureq::Agent {
-    let roots: Vec<_> =
-        Trust::of_system().authorities().map(|der| Certificate::from_der(der).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::new_with_certs(&roots))
-        .unversioned_rustls_crypto_provider(postroad_tls::provider());
-    ureq::Agent::config_builder()
-        .tls_config(tls.build())
-        .proxy(None)
-        .timeout_global(Some(PATIENCE))
-        .build()
-        .new_agent()
 }
 
 fn request(broker: &str, spans: &[Value]) -> Value {

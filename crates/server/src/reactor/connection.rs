@@ -126,13 +126,19 @@ fn poll_stream(
 
 /// Ends when a login counts no more.
 async fn removal(caller: Caller, mut users: watch::Receiver<Users>) -> Box<Removed> {
-    // Its other end is among what every connection has, so this never fails.
-    while users.changed().await.is_ok() {
+    loop {
+        let changed = match caller.time_left() {
+            Some(left) => Box::pin(tokio::time::timeout(left, users.changed())).await.unwrap_or(Ok(())),
+            None => users.changed().await,
+        };
+        // Its other end is among what every connection has, so this never fails.
+        if changed.is_err() {
+            return pending().await;
+        }
         if let Some(why) = users.borrow_and_update().why_out(&caller) {
             return Box::new((caller, why));
         }
     }
-    pending().await
 }
 
 /// Result of one read.
@@ -443,14 +449,19 @@ impl<S: Stream> Connection<S> {
         self.login = None;
         let login = match result {
             Ok(caller) => {
-                let login = Login::Accepted { brokers: Arc::clone(&caller.brokers) };
+                let login = match caller.is_of_company() {
+                    true => Login::Company { user: caller.user.clone() },
+                    false => Login::Accepted { brokers: Arc::clone(&caller.brokers) },
+                };
                 if let Some(users) = self.reactor.logins.watch() {
                     self.removal = Some(Box::pin(removal(caller, users)));
                 }
                 login
             }
             Err(LoginError::Refused) => Login::Refused,
-            Err(LoginError::TooMany) => Login::Unavailable,
+            Err(LoginError::TooMany) => Login::Unavailable("too many logins failed: try later"),
+            Err(LoginError::Denied(why)) => Login::Denied(why),
+            Err(LoginError::Unavailable(why)) => Login::Unavailable(why),
         };
         self.adapter.login_result(&login, &mut self.commands);
         // Frames behind the client's credentials wait in the buffer.

@@ -133,6 +133,7 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
         anonymous: config.security.mode == SecurityMode::Open,
         open_timeout_ms: Some(config.limits.login_timeout).filter(|&ms| ms > 0),
         max_packet: usual.max_packet.min(largest),
+        show_sender: config.limits.show_sender,
         unfinished: Budget::new(
             usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * usual.max_packet),
         ),

@@ -156,7 +156,7 @@ impl Broker {
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
         admin.read_file(config, &applied);
-        let logins = Logins::new(config.security.mode, users);
+        let logins = Logins::new(config.security.mode, users).with_engine(admin.clone());
         logins.know(made);
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
@@ -232,7 +232,7 @@ impl Broker {
                     .map_err(|error| error.to_string())?;
                 let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
                 amended.ok_or("the members have not confirmed the new settings: reload again")?;
-                (settings.at(config), Users::made(settings.users))
+                (settings.at(config), settings.logins())
             }
         };
         let mut applied = config.clone();
@@ -380,9 +380,12 @@ fn spawn_threads(
         })?),
     }
     let notices = Notices::load(config, operators.info.statistics.clone());
+    let disk = crate::auth::admin_disk::watch(config, operators.admin.clone());
     threads.push(spawn("http", move || async move {
+        let disk = tokio::task::spawn_local(disk);
         let notices = notices.pass_on(operators.admin.clone(), stop.clone());
         tokio::join!(notices, serve_http(http, operators, certificates, sockets, stop));
+        disk.abort();
     })?);
     Ok(threads)
 }

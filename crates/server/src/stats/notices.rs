@@ -106,8 +106,11 @@ impl Notices {
         let (Some(address), mut seen) = (&self.address, self.loaded) else { return };
         while let Some(notices) = self.next(&mut seen, &mut stop).await {
             for notice in notices {
-                let send =
-                    ConsoleRequest::Send { address: address.clone(), message: message(&notice).into(), user: None };
+                let send = ConsoleRequest::Send {
+                    address: address.clone(),
+                    message: message(&notice).into(),
+                    user: None,
+                };
                 if let Err(error) = admin.request(Request::Console(send)).await {
                     tracing::warn!(%error, address, "a notice can't be sent to the address of [log] notices");
                 }

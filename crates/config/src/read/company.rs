@@ -1,0 +1,150 @@
+//! `[ldap]` and `[oauth]`.
+
+use super::broker::at_least_one;
+use super::set;
+use crate::company::{LdapSettings, OauthSettings, Provider};
+use crate::config::{Listener, Password, Protocol};
+use crate::table::Table;
+use crate::value::quote;
+use postroad_model::refusal::Code;
+use std::path::PathBuf;
+
+/// Reads `[ldap]`.
+pub(super) fn ldap(mut table: Table<'_>) -> Provider<LdapSettings> {
+    let mut settings = LdapSettings::default();
+    set(&mut settings.start_tls, table.boolean("start_tls"));
+    for url in table.texts("url").unwrap_or_default() {
+        match server_of(&url.value) {
+            Some(("ldap", server, "" | "/")) if !settings.start_tls && !server.is_loopback() => {
+                let message = format!("passwords for {} cross the network unencrypted", quote(&url.value));
+                table.sink.warn(
+                    Code::OpenToNetwork,
+                    url.span,
+                    message,
+                    "remove start_tls = false, or use ldaps://",
+                );
+            }
+            Some(("ldap" | "ldaps", _, "" | "/")) => {}
+            _ => table.bad_value(
+                "url",
+                url.span,
+                "is no LDAP URL",
+                "write ldaps://HOST or ldap://HOST, with :PORT if needed",
+            ),
+        }
+        settings.urls.push(url.value);
+    }
+    if settings.urls.is_empty() {
+        table.missing(Code::MissingKey, "url", "\"ldaps://ldap.example.com\"");
+    }
+    settings.user_dn = pattern(&mut table, "user_dn", &["{user}"]);
+    settings.bind_dn = text(&mut table, "bind_dn");
+    settings.user_base = text(&mut table, "user_base");
+    settings.group_base = text(&mut table, "group_base");
+    set(&mut settings.user_attribute, text(&mut table, "user_attribute"));
+    let by_name = || format!("({}={{user}})", settings.user_attribute);
+    settings.user_filter = pattern(&mut table, "user_filter", &["{user}"]).unwrap_or_else(by_name);
+    set(&mut settings.group_filter, pattern(&mut table, "group_filter", &["{dn}", "{user}"]));
+    set(&mut settings.group_attribute, text(&mut table, "group_attribute"));
+    settings.admin_groups = texts(&mut table, "admin_groups");
+    set(&mut settings.timeout, at_least_one(&mut table, "timeout"));
+    let secret = secret(&mut table, ["bind_password", "bind_password_env", "bind_password_file"]);
+    for (is_missing, key, example) in [
+        (!table.has("user_dn"), "user_base", "\"ou=people,dc=example,dc=com\", or a user_dn"),
+        (table.has("admin_groups"), "group_base", "\"ou=groups,dc=example,dc=com\""),
+        (secret.is_some(), "bind_dn", "\"the account that has this password\""),
+        (
+            table.has("bind_dn") && secret.is_none(),
+            "bind_password_file",
+            "\"a file that holds its password\"",
+        ),
+    ] {
+        if is_missing && !table.has(key) {
+            table.missing(Code::MissingKey, key, example);
+        }
+    }
+    let ca = text(&mut table, "ca").map(PathBuf::from);
+    table.finish();
+    Provider { settings, secret, ca }
+}
+
+/// Reads `[oauth]`.
+pub(super) fn oauth(mut table: Table<'_>) -> Provider<OauthSettings> {
+    let mut settings = OauthSettings::default();
+    if let Some(issuer) = table.text("issuer") {
+        match server_of(&issuer.value) {
+            Some(("https", ..)) => {}
+            Some(("http", server, _)) if server.is_loopback() => {}
+            _ => {
+                let advice = "write it as the issuer's tokens have it, with https://. http:// is for this machine only";
+                table.bad_value("issuer", issuer.span, "is no HTTPS URL", advice);
+            }
+        }
+        settings.issuer = issuer.value;
+    }
+    set(&mut settings.audience, text(&mut table, "audience"));
+    set(&mut settings.user_claim, text(&mut table, "user_claim"));
+    set(&mut settings.groups_claim, text(&mut table, "groups_claim"));
+    settings.admin_groups = texts(&mut table, "admin_groups");
+    set(&mut settings.disconnect_at_expiry, table.boolean("disconnect_at_expiry"));
+    settings.client_id = text(&mut table, "client_id");
+    settings.scopes = texts(&mut table, "scopes");
+    set(&mut settings.refresh_keys, at_least_one(&mut table, "refresh_keys"));
+    set(&mut settings.timeout, at_least_one(&mut table, "timeout"));
+    let secret = secret(&mut table, ["client_secret", "client_secret_env", "client_secret_file"]);
+    for (is_needed, key, example) in [
+        (true, "issuer", "\"https://login.example.com\""),
+        (true, "audience", "\"the audience of tokens for this broker\""),
+        (secret.is_some(), "client_id", "\"the client that has this secret\""),
+    ] {
+        if is_needed && !table.has(key) {
+            table.missing(Code::MissingKey, key, example);
+        }
+    }
+    let ca = text(&mut table, "ca").map(PathBuf::from);
+    table.finish();
+    Provider { settings, secret, ca }
+}
+
+/// The scheme, the server and the path of a URL.
+fn server_of(url: &str) -> Option<(&str, Listener, &str)> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (server, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    Some((scheme, Listener::parse(Protocol::Http, false, server).ok()?, path))
+}
+
+fn text(table: &mut Table<'_>, key: &'static str) -> Option<String> {
+    let written = table.text(key)?;
+    if written.value.is_empty() {
+        table.bad_value(key, written.span, "is empty", "write a value, or remove the line");
+    }
+    Some(written.value)
+}
+
+fn texts(table: &mut Table<'_>, key: &'static str) -> Vec<String> {
+    table.texts(key).into_iter().flatten().map(|text| text.value).collect()
+}
+
+/// A text that must have one of these placeholders. Without one it would mean the same entries for everybody.
+fn pattern(table: &mut Table<'_>, key: &'static str, placeholders: &[&str]) -> Option<String> {
+    let written = table.text(key)?;
+    if !placeholders.iter().any(|placeholder| written.value.contains(placeholder)) {
+        let advice = format!("write {} where the user belongs", placeholders.join(" or "));
+        table.bad_value(key, written.span, "is the same for all users", &advice);
+    }
+    Some(written.value)
+}
+
+/// A secret that stands in the file, in a variable, or in a file of its own.
+fn secret(table: &mut Table<'_>, keys @ [plain, variable, file]: [&'static str; 3]) -> Option<Password> {
+    let given = [
+        text(table, plain).map(Password::Plain),
+        text(table, variable).map(Password::Environment),
+        text(table, file).map(|path| Password::File(path.into())),
+    ];
+    if given.iter().flatten().count() > 1 {
+        let advice = format!("keep one of '{}'", keys.join("', '"));
+        table.sink.error(Code::Conflict, table.at, format!("'{plain}' is given more than once"), advice);
+    }
+    given.into_iter().flatten().next()
+}

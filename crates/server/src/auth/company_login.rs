@@ -1,0 +1,171 @@
+//! The way of a company login: from the directory or the issuer to the engine, which keeps the user's groups.
+
+use super::company::{Account, Denied};
+use super::directory::{Directory, plain_name};
+use super::issuer::Issuer;
+use super::login::{Caller, LoginError, Logins, Proof, REFUSAL, Via};
+use super::openid::Attempt;
+use crate::http::AdminError;
+use postroad_api::Request;
+use postroad_config::Protocol;
+use postroad_model::refusal::Code;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// How long the engine may take to keep a user's groups. On a full disk its answer may never come.
+const KEPT_WITHIN: Duration = Duration::from_secs(4);
+const NO_DIRECTORY: &str = "the LDAP directory is not available: try again later";
+const NO_ISSUER: &str = "the token issuer is not available: try again later";
+
+impl Logins {
+    /// Logs in a user of the directory. Guesses are slowed down as for local users, but under other locks: a directory that hangs must
+    /// not hold those up.
+    pub(super) async fn by_directory(
+        &self,
+        directory: &Arc<Directory>,
+        (login, password): (&str, &str),
+        via: Via,
+    ) -> Result<Caller, LoginError> {
+        let (name, address, mut came) = (plain_name(login), via.peer.ip(), Instant::now());
+        let unavailable = |denied| report(login, via, denied, NO_DIRECTORY);
+        let mut turn = directory.turn(&name, came).await.map_err(unavailable)?;
+        match self.guesses(|guesses| guesses.begin(Instant::now().into_std(), address, &name)) {
+            Some(Duration::ZERO) => {}
+            Some(wait) => {
+                drop(turn);
+                sleep(wait).await;
+                came = Instant::now();
+                turn = directory.turn(&name, came).await.map_err(unavailable)?;
+            }
+            None => {
+                drop(turn);
+                sleep_until(came + REFUSAL).await;
+                return Err(LoginError::TooMany);
+            }
+        }
+        let began = Instant::now();
+        let checked = directory.log_in(&mut turn, (&name, password), came).await;
+        match &checked {
+            Ok(_) => self.guesses(|guesses| guesses.succeeded(address, &name)),
+            Err(Denied::Refused(_)) => {
+                self.guesses(|guesses| guesses.failed(began.into_std(), address, &name));
+            }
+            Err(Denied::Unavailable(_)) => {}
+        }
+        drop(turn);
+        let error = match checked.map_err(unavailable) {
+            Ok(account) => return self.admit(account, via).await,
+            // The client does not learn whether the user exists.
+            Err(LoginError::Denied(_)) => LoginError::Refused,
+            Err(error) => error,
+        };
+        sleep_until(began + self.time_of_refusal(Duration::ZERO)).await;
+        Err(error)
+    }
+
+    /// Logs in the user of an access token. Nobody can guess one, so a bad one slows down no other login.
+    pub(crate) async fn by_token(&self, token: &str, via: Via) -> Result<Caller, LoginError> {
+        let (issuer, came) = (self.issuer()?, Instant::now());
+        match issuer.log_in(token).await {
+            Ok(mut account) => {
+                let ends = issuer.loaded.settings.disconnect_at_expiry || via.protocol == Protocol::Http;
+                account.until = account.until.filter(|_| ends);
+                self.admit(account, via).await
+            }
+            Err(denied) => {
+                let error = report("", via, denied, NO_ISSUER);
+                sleep_until(came + REFUSAL).await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Whether there is an issuer.
+    pub(crate) fn takes_tokens(&self) -> bool {
+        self.issuer().is_ok()
+    }
+
+    /// Whether the console can log in by OpenID Connect.
+    pub(crate) fn has_openid(&self) -> bool {
+        self.openid().is_ok()
+    }
+
+    /// The issuer's page at which the console's user logs in.
+    pub(crate) async fn login_page(&self, attempt: &Attempt, via: Via) -> Result<String, LoginError> {
+        self.openid()?.login_page(attempt).await.map_err(|denied| report("", via, denied, NO_ISSUER))
+    }
+
+    /// Logs in the user who comes back from that page with a code. Anybody can make one up, so failures slow down their address.
+    pub(crate) async fn by_code(
+        &self,
+        attempt: &Attempt,
+        code: &str,
+        via: Via,
+    ) -> Result<Caller, LoginError> {
+        const NAME: &str = "\0code";
+        let (issuer, address) = (self.openid()?, via.peer.ip());
+        // It counts as failed until it has succeeded. Otherwise many could begin at once.
+        let wait = self.guesses(|guesses| {
+            let wait = guesses.begin(Instant::now().into_std(), address, NAME)?;
+            guesses.failed(Instant::now().into_std(), address, NAME);
+            Some(wait)
+        });
+        sleep(wait.ok_or(LoginError::TooMany)?).await;
+        let account =
+            issuer.redeem(attempt, code).await.map_err(|denied| report("", via, denied, NO_ISSUER))?;
+        self.guesses(|guesses| guesses.succeeded(address, NAME));
+        self.admit(account, via).await
+    }
+
+    fn issuer(&self) -> Result<Arc<Issuer>, LoginError> {
+        self.company().issuer.ok_or(LoginError::Denied("this broker takes no tokens: it has no [oauth]"))
+    }
+
+    fn openid(&self) -> Result<Arc<Issuer>, LoginError> {
+        let issuer = self.company().issuer.filter(|issuer| issuer.client_id().is_some());
+        issuer.ok_or(LoginError::Denied("this broker has no 'client_id' under [oauth]"))
+    }
+
+    /// Has the engine keep the user's groups, before anything is done in the user's name.
+    async fn admit(
+        &self,
+        Account { user, groups, mark, until }: Account,
+        via: Via,
+    ) -> Result<Caller, LoginError> {
+        let kept = async {
+            let engine = self.engine.as_ref().ok_or(AdminError::Stopped)?;
+            engine.request(Request::AdmitCompanyUser { user: user.clone(), groups }).await
+        };
+        let denied = match timeout(KEPT_WITHIN, kept).await.unwrap_or(Err(AdminError::Busy)) {
+            Ok(_) => {
+                return Ok(Caller {
+                    user,
+                    brokers: Arc::default(),
+                    via,
+                    proof: Proof::Company { mark, until },
+                });
+            }
+            Err(AdminError::Refused(refusal)) if refusal.code == Code::NameTaken => {
+                Denied::Refused("a local user has this user's name")
+            }
+            Err(error) => Denied::Unavailable(error.to_string()),
+        };
+        Err(report(&user, via, denied, "the broker can't take company logins now: its log says why"))
+    }
+}
+
+/// Logs why a login failed, and gives the client's version of it.
+fn report(user: &str, Via { protocol, peer }: Via, denied: Denied, unavailable: &'static str) -> LoginError {
+    let (user, protocol) = (postroad_model::name::shorten(user), protocol.as_str());
+    match denied {
+        Denied::Refused(reason) => {
+            tracing::warn!(user, %peer, protocol, reason, "login refused");
+            LoginError::Denied(reason)
+        }
+        Denied::Unavailable(reason) => {
+            tracing::error!(user, %peer, protocol, what = unavailable, reason, "a login can't be checked");
+            LoginError::Unavailable(unavailable)
+        }
+    }
+}

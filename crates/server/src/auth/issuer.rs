@@ -1,0 +1,245 @@
+//! An issuer of OAuth 2 tokens: its discovery document, its keys, and the check of a JWT against them (LGN-2).
+
+use super::company::{Account, Denied, Loaded};
+use super::login::since_1970;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header, Validation};
+use postroad_config::OauthSettings;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use ureq::http::Response;
+use ureq::{Agent, Body};
+
+/// The names of the issuer's users begin so at this broker.
+const PREFIX: &str = "oauth:";
+/// The least time between two fetches of the keys. Anybody can send a token with an unknown key.
+const BETWEEN_FETCHES: Duration = Duration::from_secs(1);
+/// How long keys count while the issuer is away.
+const KEYS_LAST: Duration = Duration::from_secs(24 * 3_600);
+/// Bytes of an answer of the issuer at most.
+const LONGEST_ANSWER: u64 = 1 << 20;
+
+/// The issuer of `[oauth]`.
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    pub(super) loaded: Loaded<OauthSettings>,
+    agent: Agent,
+    published: Mutex<Option<Arc<Published>>>,
+    /// When the latest fetch began, and its result. One fetch runs at a time.
+    fetching: tokio::sync::Mutex<Option<(Instant, Fetched)>>,
+}
+
+type Fetched = Result<Arc<Published>, Denied>;
+
+/// The issuer's endpoints and keys.
+#[derive(Debug)]
+pub(super) struct Published {
+    pub(super) endpoints: Discovery,
+    keys: Vec<(Option<String>, DecodingKey)>,
+    at: Instant,
+}
+
+/// The part of the discovery document that is used (OpenID Connect Discovery 1.0, section 3).
+#[derive(Debug, Deserialize)]
+pub(super) struct Discovery {
+    issuer: String,
+    jwks_uri: String,
+    pub(super) authorization_endpoint: Option<String>,
+    pub(super) token_endpoint: Option<String>,
+    pub(super) userinfo_endpoint: Option<String>,
+}
+
+/// Whether a password has the form of a signed JWT.
+pub(super) fn is_token(password: &str) -> bool {
+    password.starts_with("eyJ") && password.split('.').count() == 3
+}
+
+impl Issuer {
+    pub(super) fn new(loaded: Loaded<OauthSettings>) -> Self {
+        let agent = crate::web::agent(&loaded.trust(), Duration::from_millis(loaded.settings.timeout));
+        let agent =
+            agent.max_redirects(0).http_status_as_error(false).max_idle_connections(0).build().new_agent();
+        Self { loaded, agent, published: Mutex::default(), fetching: tokio::sync::Mutex::default() }
+    }
+
+    /// The user of an access token.
+    pub(super) async fn log_in(&self, token: &str) -> Result<Account, Denied> {
+        let claims = self.verify(token, &self.loaded.settings.audience).await?;
+        let until = claims["exp"].as_f64().and_then(|exp| Duration::try_from_secs_f64(exp).ok());
+        let until = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
+        // The library allows for a minute between clocks. That is for `nbf`: this login would end at once.
+        if until <= since_1970() {
+            return Err(Denied::Refused("the token has expired"));
+        }
+        Ok(Account { until: Some(until), ..self.account(&claims)? })
+    }
+
+    /// The user whom these claims describe.
+    pub(super) fn account(&self, claims: &Value) -> Result<Account, Denied> {
+        let OauthSettings { user_claim, groups_claim, admin_groups, .. } = &self.loaded.settings;
+        let name = claim(claims, user_claim).and_then(Value::as_str);
+        let name = name.ok_or(Denied::Refused("the token lacks the claim that names its user"))?;
+        let groups = match claim(claims, groups_claim) {
+            Some(Value::Array(groups)) => {
+                groups.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+            }
+            Some(Value::String(scopes)) if matches!(&**groups_claim, "scope" | "scp") => {
+                scopes.split(' ').map(str::to_owned).collect()
+            }
+            Some(Value::String(group)) => vec![group.clone()],
+            // OpenID Connect Core 1.0, section 5.6.2. Entries that deny something to those groups would not hold.
+            _ if claims["_claim_names"].get(groups_claim).is_some() => {
+                return Err(Denied::Refused("the token refers to another place for its groups"));
+            }
+            _ => Vec::new(),
+        };
+        Account::new((PREFIX, name), groups, admin_groups, self.loaded.mark())
+    }
+
+    /// The claims of a token that the issuer has signed for this audience, and that is valid now.
+    pub(super) async fn verify(&self, token: &str, audience: &str) -> Result<Value, Denied> {
+        let came = Instant::now();
+        let header = jsonwebtoken::decode_header(token).ok();
+        let header =
+            header.filter(|header| header.alg.family() != AlgorithmFamily::Hmac && header.crit.is_none());
+        let header = header.ok_or(Denied::Refused("the token is no JWT that is signed with a public key"))?;
+        let mut validation = Validation::new(header.alg);
+        validation.set_issuer(&[&self.loaded.settings.issuer]);
+        validation.set_audience(&[audience]);
+        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+        validation.validate_nbf = true;
+        if let Some(decided) = self.published().await?.verify(token, &header, &validation) {
+            return decided;
+        }
+        // The issuer may have a new key.
+        let decided = self.fetch(came).await?.verify(token, &header, &validation);
+        decided.unwrap_or(Err(Denied::Refused("no key of the issuer has signed the token")))
+    }
+
+    /// The endpoints and keys. When they are due, one login fetches them again, and the others go on with the old ones.
+    pub(super) async fn published(&self) -> Fetched {
+        let came = Instant::now();
+        let known = self.published.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let period = Duration::from_millis(self.loaded.settings.refresh_keys);
+        let Some(known) = known.filter(|known| known.at.elapsed() < KEYS_LAST.max(period)) else {
+            return self.fetch(came).await;
+        };
+        let was_long_ago =
+            |latest: &Option<(Instant, _)>| latest.as_ref().is_none_or(|(at, _)| at.elapsed() >= period);
+        if !self.fetching.try_lock().is_ok_and(|latest| was_long_ago(&latest)) {
+            return Ok(known);
+        }
+        Ok(self.fetch(came).await.unwrap_or_else(|why| {
+            tracing::warn!(
+                ?why,
+                "the keys of the token issuer can't be fetched: the earlier ones stay in use"
+            );
+            known
+        }))
+    }
+
+    /// The result of a fetch that began after `came`.
+    async fn fetch(&self, came: Instant) -> Fetched {
+        let patience = Duration::from_millis(self.loaded.settings.timeout);
+        let late = || Denied::Unavailable(format!("no answer within {} ms", patience.as_millis()));
+        let fetch = async {
+            let mut latest = self.fetching.lock().await;
+            match &*latest {
+                Some((began, fetched)) if *began > came => return fetched.clone(),
+                Some((began, _)) => tokio::time::sleep_until(*began + BETWEEN_FETCHES).await,
+                None => {}
+            }
+            // That stands if this login is given up meanwhile.
+            let (_, fetched) = latest.insert((Instant::now(), Err(late())));
+            *fetched = self.read_published().await.map(Arc::new);
+            if let Ok(published) = fetched {
+                *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(published));
+            }
+            fetched.clone()
+        };
+        tokio::time::timeout(patience + BETWEEN_FETCHES, fetch).await.unwrap_or_else(|_| Err(late()))
+    }
+
+    async fn read_published(&self) -> Result<Published, Denied> {
+        let issuer = &self.loaded.settings.issuer;
+        let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let endpoints: Discovery = self.call(&url, |agent, url| agent.get(url).call()).await?;
+        if endpoints.issuer != *issuer {
+            return Err(Denied::Unavailable(format!("{url} names another issuer: '{}'", endpoints.issuer)));
+        }
+        let set: Value = self.call(&endpoints.jwks_uri, |agent, url| agent.get(url).call()).await?;
+        // Keys of unknown kinds are passed over (RFC 7517, section 5).
+        let keys = set["keys"].as_array().into_iter().flatten().filter_map(|key| Jwk::deserialize(key).ok());
+        let keys =
+            keys.filter(|key| matches!(key.common.public_key_use, None | Some(PublicKeyUse::Signature)));
+        let keys =
+            keys.filter_map(|key| Some((key.common.key_id.clone(), DecodingKey::from_jwk(&key).ok()?)));
+        Ok(Published { keys: keys.collect(), endpoints, at: Instant::now() })
+    }
+
+    /// Refuses an endpoint without TLS, unless the issuer itself is on this machine and has none.
+    pub(super) fn check_endpoint(&self, url: &str) -> Result<(), Denied> {
+        let is_plain = |url: &str| url.starts_with("http://");
+        if url.starts_with("https://") || (is_plain(url) && is_plain(&self.loaded.settings.issuer)) {
+            return Ok(());
+        }
+        Err(Denied::Unavailable(format!("the issuer names an endpoint without HTTPS: '{url}'")))
+    }
+
+    /// Makes a request on a thread that may wait, and reads the answer as JSON.
+    pub(super) async fn call<T: DeserializeOwned + Send + 'static>(
+        &self,
+        url: &str,
+        send: impl FnOnce(&Agent, &str) -> Result<Response<Body>, ureq::Error> + Send + 'static,
+    ) -> Result<T, Denied> {
+        self.check_endpoint(url)?;
+        let (agent, address) = (self.agent.clone(), url.to_owned());
+        let call = move || {
+            let mut answer = send(&agent, &address).map_err(|error| error.to_string())?;
+            let body = answer.body_mut().with_config().limit(LONGEST_ANSWER).read_to_vec();
+            let body = body.map_err(|error| error.to_string())?;
+            if !answer.status().is_success() {
+                let refusal: Value = serde_json::from_slice(&body).unwrap_or_default();
+                return Err(format!("{} {}", answer.status(), refusal["error"].as_str().unwrap_or_default()));
+            }
+            // The parser's own words may quote a token.
+            serde_json::from_slice(&body).map_err(|_| "the answer is not the expected JSON".to_owned())
+        };
+        let answer = tokio::task::spawn_blocking(call).await.unwrap_or_else(|ended| Err(ended.to_string()));
+        answer.map_err(|reason| Denied::Unavailable(format!("{url}: {reason}")))
+    }
+}
+
+impl Published {
+    /// The claims of a token, or its fault; `None` if none of these keys has signed it.
+    fn verify(&self, token: &str, header: &Header, validation: &Validation) -> Option<Result<Value, Denied>> {
+        let fits = |(id, key): &&(Option<String>, DecodingKey)| {
+            key.family() == header.alg.family() && (header.kid.is_none() || *id == header.kid)
+        };
+        self.keys.iter().filter(fits).find_map(|(_, key)| {
+            let error = match jsonwebtoken::decode(token, key, validation) {
+                Ok(token) => return Some(Ok(token.claims)),
+                Err(error) => error,
+            };
+            Some(Err(Denied::Refused(match error.kind() {
+                ErrorKind::InvalidSignature => return None,
+                ErrorKind::ExpiredSignature => "the token has expired",
+                ErrorKind::ImmatureSignature => "the token is not valid yet",
+                ErrorKind::InvalidIssuer => "the token is of another issuer",
+                ErrorKind::InvalidAudience => "the token is for another audience",
+                ErrorKind::MissingRequiredClaim(_) => "the token lacks one of the claims iss, aud and exp",
+                _ => "the token is malformed",
+            })))
+        })
+    }
+}
+
+/// The claim of this name, else the one to which its dots lead, as in `realm_access.roles`.
+pub(super) fn claim<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
+    claims.get(name).or_else(|| name.split('.').try_fold(claims, |within, part| within.get(part)))
+}
