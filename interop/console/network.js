@@ -140,7 +140,7 @@ export async function startNetwork() {
 }
 
 /** Starts the three members of one broker. They end with the test. */
-export async function startCluster(test) {
+export async function startCluster(test, config = '') {
   const members = [];
   test.after(async () => {
     members.forEach((member) => member.process?.kill('SIGKILL'));
@@ -149,6 +149,7 @@ export async function startCluster(test) {
   });
   while (members.length < 3) {
     const member = new OwnSite('lyon', await freePorts(2));
+    member.define(config);
     if (members.length) member.define(`[cluster]\njoin = ["${members[0].url}"]\n`);
     members.push(member);
     await member.start();

@@ -144,3 +144,15 @@ def test_an_answer_needs_a_request_also_over_links(site):
     service.sender(service.receiver("ask").receive().wire.reply_to).send("answer")
     assert replies.accept(1) == ["answer"]
     proves("AU-16")
+
+
+@pytest.mark.parametrize("name", ["..", "a%2Fb", "-"])
+def test_a_broker_with_an_odd_name_is_linked_asked_and_sent_to(site, name):
+    inviter, accepter = site(name), site("a/b")
+    pair(inviter, accepter, ["--allow", "send"], ["--allow", "send"])
+    inviter.queues("q")
+    reaches(accepter, name)
+    admin(accepter).sender(f"q@{name}").send("x")
+    eventually(lambda: depth(inviter, "q"), 1)
+    assert "q" in operator(accepter, "queue", "list", f"--at={name}").stdout
+    assert "running" in operator(accepter, "link", "show", name).stdout

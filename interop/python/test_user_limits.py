@@ -1,7 +1,9 @@
 """No right, no use: temporary queues, senders, ended logins, limits of users, and a folder that stays secured."""
 
+import json
 import os
 import re
+import shlex
 import socket
 import subprocess
 
@@ -178,3 +180,51 @@ def test_no_command_panics_with_every_global_flag_and_variable(tmp_path):
             assert done.returncode in (0, 1, 2, 3) and "panicked" not in done.stderr, (path, done.stderr)
             asked += done.returncode == 3
     assert len(commands) > 100 and asked > len(commands) / 2, (len(commands), asked)
+
+
+def test_the_last_of_the_disk_is_kept_for_administrators(secure):
+    broker = secure('[limits]\nadmin_disk = "1000000GiB"\n', shop=["send"])
+    eventually(lambda: "only administrators can store messages" in broker.tail())
+    sender = login(broker, "shop").sender("q")
+    sender.send(b"x" * (2 << 20), durable=True)
+    with pytest.raises(Refused, match="admin_disk"):
+        sender.send("x", durable=True)
+    login(broker, "admin").sender("q").send("x", durable=True)
+    broker.api.login = ("shop", "shop")
+    assert broker.api.call("POST", "messages", body={"to": "q", "body": "x"}).code == "DISK_FULL"
+    proves("AU-19")
+
+
+def test_mqtt_5_shows_the_sender_of_retained_messages_wills_and_messages_over_rest(secure):
+    broker = secure('[mqtt]\nshow_sender = true\n[[authority]]\nwho = "user:shop"\nallow = ["send", "manage"]\n', shop=[])
+    shop = Device(broker.mqtt_port, user="shop", password="shop", will={"topic": "t/will", "payload": "gone"})
+    shop.connect()
+    shop.publish("t/kept", "x", retain=True, UserProperty=[("postroad-sender", "admin"), ("own", "1")])
+    admin = Device(broker.mqtt_port, user="admin", password="admin")
+    admin.connect()
+    admin.subscribe("t/#")
+    assert admin.receive().properties.UserProperty == [("own", "1"), ("postroad-sender", "shop")]
+    shop.drop()
+    broker.api.login = ("shop", "shop")
+    broker.api.must("POST", "messages", body={"to": "topic://t/rest", "body": "x"})
+    assert [admin.receive().properties.UserProperty for _ in range(2)] == [[("postroad-sender", "shop")]] * 2
+    proves("AU-17")
+
+
+def test_any_name_of_a_user_works_in_urls_logins_and_file_names(secure):
+    broker = secure()
+    assert broker.shell("postroad init init.toml").returncode == 0
+    for name in ["..", "../up", "a/b", "a%2Fb", "a:b", "o'n \"x\"", "?#&=+", "ü😀", "*"]:
+        made = broker.cli("user", "create", "--user", "admin", "--password", "admin", "--groups", "admin", "--json", "--", name)
+        password = json.loads(made.stdout)["password"]
+        broker.connect(user=name, password=password).sender("q").send("x")
+        assert login(broker, "admin").receiver("q").receive().annotations["x-opt-postroad-sender"] == name
+        broker.drop_clients()
+        broker.api.must("POST", "queues", "q", "purge", body={})
+        before = set(broker.folder.glob("*.pem"))
+        issued = broker.shell(f"postroad certificate issue -- {shlex.quote(name)}")
+        assert len(set(broker.folder.glob("*.pem")) - before) == 1, issued.stderr
+        for command in (["explain", "right", name, "q"], ["user", "show", name], ["user", "delete", name]):
+            done = broker.cli(*command, f"--user={name}", f"--password={password}")
+            assert done.returncode == 0, (command, done.stderr)
+        assert broker.api.call("GET", "users", name).status == 404

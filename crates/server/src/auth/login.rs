@@ -273,6 +273,11 @@ impl Logins {
         Self { engine: Some(engine), ..self }
     }
 
+    /// Whether the file or an operator has made a user of this name.
+    pub(crate) fn is_local(&self, user: &str) -> bool {
+        self.users.borrow().known.contains_key(user)
+    }
+
     /// The directory and the issuer. Where everybody is let in, none is asked.
     pub(super) fn company(&self) -> Company {
         if self.open { Company::default() } else { self.users.borrow().company.clone() }
@@ -416,7 +421,7 @@ impl Logins {
     /// [`LoginError`]; it does not tell whether the user exists.
     pub async fn log_in(&self, user: &str, password: &str, via: Via) -> Result<Caller, LoginError> {
         let Company { directory, issuer } = self.company();
-        let directory = directory.filter(|_| !self.users.borrow().known.contains_key(user));
+        let directory = directory.filter(|_| !self.is_local(user));
         // These futures are large, and most logins need neither.
         match directory {
             _ if issuer.is_some() && is_token(password) => Box::pin(self.by_token(password, via)).await,

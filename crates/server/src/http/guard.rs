@@ -54,7 +54,7 @@ async fn log_in(logins: &Logins, headers: &HeaderMap, origin: Origin) -> Result<
     if let Some(token) = authorization(headers, "bearer").filter(|_| logins.takes_tokens()) {
         return logins.by_token(token, via).await.map_err(ApiError::login_refused);
     }
-    let Some((user, password)) = credentials(headers) else {
+    let Some((user, password)) = credentials(logins, headers) else {
         return origin
             .certificate()
             .and_then(|certified| logins.by_certificate(&certified, via))
@@ -69,10 +69,12 @@ fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
     written.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
 }
 
-/// Name and password of HTTP Basic (RFC 7617).
-fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
+/// Name and password of HTTP Basic (RFC 7617). The name ends at the first colon, unless a local user's name has one.
+fn credentials(logins: &Logins, headers: &HeaderMap) -> Option<(String, String)> {
     let text = String::from_utf8(STANDARD.decode(authorization(headers, "basic")?).ok()?).ok()?;
-    let (name, password) = text.split_once(':')?;
+    let mut readings = text.match_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
+    let (name, password) =
+        readings.clone().find(|(name, _)| logins.is_local(name)).or_else(|| readings.next())?;
     Some((name.to_owned(), password.to_owned()))
 }
 
