@@ -73,7 +73,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Repo
 }
 
 fn file(workspace: &Workspace) -> PathBuf {
-    workspace.root().join("tools").join("bench").join("instructions.toml")
+    workspace.root().join("tools").join("hot-paths").join("instructions.toml")
 }
 
 fn build(workspace: &Workspace) -> Result<PathBuf, String> {
@@ -83,7 +83,7 @@ fn build(workspace: &Workspace) -> Result<PathBuf, String> {
         );
     }
     let mut build = Command::new("cargo");
-    build.args(["build", "--release", "--package", "postroad-bench", "--bin", "postroad-hot-paths"]);
+    build.args(["build", "--release", "--package", "postroad-hot-paths"]);
     run::must(build.args(["--locked", "--quiet"]).current_dir(workspace.root()))?;
     Ok(workspace.cargo_target().join("release").join("postroad-hot-paths"))
 }
@@ -196,7 +196,7 @@ fn read(file: &Path) -> Result<Recorded, String> {
 
 fn write(file: &Path, paths: &[HotPath], figures: &Figures) -> Result<(), String> {
     let mut text = String::from(
-        "# Instructions of the hot paths, for each unit of work (tools/bench/src/hot_paths). `cargo xtask instructions` fails\n\
+        "# Instructions of the hot paths, for each unit of work (tools/hot-paths). `cargo xtask instructions` fails\n\
          # where one has become 3 % longer, and `cargo xtask instructions --bless` writes this file.\n",
     );
     let version = run::output(Command::new("rustc").arg("--version"))?;

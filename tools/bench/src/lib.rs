@@ -1,4 +1,4 @@
-//! Measures for the broker. Three limit programs: what no broker on the same machine can beat, so that a broker's
+//! Three limit programs: what no broker on the same machine can beat, so that a broker's
 //! figures mean something.
 //!
 //! **What it is.**
@@ -11,9 +11,6 @@
 //! (the few frames that they write themselves); `handshake` brings a connection to the point where only frames are
 //! copied; `log` is the journal with group commit.
 //!
-//! Beside them [`HotPath`]: the broker's own paths for one message, without sockets and files, so that their instructions
-//! can be counted.
-//!
 //! **What the limit programs know.** How the load program behaves: one link on each connection, messages that fit into
 //! one frame, as many consumers as producers, the n-th of each paired. Credit goes from end to end, so that nothing piles
 //! up here.
@@ -24,12 +21,10 @@ mod answer;
 mod error;
 mod frames;
 mod handshake;
-mod hot_paths;
 mod log;
 mod relay;
 mod writer;
 
 pub use error::LimitError;
-pub use hot_paths::HotPath;
 pub use relay::{Relay, Storing};
 pub use writer::{WriterOptions, WriterReport, write};

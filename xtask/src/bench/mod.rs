@@ -162,6 +162,7 @@ fn measure(workspace: &Workspace, options: &Options, data: &Path, kind: &str) ->
 fn build(workspace: &Workspace) -> Result<Programs, String> {
     let mut build = Command::new("cargo");
     build.args(["build", "--release", "--package", "postroad", "--package", "postroad-bench"]);
+    build.args(["--package", "postroad-hot-paths"]);
     run::must(build.args(["--locked", "--quiet"]).current_dir(workspace.root()))?;
     let release = workspace.cargo_target().join("release");
     Ok(Programs {

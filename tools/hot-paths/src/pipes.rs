@@ -25,15 +25,15 @@ const NOW: Now = Now { wall: 1_000_000, mono: 1_000 };
 /// Pieces of work between two looks at what came of it.
 const PIECES: usize = 64;
 
-pub(super) fn persistent(count: u32) {
+pub(crate) fn persistent(count: u32) {
     Pipes::new(false).carry(count, &message(true));
 }
 
-pub(super) fn non_persistent(count: u32) {
+pub(crate) fn non_persistent(count: u32) {
     Pipes::new(false).carry(count, &message(false));
 }
 
-pub(super) fn settled(count: u32) {
+pub(crate) fn settled(count: u32) {
     Pipes::new(true).carry(count, &message(false));
 }
 

@@ -28,7 +28,7 @@ const SEGMENT: u64 = 64 << 20;
 /// One path.
 #[derive(Clone, Copy, Debug)]
 pub struct HotPath {
-    /// Its name, as in `tools/bench/instructions.toml`.
+    /// Its name, as in `tools/hot-paths/instructions.toml`.
     pub name: &'static str,
     /// What one unit of it is.
     pub unit: &'static str,

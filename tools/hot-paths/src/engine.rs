@@ -21,31 +21,31 @@ const NOW: Now = Now { wall: 1_000_000, mono: 1_000 };
 /// How many subscribers the fan-out has.
 const SUBSCRIBERS: u32 = 100;
 
-pub(super) fn persistent(count: u32) {
+pub(crate) fn persistent(count: u32) {
     let mut bench = Bench::new(&["q"], &[]);
     let (producer, consumer) = (bench.producer("q"), bench.consumer("q"));
     bench.carry(count, &message(true), &[producer], &[consumer]);
 }
 
-pub(super) fn non_persistent(count: u32) {
+pub(crate) fn non_persistent(count: u32) {
     let mut bench = Bench::new(&["q"], &[]);
     let (producer, consumer) = (bench.producer("q"), bench.consumer("q"));
     bench.carry(count, &message(false), &[producer], &[consumer]);
 }
 
 /// Sixteen producers and sixteen consumers: each run goes round all of these.
-pub(super) fn many(count: u32) {
+pub(crate) fn many(count: u32) {
     let mut bench = Bench::new(&["q"], &[]);
     let producers: Vec<_> = (0..16).map(|_| bench.producer("q")).collect();
     let consumers: Vec<_> = (0..16).map(|_| bench.consumer("q")).collect();
     bench.carry(count, &message(true), &producers, &consumers);
 }
 
-pub(super) fn fan_out(count: u32) {
+pub(crate) fn fan_out(count: u32) {
     publish(count, &message(false));
 }
 
-pub(super) fn fan_out_persistent(count: u32) {
+pub(crate) fn fan_out_persistent(count: u32) {
     publish(count, &message(true));
 }
 
@@ -57,7 +57,7 @@ fn publish(count: u32, message: &Bytes) {
     bench.carry(count.next_multiple_of(SUBSCRIBERS * BATCH) / SUBSCRIBERS, message, &[producer], &consumers);
 }
 
-pub(super) fn join(count: u32) {
+pub(crate) fn join(count: u32) {
     let mut bench = Bench::new(&["q"], &["c"]);
     let settings = JoinSettings {
         source: "c".into(),

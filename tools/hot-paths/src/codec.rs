@@ -24,7 +24,7 @@ fn write(out: &mut BytesMut, id: u32, payload: &[u8]) {
 }
 
 /// Writes transfers, a batch into one buffer.
-pub(super) fn encode(count: u32) {
+pub(crate) fn encode(count: u32) {
     let payload = message(true);
     let mut out = BytesMut::with_capacity(1 << 16);
     for first in (0..count).step_by(BATCH as usize) {
@@ -35,7 +35,7 @@ pub(super) fn encode(count: u32) {
 }
 
 /// Splits and reads transfers, and reads of each message what the broker needs.
-pub(super) fn decode(count: u32) {
+pub(crate) fn decode(count: u32) {
     let payload = message(true);
     let mut batch = BytesMut::new();
     (0..BATCH).for_each(|id| write(&mut batch, id, &payload));

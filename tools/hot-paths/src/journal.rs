@@ -7,7 +7,7 @@ use postroad_journal::{JournalId, Label, MemDisk, Options, Recovery};
 use super::{BATCH, SEGMENT, message};
 
 /// Appends frames and takes each batch of them, sealed and ready to be written.
-pub(super) fn append(count: u32) {
+pub(crate) fn append(count: u32) {
     let payload = message(true);
     let options = Options { segment_size: SEGMENT, first_segment_size: SEGMENT, ..Options::default() };
     let recovery = Recovery::open(Arc::new(MemDisk::new()), options, JournalId(*b"postroad-limits!"));

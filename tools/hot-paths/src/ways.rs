@@ -48,7 +48,7 @@ fn network() -> Network {
 }
 
 /// One unit is one message: which of three links is the best one to a consumer, for where the message has been.
-pub(super) fn choose(count: u32) {
+pub(crate) fn choose(count: u32) {
     let mut network = network();
     let names: Vec<String> = neighbours(0).take(3).map(|to| format!("to-{to}")).collect();
     let queue = Key::Queue("orders".into());

@@ -20,7 +20,7 @@ impl Properties for View<'_> {
 }
 
 /// Looks at one message again and again.
-pub(super) fn evaluate(count: u32) {
+pub(crate) fn evaluate(count: u32) {
     let selector = Selector::parse("region LIKE 'E%' AND price BETWEEN 100 AND 300 AND kind IS NULL")
         .expect("the selector is sound");
     let incoming = Incoming::parse(&message(true)).expect("what was written is a message");
