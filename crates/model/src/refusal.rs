@@ -186,7 +186,7 @@ codes! {
     ChannelFull = "CHANNEL_FULL", "amqp:resource-limit-exceeded", 507, None;
     /// A full queue.
     QueueFull = "QUEUE_FULL", "amqp:resource-limit-exceeded", 507, Some(2053);
-    /// The disk has no room; publishers wait, consumers go on.
+    /// The disk has no room; publishers are refused, consumers go on.
     DiskFull = "DISK_FULL", "amqp:resource-limit-exceeded", 507, None;
     /// A message above the limit.
     MsgTooBig = "MSG_TOO_BIG", "amqp:link:message-size-exceeded", 422, Some(2030);
