@@ -190,10 +190,22 @@ impl Adapter {
     /// The last word to a client, as far as its version has one.
     pub(crate) fn say_goodbye(&mut self, reason: u8, text: Option<&str>) {
         if self.stage.is_connected() && self.version == Version::V5 {
-            let properties =
-                Properties { reason_string: text.map(postroad_mqtt::made_safe), ..Properties::default() };
-            self.send(&Packet::Disconnect(Disconnect { reason, properties: properties.boxed() }));
+            self.send_explained(text, |properties| Packet::Disconnect(Disconnect { reason, properties }));
         }
+    }
+
+    /// Sends a packet with a reason string, or without it if the client takes no packet of that size (sections 3.2.2.3.9 and 3.14.2.2.3).
+    pub(crate) fn send_explained(
+        &mut self,
+        text: Option<&str>,
+        packet: impl Fn(Option<Box<Properties>>) -> Packet,
+    ) {
+        let properties =
+            Properties { reason_string: text.map(postroad_mqtt::made_safe), ..Properties::default() };
+        let (explained, mut bytes) = (packet(properties.boxed()), BytesMut::new());
+        let fits =
+            explained.encode(self.version, &mut bytes).is_ok() && bytes.len() <= self.delivering.max_packet();
+        self.send(&if fits { explained } else { packet(None) });
     }
 
     /// Tells the engine what came together.

@@ -63,6 +63,7 @@ impl Adapter {
         }
         self.version = connect.version;
         self.client.clone_from(&connect.client_id);
+        self.delivering.limits(connect.properties.as_deref().unwrap_or(&Properties::default()));
         let asks_for_method =
             connect.properties.as_ref().is_some_and(|properties| properties.authentication_method.is_some());
         if asks_for_method {
@@ -112,7 +113,6 @@ impl Adapter {
         if is_nameless {
             self.client = format!("auto-{:x}-{:x}", self.config.seed, self.conn.0);
         }
-        self.delivering.limits(&properties);
         let client =
             Client { id: self.client.clone(), user, address: self.peer_address.clone(), sole: false };
         commands.push(Command::Connect { conn: self.conn, client });
@@ -189,10 +189,9 @@ impl Adapter {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, reason, error = text, "a connection was refused");
         self.stage = Stage::Over;
-        let properties =
-            Properties { reason_string: Some(postroad_mqtt::made_safe(text)), ..Properties::default() };
-        let answer = ConnAck { session_present: false, reason, properties: properties.boxed() };
-        self.send(&Packet::ConnAck(answer));
+        self.send_explained(Some(text), |properties| {
+            Packet::ConnAck(ConnAck { session_present: false, reason, properties })
+        });
     }
 
     /// The engine wants the connection to end.

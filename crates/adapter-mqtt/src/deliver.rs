@@ -66,6 +66,11 @@ impl Delivering {
         self.max_packet = said.maximum_packet_size;
     }
 
+    /// The largest packet that the client takes, in bytes.
+    pub(crate) fn max_packet(&self) -> usize {
+        self.max_packet.map_or(usize::MAX, |max| max as usize)
+    }
+
     pub(crate) fn owe(&mut self, id: u16) {
         self.owed.insert(id, true);
     }
@@ -225,8 +230,7 @@ impl Adapter {
         } else {
             publish.payload = Draft::body_of(&delivery.message).into_bytes(&delivery.message);
         }
-        let limit = self.delivering.max_packet.map_or(usize::MAX, |max| max as usize);
-        let sent = self.out.publish(self.version, &publish, limit);
+        let sent = self.out.publish(self.version, &publish, self.delivering.max_packet());
         let Some(source) = self.delivering.sources.get_mut(&link) else { return true };
         if let Err(error) = sent {
             let (peer, client) = (&self.peer_address, &self.client);

@@ -61,7 +61,8 @@ impl Adapter {
         }
         let id = postroad_adapter::message_id(self.config.seed, self.conn.0, self.sending.sent + 1);
         let draft = draft(frame, &self.destinations, id)?;
-        let message = Box::new(draft.into_incoming()?);
+        let mut message = Box::new(draft.into_incoming()?);
+        message.is_unanswered = frame.header("receipt").is_none();
         self.subscribe_to_replies(frame, commands)?;
         self.sending.sent += 1;
         commands.push(Command::Publish { producer, tag, message, settled: false, txn });
@@ -83,7 +84,7 @@ impl Adapter {
                 if !is_late || self.receipts.id_of(answer).is_some() {
                     return self.refuse(refusal, Some(answer), commands);
                 }
-                tracing::info!(client = %self.client, error = %refusal, "an answer to somebody who has left is dropped");
+                tracing::info!(client = %self.client, error = %refusal, "an answer to somebody who has left is not delivered");
             }
             self.answered(answer);
         }

@@ -130,6 +130,16 @@ fn receipts_of_a_send_a_commit_and_a_disconnect_wait_for_the_disk() {
 }
 
 #[test]
+fn a_refused_send_without_a_receipt_is_a_dead_letter() {
+    let mut world = World::new();
+    assert_eq!(world.say(&["SEND destination:q@nowhere n:1 receipt:r"]), ["ERROR r"]);
+    world.reconnect();
+    assert_eq!(world.say(&["SEND destination:q@nowhere n:2"]), ["ERROR"]);
+    world.reconnect();
+    assert_eq!(world.say(&["SUBSCRIBE id:1 destination:DLQ"]), ["MESSAGE 2"]);
+}
+
+#[test]
 fn only_a_commit_lets_the_messages_of_a_transaction_in() {
     let mut world = World::new();
     for (number, end) in ["ABORT transaction:t", "DISCONNECT", "COMMIT transaction:t"].into_iter().enumerate()

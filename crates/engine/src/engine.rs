@@ -5,6 +5,7 @@ use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
 use crate::link::flow::receive;
+use crate::manage::retire::Retiring;
 use crate::manage::rules::Rules;
 use crate::message::Reads;
 use crate::report::Reporter;
@@ -20,6 +21,7 @@ use postroad_model::id::{BodyId, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{BodyRef, Record};
+use std::collections::VecDeque;
 use std::mem::take;
 
 /// Stores whose events are cooled in one turn.
@@ -36,6 +38,8 @@ pub struct Engine {
     pub(crate) transactions: Transactions,
     /// Rules for dead letters.
     pub(crate) rules: Rules,
+    /// Brokers that are being retired, one after the other.
+    pub(crate) retirements: VecDeque<Retiring>,
 }
 
 impl Engine {
@@ -48,6 +52,7 @@ impl Engine {
             broker: Broker { storage, clients: Clients::default(), reads: Reads::default() },
             transactions: Transactions::default(),
             rules: Rules::default(),
+            retirements: VecDeque::new(),
         }
     }
 
@@ -337,6 +342,7 @@ impl Engine {
             Task::ApplyRules => self.apply_rules(),
             Task::Report => Reporter::new(&mut self.broker).run(),
             Task::Sessions => SessionKeeper::new(&mut self.broker).run(),
+            Task::Retire => self.go_on_retiring(),
             Task::EndIdle => {
                 Coordinator::new(self).end_idle();
                 false

@@ -354,6 +354,8 @@ pub struct Incoming {
     pub retain: bool,
     /// Annotations and application properties: the reports that its sender wants (RPT-1).
     pub report: ReportOptions,
+    /// Its sender waits for no answer, so it is a dead letter if it is refused (RES-10).
+    pub is_unanswered: bool,
 }
 
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
@@ -452,6 +454,7 @@ impl Incoming {
             delay,
             retain,
             report,
+            is_unanswered: false,
         })
     }
 }

@@ -119,7 +119,7 @@ pub struct Wanted {
     pub durable: bool,
     /// For channels: whether `can_receive` is set.
     pub can_receive: bool,
-    /// For queues: the joins that fill it, sorted. This crate does not interpret their names.
+    /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
     pub copies: Box<[Name]>,
     /// Selectors of the consumers. Empty: every message is wanted.
     selectors: Box<[Name]>,

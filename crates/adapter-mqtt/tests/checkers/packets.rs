@@ -108,6 +108,17 @@ fn the_receive_maximum_holds_for_all_subscriptions_together() {
 }
 
 #[test]
+fn a_refusal_leaves_out_the_reason_that_is_too_large_for_its_client() {
+    for (limit, is_explained) in [(16, false), (1_000, true)] {
+        let mut world = World::new(Bug::None);
+        let properties = Properties { maximum_packet_size: Some(limit), ..Properties::default() };
+        let conn = world.connect(connect_with(&"x".repeat(2_000), properties));
+        let Some(Packet::ConnAck(answer)) = world.received(conn).pop() else { panic!("no CONNACK") };
+        assert_eq!((answer.reason, answer.properties.is_some()), (0x85, is_explained));
+    }
+}
+
+#[test]
 fn aliases_stand_for_topics_in_both_directions() {
     let (mut world, hall) =
         subscriber(Properties { topic_alias_maximum: Some(1), ..Properties::default() }, &["#"]);

@@ -7,6 +7,7 @@ use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, Expiry, IfOther, LinkNo, Sharing};
 use crate::effect::{Effect, Resolved};
 use crate::scheduler::Task;
+use crate::session::Group;
 use crate::session::check_not_session;
 use crate::state::State;
 use crate::storage::Storage;
@@ -36,21 +37,26 @@ enum Place {
 
 impl Broker {
     pub(crate) fn open_consumer(&mut self, conn: ConnId, link: LinkNo, spec: &ConsumerSpec) {
-        let (group, made) = (self.lasting_group(conn, spec), self.storage.state.stores.of_first_use());
-        match self.try_open_consumer(conn, link, group.as_ref().unwrap_or(spec)) {
+        let before = self.storage.state.stores.of_first_use();
+        let opened = self.group_of(conn, spec).and_then(|group| match group {
+            Group::Lasting(spec) => self.try_open_consumer(conn, link, &spec),
+            Group::BeginsToLast(name) => {
+                self.try_open_consumer(conn, link, spec).inspect(|(key, _)| self.make_lasting(*key, &name))
+            }
+            Group::Other => self.try_open_consumer(conn, link, spec),
+        });
+        match opened {
             Ok((consumer, resolved)) => {
                 // Things that were created for the consumer must be on disk before its client builds on them.
                 let after = self.storage.work.latest_step();
                 self.storage.work.emit(after, Effect::ConsumerOpened { conn, link, consumer, resolved });
             }
             Err(refusal) => {
-                // A refused attach makes nothing: a channel that it left behind would swallow what is sent to its name.
-                if self.storage.state.stores.of_first_use() > made
+                if self.storage.state.stores.of_first_use() > before
                     && let ConsumerSource::Address(address) = &spec.source
                     && let Ok(placed) = self.storage.place(address, Intent::Get)
-                    && self.storage.state.stores[placed.store].made_by == MadeBy::FirstUse
                 {
-                    self.delete_store_now(placed.store);
+                    self.undo_first_use(placed.store, before);
                 }
                 self.storage.work.refuse_link(conn, link, refusal);
             }

@@ -140,6 +140,11 @@ impl Consumer {
         held.next().map(|(tag, _)| *tag)
     }
 
+    /// The events of its deliveries without outcome.
+    pub(crate) fn held_events(&self) -> impl Iterator<Item = EventId> {
+        self.open.entries.iter().filter_map(|(_, event)| *event)
+    }
+
     /// Whether it was sent this event and has not answered.
     pub(crate) fn holds(&self, id: EventId) -> bool {
         self.open.entries.iter().any(|(_, event)| *event == Some(id))

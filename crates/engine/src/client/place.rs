@@ -168,6 +168,20 @@ impl Storage {
     }
 }
 
+impl Broker {
+    /// A refused request makes nothing: deletes its store, if first use has made it since there were `before` such stores. A channel
+    /// that stayed would swallow what is sent to its name.
+    #[cold]
+    pub(crate) fn undo_first_use(&mut self, store: StoreKey, before: usize) {
+        let state = &self.storage.state;
+        if state.stores.of_first_use() > before
+            && state.store(store).is_some_and(|it| it.made_by == MadeBy::FirstUse)
+        {
+            self.delete_store_now(store);
+        }
+    }
+}
+
 impl Tables for State {
     fn settings(&self) -> &BrokerSettings {
         &self.settings

@@ -53,7 +53,8 @@ impl Broker {
         let (conn, link, store) = (producer.conn(), producer.link(), producer.store());
         let (placed, options) = producer.target();
         let spare = (settled && self.storage.state.may_not_arrive(store, &message)).then(|| message.clone());
-        let (lost, durable) = (moved.as_ref().err().cloned(), message.durable);
+        let (lost, durable, is_unanswered) =
+            (moved.as_ref().err().cloned(), message.durable, message.is_unanswered);
         let outcome = moved.and_then(|()| self.publish_to(conn, placed, options, message));
         let outcome = match (outcome, spare) {
             (Err(refusal), Some(message)) if self.keep_unresolved(conn, store, &message, &refusal) => {
@@ -77,9 +78,11 @@ impl Broker {
                     self.close_producer_quietly(key);
                 }
                 let outcome = Publication::Refused(Arc::new(refusal));
+                // A later answer covers an unanswered message, whose dead letter must be on disk by then.
+                let after = if is_unanswered { self.storage.work.step_under_way() } else { Step(0) };
                 self.storage
                     .work
-                    .emit(Step(0), Effect::Published { conn, link, first: tag, last: tag, outcome });
+                    .emit(after, Effect::Published { conn, link, first: tag, last: tag, outcome });
             }
         }
         if let Some(refusal) = lost.filter(|_| !settled) {
@@ -131,18 +134,23 @@ impl Broker {
         options: Options,
         message: Incoming,
     ) -> Result<Step, Refusal> {
+        let before = self.storage.state.stores.of_first_use();
         let (placed, mut options) = match self.place_of_message(conn, placed, options, &message) {
             Ok(placed) => placed,
-            Err(refusal) => return self.keep_refused(conn, &message, refusal),
+            Err(refusal) => return self.keep_refused(conn, &message, refusal).map(|()| Step(0)),
         };
-        self.check_reported(conn, &mut options, &message)?;
-        self.charge(conn, message.message.len())?;
         let key = placed.store;
-        let outcome = self.publish_into(conn, placed, &options, message);
-        if outcome.is_err() {
-            self.storage.state.count(key, |c| c.refused_total += 1);
+        self.check_reported(conn, &mut options, &message)
+            .and_then(|()| self.charge(conn, message.message.len()))
+            .inspect_err(|_| self.undo_first_use(key, before))?;
+        match self.publish_into(conn, placed, &options, message) {
+            Ok(Some(step)) => Ok(step),
+            refused => {
+                self.storage.state.count(key, |c| c.refused_total += u64::from(refused.is_err()));
+                self.undo_first_use(key, before);
+                refused.map(|_| Step(0))
+            }
         }
-        outcome
     }
 
     /// Where a message goes: to the address of its producer, or to its own.

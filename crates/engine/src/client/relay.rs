@@ -68,36 +68,39 @@ impl Broker {
         Ok(Placed { topic: Some(place), ..Placed::here(self.storage.topic_log_for(topic)?) })
     }
 
-    /// MQTT 3.1.1 acknowledges a message that is refused, so that becomes a dead letter, unless its sender lacks the right.
+    /// A refused message becomes a dead letter if its sender would not know, unless he lacks the right: MQTT 3.1.1 acknowledges it, and a
+    /// client of STOMP may have asked for no receipt.
     ///
     /// # Errors
-    /// The refusal itself for other clients, and where the client sends the message again. `QUEUE_FULL` if the dead letter has no room.
+    /// The refusal itself, unless the message is to be acknowledged. Then `QUEUE_FULL` if the dead letter has no room.
     #[cold]
     pub(crate) fn keep_refused(
         &mut self,
         conn: ConnId,
         message: &Incoming,
         refusal: Refusal,
-    ) -> Result<crate::effect::Step, Refusal> {
+    ) -> Result<(), Refusal> {
         let (state, to) = (&self.storage.state, message.to.as_deref().unwrap_or_default());
-        let cannot_refuse = self.clients.conns.get(&conn).is_some_and(|conn| conn.stops_when_full);
+        // Where there is no room, such a client loses its connection and sends the message again.
+        let is_acknowledged = self.clients.conns.get(&conn).is_some_and(|conn| conn.stops_when_full)
+            && !refusal.code.is_for_room();
         let has_right = || {
             state
                 .check_right(self.user_of(conn), Right::Send, &state.subject_written(to, message.to_kind))
                 .is_ok()
         };
-        if !cannot_refuse || refusal.code.is_for_room() || refusal.code == Code::NotAuthorized || !has_right()
+        if !(is_acknowledged || message.is_unanswered) || refusal.code == Code::NotAuthorized || !has_right()
         {
             return Err(refusal);
         }
-        if self.dead_letter_refused(conn, (to, message.to_kind), message, &refusal) {
-            return Ok(crate::effect::Step(0));
+        match (self.dead_letter_refused(conn, (to, message.to_kind), message, &refusal), is_acknowledged) {
+            (true, true) => Ok(()),
+            (false, true) => {
+                let text = format!("the dead-letter queue has no room for a refused message: {refusal}");
+                Err(Refusal::new(Code::QueueFull, shorten(to), text))
+            }
+            (_, false) => Err(refusal),
         }
-        Err(Refusal::new(
-            Code::QueueFull,
-            shorten(to),
-            format!("the dead-letter queue has no room for a refused message: {refusal}"),
-        ))
     }
 }
 

@@ -73,24 +73,27 @@ impl Admitted {
 }
 
 impl Broker {
-    /// Publishes into a store, and says for which earlier step the answer must wait besides the one under way.
+    /// Publishes into a store, and says for which earlier step the answer must wait besides the one under way. `None`: the message was
+    /// refused, and is acknowledged as a dead letter.
     pub(crate) fn publish_into(
         &mut self,
         conn: ConnId,
         placed: Placed,
         options: &Options,
         mut message: Incoming,
-    ) -> Result<Step, Refusal> {
+    ) -> Result<Option<Step>, Refusal> {
         self.storage.state.check_unclaimed("")?;
         let admitted = match self.storage.state.admit(placed, options, &mut message) {
             Ok(admitted) => admitted,
-            Err(refusal) => return self.keep_refused(conn, &message, refusal),
+            Err(refusal) => return self.keep_refused(conn, &message, refusal).map(|()| None),
         };
         if let Some((durable, values)) = self.storage.state.room_for_admitted(&admitted, &message.message) {
             self.check_kept_room(conn, durable || admitted.retain)?;
-            self.make_room(admitted.store, durable, &values)?;
+            if let Err(refusal) = self.make_room(admitted.store, durable, &values) {
+                return self.keep_refused(conn, &message, refusal).map(|()| None);
+            }
         }
-        Ok(self.let_in(conn, admitted, Sent::New(message.message)))
+        Ok(Some(self.let_in(conn, admitted, Sent::New(message.message))))
     }
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.

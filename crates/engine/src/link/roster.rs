@@ -64,6 +64,8 @@ pub(crate) struct Rosters {
     bytes: usize,
     /// This broker was set up anew, and the one that had its name is not retired.
     pub(crate) has_predecessor: bool,
+    /// The same, or that one is retired.
+    pub(crate) had_predecessor: bool,
     /// Rises with each change.
     pub(crate) changes: u64,
     /// The brokers in the network's table that keep publications and give receipts.
@@ -171,8 +173,9 @@ impl State {
     /// Notes whether a roster has this broker's name and another id.
     pub(super) fn note_predecessor(&mut self) {
         let (own, rosters) = (BrokerId(self.broker_id), &mut self.links.rosters);
-        let mut others = rosters.all.iter().filter(|(id, roster)| **id != own && !roster.is_retired());
-        rosters.has_predecessor = others.any(|(_, roster)| roster.name == self.settings.name);
+        let mut others = rosters.all.iter().filter(|(id, it)| **id != own && it.name == self.settings.name);
+        rosters.had_predecessor = others.clone().next().is_some();
+        rosters.has_predecessor = others.any(|(_, roster)| !roster.is_retired());
     }
 
     /// Applies [`Record::FilterKept`].

@@ -15,7 +15,7 @@ mod network;
 mod object_changes;
 mod objects;
 mod publications;
-mod retire;
+pub(crate) mod retire;
 mod routes;
 pub(crate) mod rules;
 mod scheduled;
@@ -115,7 +115,7 @@ impl Engine {
                 return Ok(None);
             }
             Request::Topic(request) => self.answer_about_topics(request)?,
-            Request::Network(request) => self.answer_network(&request)?,
+            Request::Network(request) => return self.answer_network(reply, request),
             Request::Configure(written) => self.configure_thing(*written)?,
             Request::Unconfigure { noun, name } => self.unconfigure(noun, &name),
             Request::ListConfigured => self.state().list_configured(),

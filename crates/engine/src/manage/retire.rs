@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Hold;
 use crate::store::origins::{Origins, Verdict};
-use crate::topic::kept::{REPEAT_QUEUE, kept_for, kept_queue, topic_of};
+use crate::topic::kept::{AT_ONCE, REPEAT_QUEUE, Rescue, kept_for, kept_queue, topic_of};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
 use postroad_model::name::{check_broker_name, shorten};
@@ -17,6 +17,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::DedupeSettings;
 use postroad_record::{Removal, StoredEvent};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Why a message waits for the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,7 @@ enum Reason {
 }
 
 /// The broker that is retired.
+#[derive(Debug)]
 struct Gone {
     name: String,
     /// The absent brokers of that name.
@@ -39,42 +41,56 @@ struct Gone {
     has_name: bool,
 }
 
+/// How far the queues have been gone through.
+#[derive(Debug, Default)]
+struct Scan {
+    /// The next event of each queue.
+    next: BTreeMap<Arc<str>, EventId>,
+    /// The publications so far.
+    counted: Origins,
+}
+
+/// A retirement, or a count of what it would concern. It goes through a backlog in pieces. The last piece also finds what has come
+/// meanwhile, and ends the filters and joins in the same turn.
+#[derive(Debug)]
+pub(crate) struct Retiring {
+    gone: Gone,
+    /// `None`: the messages are only counted.
+    disposal: Option<Disposal>,
+    heir: Option<BrokerId>,
+    /// The operator's request, and whether it is for this broker alone. `None`: the news came from a neighbour.
+    asked: Option<(u64, bool)>,
+    rescue: Rescue,
+    scan: Scan,
+    view: RetirementView,
+}
+
+impl Retiring {
+    fn new(gone: Gone, disposal: Option<Disposal>) -> Self {
+        let (rescue, scan, view) = Default::default();
+        Self { gone, disposal, heir: None, asked: None, rescue, scan, view }
+    }
+}
+
 impl Engine {
-    /// Says what waits here for a broker; with a disposal it also retires that broker.
-    pub(super) fn retire(&mut self, order: &Retirement) -> Result<Response, Refusal> {
+    /// Begins to count what waits here for a broker; with a disposal it also retires that broker. The operator is answered at the end.
+    pub(super) fn retire(&mut self, reply: u64, order: Retirement) -> Result<(), Refusal> {
         let gone = self.broker.storage.state.gone(&order.name)?;
         let heir = match &order.disposal {
             Some(Disposal::Redirect(to)) => Some(self.broker.storage.state.successor(to, &gone)?),
             _ => None,
         };
-        let Some(disposal) = &order.disposal else {
-            let state = self.state();
-            return Ok(Response::Retirement(Box::new(
-                state.retirement_view(&gone, &state.waiting_for(&gone)),
-            )));
-        };
-        if !self.state().has_rosters() {
-            let text = "a broker can be retired only at level 2: upgrade all members of this cluster";
-            return Err(Refusal::new(Code::IllegalState, gone.name, text));
-        }
-        self.state().check_disk(&gone.name)?;
-        let mut view = self.dispose(&gone, disposal, heir)?;
-        for link in std::mem::take(&mut view.links) {
-            let is_free = self.state().check_changeable(Noun::Link, &link).is_ok();
-            if is_free {
-                self.undefine(Noun::Link, &link);
+        if order.disposal.is_some() {
+            if !self.state().has_rosters() {
+                let text = "a broker can be retired only at level 2: upgrade all members of this cluster";
+                return Err(Refusal::new(Code::IllegalState, gone.name, text));
             }
-            (if is_free { &mut view.links_deleted } else { &mut view.links }).push(link);
+            self.state().check_disk(&gone.name)?;
         }
-        for &id in gone.ids.iter().filter(|_| !order.only_here) {
-            let term = self.state().links.rosters.all[&id].term;
-            self.storage().set_term(id, term | 1);
-        }
-        if let Some(heir) = heir.filter(|_| gone.has_name) {
-            self.storage().pass_name(&gone.name, heir);
-        }
-        self.storage().work.schedule(Task::Talk);
-        Ok(Response::Retirement(Box::new(view)))
+        let asked = Some((reply, order.only_here));
+        self.retirements.push_back(Retiring { heir, asked, ..Retiring::new(gone, order.disposal) });
+        self.storage().work.schedule(Task::Retire);
+        Ok(())
     }
 
     /// A broker was retired elsewhere. No operator was told what waits here, so that becomes dead letters.
@@ -83,37 +99,59 @@ impl Engine {
         let name = links.rosters.name_of(id);
         let has_name = !name_lives && links.rosters.is_retired(&name) && !links.is_connected(&name);
         let gone = Gone { name, ids: vec![id], has_name };
-        if let Err(refusal) = self.dispose(&gone, &Disposal::DeadLetters, None) {
-            tracing::error!(broker = %gone.name, error = %refusal, "messages for a retired broker stay: retire it here, too");
-        }
+        self.retirements.push_back(Retiring::new(gone, Some(Disposal::DeadLetters)));
+        self.storage().work.schedule(Task::Retire);
     }
 
-    fn dispose(
-        &mut self,
-        gone: &Gone,
-        disposal: &Disposal,
-        heir: Option<BrokerId>,
-    ) -> Result<RetirementView, Refusal> {
-        let joins: Vec<JoinKey> = self.state().joins_to(gone).map(|join| join.key).collect();
-        joins.iter().for_each(|join| self.broker.catch_up(*join));
-        let ways = self.state().topic_join(&gone.name).filter(|_| gone.has_name).map(|join| join.key);
-        if let Some(queue) = ways.and_then(|join| self.state().queue_of(join)) {
-            self.broker.rescue(queue);
+    /// Does a piece of the first retirement; whether there is more to do.
+    pub(crate) fn go_on_retiring(&mut self) -> bool {
+        let Some(mut retiring) = self.retirements.pop_front() else { return false };
+        match (self.dispose_some(&mut retiring), retiring.asked) {
+            (Ok(true), _) => self.retirements.push_front(retiring),
+            (Ok(false), _) => self.finish_retiring(retiring),
+            (Err(refusal), Some((reply, _))) => self.storage().work.answer_operator(reply, Err(refusal)),
+            (Err(refusal), None) => {
+                tracing::error!(broker = %retiring.gone.name, error = %refusal, "messages for a retired broker stay");
+            }
         }
-        self.broker.review_repeats(|_, broker| gone.ids.contains(&broker));
-        let waiting = self.state().waiting_for(gone);
-        let mut view = self.state().retirement_view(gone, &waiting);
-        let mut may_discard = if let Disposal::Discard(most) = disposal { *most } else { 0 };
-        for (queue, id, reason) in waiting {
-            let Some(event) = self.state().event_in(queue, id) else { continue };
+        if self.retirements.is_empty() {
+            self.storage().work.schedule(Task::Talk);
+        }
+        !self.retirements.is_empty()
+    }
+
+    /// Counts some of the messages that wait, and disposes of them; whether there are more.
+    fn dispose_some(&mut self, retiring: &mut Retiring) -> Result<bool, Refusal> {
+        let Retiring { gone, disposal, heir, rescue, scan, view, .. } = retiring;
+        let links = &mut self.broker.storage.state.links;
+        if gone.ids.iter().any(|id| links.is_there(*id)) || (gone.has_name && links.is_connected(&gone.name))
+        {
+            let text = format!("broker '{}' has come back, and gets what still waits for it", gone.name);
+            return Err(Refusal::new(Code::IllegalState, &gone.name, text));
+        }
+        if disposal.is_some() && self.gather(gone, rescue) {
+            return Ok(true);
+        }
+        let mut looks = AT_ONCE;
+        for (queue, id, reason) in self.state().waiting_for(gone, scan, &mut looks) {
+            *match reason {
+                Reason::Publication => &mut view.publications,
+                Reason::Addressed => &mut view.messages,
+                Reason::Joined => &mut view.events,
+                Reason::InDoubt => &mut view.in_doubt,
+                Reason::Passing => &mut view.passing,
+            } += 1;
+            let Some((event, disposal)) = self.state().event_in(queue, id).zip(disposal.as_ref()) else {
+                continue;
+            };
             if reason == Reason::Passing {
                 let to = event.destination().map(|to| to.broker.clone()).unwrap_or_default();
                 let way = self.storage().transmission_queue(&format!("{WAY_QUEUE}{to}"))?;
                 self.broker.readdress(queue, &event, &to, Some(way))?;
             } else if heir.is_some_and(|heir| self.redirect(queue, &event, reason, heir)) {
                 view.redirected += 1;
-            } else if may_discard > 0 {
-                (may_discard, view.discarded) = (may_discard - 1, view.discarded + 1);
+            } else if matches!(disposal, Disposal::Discard(most) if view.discarded < *most) {
+                view.discarded += 1;
                 self.broker.take_out(queue, &[id], Removal::Purged);
             } else {
                 self.dead_letter_for(gone, queue, &event, reason)?;
@@ -121,10 +159,51 @@ impl Engine {
             }
             self.storage().work.end_long_step();
         }
-        self.forget(gone, heir.is_some());
-        let RetirementView { redirected, discarded, dead_lettered, .. } = view;
-        tracing::warn!(broker = %gone.name, redirected, discarded, dead_lettered, "a broker is retired");
-        Ok(RetirementView { retired: true, ..view })
+        Ok(looks == 0)
+    }
+
+    /// Brings some of what is meant for a broker into the queues where it waits; whether there is more.
+    fn gather(&mut self, gone: &Gone, rescue: &mut Rescue) -> bool {
+        let joins: Vec<JoinKey> = self.state().joins_to(gone).map(|join| join.key).collect();
+        if joins.into_iter().any(|join| self.broker.catch_up(join)) {
+            return true;
+        }
+        let ways = self.state().topic_join(&gone.name).filter(|_| gone.has_name).map(|join| join.key);
+        if ways.and_then(|join| self.state().queue_of(join)).is_some_and(|it| self.broker.rescue(it, rescue))
+        {
+            return true;
+        }
+        self.broker.review_repeats(|_, broker| gone.ids.contains(&broker));
+        false
+    }
+
+    /// Nothing waits any more that was not counted.
+    fn finish_retiring(&mut self, Retiring { gone, disposal, heir, asked, view, .. }: Retiring) {
+        let mut view = self.state().retirement_view(&gone, view);
+        view.retired = disposal.is_some();
+        if view.retired {
+            self.forget(&gone, heir.is_some());
+            let RetirementView { redirected, discarded, dead_lettered, .. } = view;
+            tracing::warn!(broker = %gone.name, redirected, discarded, dead_lettered, "a broker is retired");
+        }
+        let Some((reply, only_here)) = asked else { return };
+        if view.retired {
+            for link in std::mem::take(&mut view.links) {
+                let is_free = self.state().check_changeable(Noun::Link, &link).is_ok();
+                if is_free {
+                    self.undefine(Noun::Link, &link);
+                }
+                (if is_free { &mut view.links_deleted } else { &mut view.links }).push(link);
+            }
+            for &id in gone.ids.iter().filter(|_| !only_here) {
+                let term = self.state().links.rosters.all[&id].term;
+                self.storage().set_term(id, term | 1);
+            }
+            if let Some(heir) = heir.filter(|_| gone.has_name) {
+                self.storage().pass_name(&gone.name, heir);
+            }
+        }
+        self.storage().work.answer_operator(reply, Ok(Response::Retirement(Box::new(view))));
     }
 
     /// Whether a message goes to the successor.
@@ -258,9 +337,14 @@ impl State {
         })
     }
 
-    /// The messages that wait here for a broker. A publication that waits in several queues counts once.
-    fn waiting_for(&self, gone: &Gone) -> Vec<(StoreKey, EventId, Reason)> {
-        let (mut waiting, mut counted) = (Vec::new(), Origins::default());
+    /// The next messages that wait here for a broker, among so many. A publication that waits in several queues counts once.
+    fn waiting_for(
+        &self,
+        gone: &Gone,
+        scan: &mut Scan,
+        looks: &mut usize,
+    ) -> Vec<(StoreKey, EventId, Reason)> {
+        let (mut waiting, counted) = (Vec::new(), &mut scan.counted);
         let joined: BTreeMap<StoreKey, &Join> =
             self.joins_to(gone).filter_map(|join| Some((self.queue_of(join.key)?, join))).collect();
         let flows = self.links.outflows.values().filter(|flow| gone.has_name && *flow.to == *gone.name);
@@ -282,7 +366,9 @@ impl State {
                 continue;
             }
             let unkept = if is_of_topics { self.unkept_filters(&gone.name) } else { Vec::new() };
-            for entry in store.log.from(0) {
+            let next = scan.next.entry(Arc::clone(&store.name)).or_default();
+            for entry in store.log.from(*next).take(*looks) {
+                (*next, *looks) = (entry.event.id + 1, *looks - 1);
                 let (event, to) = (&entry.event, entry.event.destination().map(|to| &to.broker));
                 let reason = match entry.hold {
                     _ if is_kept || is_of_topics => {
@@ -316,20 +402,14 @@ impl State {
         waiting
     }
 
-    fn retirement_view(&self, gone: &Gone, waiting: &[(StoreKey, EventId, Reason)]) -> RetirementView {
-        let count = |of: Reason| waiting.iter().filter(|(.., reason)| *reason == of).count() as u64;
+    fn retirement_view(&self, gone: &Gone, counts: RetirementView) -> RetirementView {
         let defined = self.joins_to(gone).filter(|join| join.interested.is_none());
         RetirementView {
             broker: self.settings.name.clone(),
             name: gone.name.clone(),
-            publications: count(Reason::Publication),
-            messages: count(Reason::Addressed),
-            events: count(Reason::Joined),
-            in_doubt: count(Reason::InDoubt),
-            passing: count(Reason::Passing),
             links: self.links.named_where(|link| gone.has_name && link.neighbour_name() == Some(&gone.name)),
             joins: defined.map(|join| join.name.clone()).collect(),
-            ..RetirementView::default()
+            ..counts
         }
     }
 

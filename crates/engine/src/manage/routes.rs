@@ -24,14 +24,18 @@ use std::sync::Arc;
 const LOOKS: usize = 100_000;
 
 impl Engine {
-    pub(super) fn answer_network(&mut self, request: &NetworkRequest) -> Result<Response, Refusal> {
-        Ok(match request {
+    pub(super) fn answer_network(
+        &mut self,
+        reply: u64,
+        request: NetworkRequest,
+    ) -> Result<Option<Response>, Refusal> {
+        Ok(Some(match request {
             NetworkRequest::Topology => self.broker.storage.state.show_network(),
             NetworkRequest::Demand => self.state().list_demand(),
-            NetworkRequest::Routes { queue, passed } => return self.show_routes(queue, passed),
+            NetworkRequest::Routes { queue, passed } => self.show_routes(&queue, &passed)?,
             NetworkRequest::Resting => self.broker.storage.state.list_resting(),
-            NetworkRequest::Retire(order) => return self.retire(order),
-        })
+            NetworkRequest::Retire(order) => return self.retire(reply, *order).map(|()| None),
+        }))
     }
 
     /// How an address is resolved (EXP-1). For a queue that other brokers want, also over which links its messages go.

@@ -23,8 +23,9 @@ impl Engine {
     ) -> Result<Response, Refusal> {
         let address = Address::parse(address, None)?;
         let incoming = Incoming::parse_owned(message)?;
+        let before = self.state().stores.of_first_use();
         let placed = self.storage().place(&address, Intent::Put)?;
-        let mut charged = Ok(());
+        let (store, mut charged) = (placed.store, Ok(()));
         if let Some(user) = user {
             // For its limits, and for the sender of the message.
             let client = Client { id: "$operator".to_owned(), user, address: String::new(), sole: false };
@@ -34,6 +35,6 @@ impl Engine {
         let sent =
             charged.and_then(|()| self.broker.publish_into(NOBODY, placed, &address.options, incoming));
         self.broker.clients.forget(NOBODY);
-        sent.map(|_| Response::Done)
+        sent.map(|_| Response::Done).inspect_err(|_| self.broker.undo_first_use(store, before))
     }
 }

@@ -5,18 +5,30 @@ use crate::queue::routes::RemoteConsumers;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::dead_letter::has_expired_before;
+use crate::topic::kept::kept_queue;
+use crate::topic::settings::before_wildcards;
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::{Definition, Noun, SubscriptionSettings};
 use postroad_model::id::StoreKey;
 use postroad_model::settings::JoinSettings;
 use postroad_record::StoredEvent;
+use postroad_resolver::{Ask, Intent, Place, resolve};
+use postroad_topics::matches;
 use std::sync::Arc;
+
+/// How demand begins to name a subscription that fills its queue. The topic filter follows, and in a second line the selector, if there is one.
+const SUBSCRIPTION: &str = "topic://";
 
 /// Why a message does not go to a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stays {
     /// Its sender chose this broker's queue.
     Addressed,
-    /// That broker has a copy of its own, and would drop this one as known.
+    /// That broker makes a copy of its own, by a join or a subscription.
     OwnCopy,
+    /// Each broker keeps its dead letters.
+    DeadLetter,
 }
 
 impl Stays {
@@ -24,7 +36,10 @@ impl Stays {
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Addressed => "they were sent to the queue at this broker, and only its consumers get them",
-            Self::OwnCopy => "a join brought them, and the brokers with consumers have copies of their own",
+            Self::OwnCopy => {
+                "a join or a subscription brought them, and the brokers with consumers have copies of their own"
+            }
+            Self::DeadLetter => "they are dead letters, and each broker keeps its own",
         }
     }
 }
@@ -45,14 +60,69 @@ impl Storage {
             self.note_demand(queue);
         }
     }
+
+    /// The same for a subscription that fills the queue at this address.
+    pub(crate) fn note_filled(&mut self, to: &str) {
+        if self.work.replaying || self.state.links.table.is_empty() {
+            return;
+        }
+        if let Some(queue) = self.state.queue_at(to).filter(|key| self.state.stores[*key].is_public_queue()) {
+            self.note_demand(queue);
+        }
+    }
 }
 
 impl State {
-    /// The joins that fill a queue, as its demand names them.
+    /// The joins and subscriptions that fill a queue, as its demand names them.
     pub(crate) fn copies_into(&self, queue: StoreKey) -> Vec<Arc<str>> {
         let name = &*self.stores[queue].name;
         let joins = self.joins.values().filter(|join| join.settings.destination.contains(name));
-        joins.filter(|join| self.fills(join, queue)).map(|join| copy_name(&join.settings).into()).collect()
+        let joins = joins.filter(|join| self.fills(join, queue)).map(|join| copy_name(&join.settings));
+        let subscriptions =
+            self.subscriptions_into(queue).filter(|it| self.goes_abroad(before_wildcards(&it.topic)));
+        joins.chain(subscriptions.map(|it| self.subscription_name(it))).map(Arc::from).collect()
+    }
+
+    /// The queue here that an address means.
+    fn queue_at(&self, address: &str) -> Option<StoreKey> {
+        let address = Address::parse(address, Some(Kind::Queue)).ok()?;
+        let Ok(Place::Queue(name)) = resolve(self, &Ask::new(&address, Intent::Put), &mut ()) else {
+            return None;
+        };
+        self.queues.get(name.as_str()).copied()
+    }
+
+    fn subscriptions_into(&self, queue: StoreKey) -> impl Iterator<Item = &SubscriptionSettings> {
+        let name = &*self.stores[queue].name;
+        let all = self.definitions.range((Noun::Subscription, String::new())..);
+        let all = all.map_while(|(_, defined)| match &defined.definition {
+            Definition::Subscription(settings) => Some(settings),
+            _ => None,
+        });
+        all.filter(move |it| it.to.contains(name) && self.queue_at(&it.to) == Some(queue))
+    }
+
+    fn subscription_name(&self, subscription: &SubscriptionSettings) -> String {
+        let filter = self.topics.abroad.outward(&subscription.topic);
+        match subscription.selector.as_deref().map(str::trim).filter(|selector| !selector.is_empty()) {
+            Some(selector) => format!("{SUBSCRIPTION}{filter}\n{selector}"),
+            None => format!("{SUBSCRIPTION}{filter}"),
+        }
+    }
+
+    /// Whether a publication reaches another broker, and a subscription there puts it into the queue, too.
+    fn is_subscribed_there(&self, queue: StoreKey, topic: &str, there: &RemoteConsumers) -> bool {
+        let mut filters = there.copies.iter().filter_map(|copy| copy.strip_prefix(SUBSCRIPTION)).peekable();
+        let reaches = |join: &Join| self.topics.filters.has(topic, &join.reader) && self.goes_abroad(topic);
+        if filters.peek().is_none() || !self.topic_join(&kept_queue(there.broker)).is_some_and(reaches) {
+            return false;
+        }
+        if filters.any(|it| !it.contains('\n') && matches(&self.topics.abroad.inward(it), topic)) {
+            return true;
+        }
+        // Selectors are compared as texts, so that no message has to be read.
+        let mut here = self.subscriptions_into(queue).filter(|it| matches(&it.topic, topic)).peekable();
+        here.peek().is_some() && here.all(|it| there.copies.contains(&self.subscription_name(it).into()))
     }
 
     fn fills(&self, join: &Join, queue: StoreKey) -> bool {
@@ -64,6 +134,14 @@ impl State {
         let extra = event.extra.as_ref()?;
         if event.destination().is_some() {
             return Some(Stays::Addressed);
+        }
+        if let Some(topic) = extra.topic.as_ref().filter(|_| extra.origin.is_none()) {
+            let has_copy = !extra.is_local && self.is_subscribed_there(queue.key, topic, from);
+            return has_copy.then_some(Stays::OwnCopy);
+        }
+        // An expiry queue is an ordinary one, and a link's `static` takes all of a queue.
+        if extra.dead.is_some() && !has_expired_before(event) && from.always_over.is_none() {
+            return Some(Stays::DeadLetter);
         }
         let source = self.stores.of_identity(*extra.path.last()?)?;
         let joins_of =

@@ -89,6 +89,8 @@ pub(crate) enum Task {
     DeleteUnused,
     /// Publish wills and end sessions of MQTT clients that did not come back.
     Sessions,
+    /// Go through what waits for a broker that is retired.
+    Retire,
 }
 
 impl Task {
@@ -123,7 +125,8 @@ impl Task {
             | Self::EndIdle
             | Self::Report
             | Self::ApplyRules
-            | Self::Sessions => None,
+            | Self::Sessions
+            | Self::Retire => None,
         }
     }
 }

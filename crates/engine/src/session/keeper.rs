@@ -9,6 +9,7 @@ use crate::scheduler::Task;
 use crate::session::Session;
 use crate::session::{OpenSession, SessionAsk, SessionEvent};
 use crate::state::State;
+use crate::store::dead_letter::Cause;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::WallMs;
@@ -16,7 +17,8 @@ use postroad_model::message::Message;
 use postroad_model::name::check_topic;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_record::{Extra, Record, SessionChange, SessionKey, Will};
+use postroad_record::{Extra, Record, SessionChange, SessionKey, StoredEvent, Will};
+use std::sync::Arc;
 
 /// Sessions that are looked at in one turn after a restart, or when their time comes.
 const AT_ONCE: usize = 256;
@@ -252,11 +254,10 @@ impl<'a> SessionKeeper<'a> {
         if state.was_deleted(&user) {
             return tracing::warn!(%client, %topic, %user, "a will was not published: its user was deleted");
         }
-        let allowed = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone()));
-        match allowed.and_then(|()| state.topic_to_publish(&topic)) {
-            Ok(place) => place.label(&mut message),
-            Err(refusal) => return report_will(&client, &topic, &refusal),
+        if let Err(refusal) = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone())) {
+            return tracing::warn!(%client, %topic, error = %refusal, "a will was not published");
         }
+        let allowed = state.topic_to_publish(&topic).map(|place| place.label(&mut message));
         let report = state.reports_for(&user, ReportOptions::default(), &message).unwrap_or_default();
         let expires = if ttl_ms == 0 { 0 } else { state.now.wall.saturating_add(ttl_ms) };
         let facts = Facts { durable, priority: 4, expires, stays_on_disk: false };
@@ -265,19 +266,31 @@ impl<'a> SessionKeeper<'a> {
         let body = state.bodies.next_id();
         state.bodies.insert(body, message);
         state.bodies.hold(body, false);
-        if retain && is_empty {
+        if retain && is_empty && allowed.is_ok() {
             self.broker.forget_retained(&topic);
         }
-        let published = self.broker.publish_to_topic(
-            &topic,
-            body,
-            &facts,
-            Extra { report, publisher, ..Extra::default() },
-            retain && !is_empty,
-        );
-        self.state().bodies.release(body, false);
+        let extra = Extra { report, publisher, ..Extra::default() };
+        let published = allowed.and_then(|()| {
+            self.broker.publish_to_topic(&topic, body, &facts, extra.clone(), retain && !is_empty)
+        });
         if let Err(refusal) = published {
-            report_will(&client, &topic, &refusal);
+            let event = self.state().event(0, body, &facts, Some(Arc::new(extra)));
+            self.dead_letter_will(&client, &topic, &event, refusal);
+        }
+        self.state().bodies.release(body, false);
+    }
+
+    /// Nobody is there to be told that a will is refused.
+    fn dead_letter_will(&mut self, client: &str, topic: &str, will: &StoredEvent, refusal: Refusal) {
+        let (code, component) = (refusal.code, format!("client:{client}"));
+        let cause = Cause { code, text: refusal.message, component, named_object: None, annotations: None };
+        let dest =
+            Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() }.to_string();
+        let letters = self.broker.storage.dead_letter_queue();
+        if self.broker.store_dead_letter(letters, letters, will, &dest, &cause) {
+            tracing::warn!(%client, %topic, %code, error = %cause.text, "a will was not published, and is a dead letter");
+        } else {
+            tracing::error!(%client, %topic, %code, error = %cause.text, "a will was not published, and the dead-letter queue has no room");
         }
     }
 
@@ -396,8 +409,4 @@ impl<'a> SessionKeeper<'a> {
         }
         self.watch(key);
     }
-}
-
-fn report_will(client: &str, topic: &str, refusal: &Refusal) {
-    tracing::warn!(%client, %topic, code = %refusal.code, error = %refusal, "a will was not published");
 }

@@ -18,6 +18,7 @@ mod groups;
 mod keeper;
 mod subscribe;
 
+pub(crate) use groups::Group;
 pub(crate) use keeper::SessionKeeper;
 pub(crate) use postroad_engine_api::{
     Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere,

@@ -37,7 +37,7 @@ const fn ends_the_link(code: Code) -> bool {
 }
 
 /// Whether an event is a dead letter because its time was over.
-fn has_expired_before(event: &StoredEvent) -> bool {
+pub(crate) fn has_expired_before(event: &StoredEvent) -> bool {
     let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
     dead.is_some_and(|dead| dead.reason == Code::Expired.as_str())
 }

@@ -382,6 +382,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         delay: None,
         retain: false,
         report: ReportOptions::default(),
+        is_unanswered: false,
     };
     Arriving { tag, number, stored, message, carried }
 }

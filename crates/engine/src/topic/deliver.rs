@@ -219,7 +219,8 @@ impl Broker {
 
     fn put_publication(&mut self, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
         let placed = self.storage.queue_to_fill(&topics.to)?;
-        let Extra { topic, dead, mut path, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+        let Extra { topic, dead, mut path, is_local, .. } =
+            event.extra.as_deref().cloned().unwrap_or_default();
         // A message comes back as a dead letter on a channel, or from a channel of another broker.
         let log = self.storage.topic_log();
         let log = &self.storage.state.stores[log];
@@ -237,8 +238,16 @@ impl Broker {
         self.storage.state.bodies.hold(body, false);
         let (publisher, report) =
             (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
-        let extra =
-            Extra { topic, dead, path, publisher, report, transit: placed.envelope, ..Extra::default() };
+        let extra = Extra {
+            topic,
+            dead,
+            path,
+            publisher,
+            report,
+            is_local,
+            transit: placed.envelope,
+            ..Extra::default()
+        };
         let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
         let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
         let expires = queue

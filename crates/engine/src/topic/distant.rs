@@ -17,7 +17,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::TOPICS;
-use crate::topic::kept::kept_queue;
+use crate::topic::kept::{Rescue, kept_queue};
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
 use postroad_model::settings::JoinSettings;
@@ -50,6 +50,8 @@ pub(crate) struct Distant {
     untold: BTreeSet<String>,
     /// The joins are to be looked at when all filters have been.
     joins_due: bool,
+    /// Joins to neighbours that are left behind, while their publications are rescued.
+    rescues: BTreeMap<JoinKey, Rescue>,
     /// Durable ways that are not known to be the best one, and their filters.
     old: BTreeMap<Way, BTreeSet<Arc<str>>>,
 }
@@ -181,13 +183,18 @@ impl Engine {
         storage.state.tell_awaited();
         let distant = &mut storage.state.topics.distant;
         let more = !distant.due.is_empty();
-        if !more && std::mem::take(&mut distant.joins_due) {
-            self.review_topic_joins();
+        // A retirement goes through the same queues.
+        if more || !distant.joins_due || !self.retirements.is_empty() {
+            return more;
         }
-        more
+        self.review_topic_joins();
+        let distant = &mut self.broker.storage.state.topics.distant;
+        distant.joins_due = !distant.rescues.is_empty();
+        distant.joins_due
     }
 
     fn review_topic_joins(&mut self) {
+        let mut rescues = std::mem::take(&mut self.broker.storage.state.topics.distant.rescues);
         let log = self.state().topics.log.and_then(|log| self.state().store(log));
         for key in log.map(|log| log.joins_out.clone()).unwrap_or_default() {
             let join = self.state().joins.get(&key).filter(|join| join.keeps_for.is_none());
@@ -196,11 +203,15 @@ impl Engine {
             if has_ways || !self.state().links.is_left_behind(to) {
                 // It may have waited for its neighbour to log in.
                 self.storage().work.schedule(Task::Join(key));
-            } else {
+                continue;
+            }
+            let mut rescue = rescues.remove(&key).unwrap_or_else(|| {
                 tracing::info!(%to, "no link leads to a neighbour any more: its publications wait for the brokers that want them");
-                if let Some(queue) = self.state().queue_of(key) {
-                    self.broker.rescue(queue);
-                }
+                Rescue::default()
+            });
+            if self.state().queue_of(key).is_some_and(|queue| self.broker.rescue(queue, &mut rescue)) {
+                self.broker.storage.state.topics.distant.rescues.insert(key, rescue);
+            } else {
                 self.broker.end_join(key);
             }
         }

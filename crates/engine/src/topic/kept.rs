@@ -6,22 +6,21 @@
 //! broker as destination, and the neighbour puts them into its own `$kept/ID`. The last broker takes each origin once.
 
 use crate::broker::Broker;
-use crate::channel::reader::Who;
 use crate::client::publish::Facts;
-use crate::command::ConnId;
 use crate::join::Join;
-use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::store::Store;
 use crate::store::origins::{Origins, Verdict};
 use crate::topic::TOPICS;
 use crate::topic::distant::join_name;
 use postroad_model::address::{Address, Kind};
-use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
+use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{DedupeSettings, QueueSettings};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, Record, Removal, StoreDefinition, StoredEvent};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -29,6 +28,29 @@ use std::sync::Arc;
 pub(crate) const KEPT_QUEUE: &str = "$kept/";
 /// Prefix of the transmission queue of repeated publications. The name of a neighbour follows.
 pub(crate) const REPEAT_QUEUE: &str = "$repeat/";
+/// Messages of a backlog that one turn goes through when a link is deleted or a broker is retired.
+pub(crate) const AT_ONCE: usize = 1_024;
+
+/// How far [`Broker::rescue`] has come.
+#[derive(Debug, Default)]
+pub(crate) struct Rescue {
+    /// The next publication of the neighbour's queue.
+    next: EventId,
+    /// For each broker the next event of its queue, and the origins of those before it.
+    kept: BTreeMap<BrokerId, (EventId, Origins)>,
+}
+
+impl Rescue {
+    /// Notes the origins of some more publications that are kept for a broker; whether there are more.
+    fn read(&mut self, broker: BrokerId, queue: &Store, now: WallMs) -> bool {
+        let (next, origins) = self.kept.entry(broker).or_default();
+        for entry in queue.log.from(*next).take(AT_ONCE) {
+            origins.take(queue.origin_of(&entry.event), now, &DedupeSettings::default());
+            *next = entry.event.id + 1;
+        }
+        queue.log.first_from(*next).is_some()
+    }
+}
 
 /// The name of the queue in which publications wait for a broker.
 pub(crate) fn kept_queue(broker: BrokerId) -> String {
@@ -86,24 +108,6 @@ impl State {
         self.topics.filters.has(&self.topics.abroad.inward(topic), &join.reader)
     }
 
-    /// Whether a publication that a neighbour brings has no subscriber here and goes nowhere else. At a broker that was set up anew, it
-    /// may be for a subscriber that is not back yet.
-    pub(crate) fn comes_too_early(&self, conn: ConnId, store: StoreKey, event: &StoredEvent) -> bool {
-        let Some(topic) = topic_of(event).filter(|_| self.topics.log == Some(store)) else { return false };
-        let link = self.links.of_conn(conn);
-        let is_kept =
-            link.and_then(Link::peer).is_some_and(|peer| self.links.rosters.keepers.contains(&peer));
-        let passes_over = |join: &Join| match join.keeps_for {
-            Some(_) => is_kept,
-            None => join.interested.as_deref() == link.and_then(Link::neighbour_name),
-        };
-        let mut readers = Vec::new();
-        self.topics.filters.matches(topic, &mut readers);
-        readers
-            .iter()
-            .all(|key| matches!(self.readers[*key].who, Who::Join(join) if passes_over(&self.joins[&join])))
-    }
-
     /// The ids of all events of a queue.
     pub(crate) fn ids_in(&self, queue: StoreKey) -> Vec<EventId> {
         self.store(queue)
@@ -113,15 +117,6 @@ impl State {
 
     pub(crate) fn event_in(&self, queue: StoreKey, id: EventId) -> Option<StoredEvent> {
         Some(self.store(queue)?.log.get(id)?.event.clone())
-    }
-
-    /// The origins of all events of a queue.
-    pub(crate) fn origins_in(&self, queue: StoreKey) -> Origins {
-        let (mut origins, store) = (Origins::default(), &self.stores[queue]);
-        for entry in store.log.from(0) {
-            origins.take(store.origin_of(&entry.event), self.now.wall, &DedupeSettings::default());
-        }
-        origins
     }
 }
 
@@ -198,41 +193,42 @@ impl Broker {
         self.store_event(into, event.body, &Facts::of(event), Some(Arc::new(extra)));
     }
 
-    /// Forwards all that a join has yet to look at.
-    pub(crate) fn catch_up(&mut self, join: JoinKey) {
-        loop {
-            let before = self.storage.state.join_position(join);
-            if !self.run_join(join) || self.storage.state.join_position(join) == before {
-                return;
-            }
-            self.storage.work.end_long_step();
-        }
+    /// Forwards a batch of what a join has yet to look at; whether it has more.
+    pub(crate) fn catch_up(&mut self, join: JoinKey) -> bool {
+        let before = self.storage.state.join_position(join);
+        let has_more = self.run_join(join) && self.storage.state.join_position(join) != before;
+        self.storage.work.end_long_step();
+        has_more
     }
 
-    /// Copies the publications of a neighbour's queue to the brokers that want them, unless they are kept already. They may be from before
-    /// there were rosters, or their entry broker may be gone.
-    pub(crate) fn rescue(&mut self, queue: StoreKey) {
-        let ids = self.storage.state.ids_in(queue);
-        for (broker, kept) in self.storage.state.kept_queues().into_iter().filter(|_| !ids.is_empty()) {
-            let Some(join) = self.storage.state.topic_join(&kept_queue(broker)).map(|join| join.key) else {
-                continue;
-            };
-            self.catch_up(join);
-            let known = self.storage.state.origins_in(kept);
-            for &id in &ids {
+    /// Copies some publications of a neighbour's queue to the brokers that want them, unless they are kept already; whether there are more.
+    /// They may be from before there were rosters, or their entry broker may be gone.
+    pub(crate) fn rescue(&mut self, queue: StoreKey, rescue: &mut Rescue) -> bool {
+        let events = self.storage.state.stores[queue].log.from(rescue.next).take(AT_ONCE);
+        let events: Vec<StoredEvent> = events.map(|entry| entry.event.clone()).collect();
+        let Some(last) = events.last().map(|event| event.id) else { return false };
+        let all = self.storage.state.kept_queues();
+        for &(broker, kept) in &all {
+            let join = self.storage.state.topic_join(&kept_queue(broker)).map(|join| join.key);
+            if join.is_some_and(|join| self.catch_up(join))
+                || rescue.read(broker, &self.storage.state.stores[kept], self.storage.state.now.wall)
+            {
+                return true;
+            }
+        }
+        for (broker, kept) in all {
+            for event in &events {
                 let state = &self.storage.state;
-                let is_new = |event: &StoredEvent| {
-                    known.judge(state.stores[queue].origin_of(event)) != Verdict::Duplicate
-                };
-                if let Some(event) =
-                    state.event_in(queue, id).filter(|it| is_new(it) && state.is_wanted_at(broker, it))
-                {
-                    self.copy_publication(&event, kept, None);
+                let verdict = rescue.kept[&broker].1.judge(state.stores[queue].origin_of(event));
+                if verdict != Verdict::Duplicate && state.is_wanted_at(broker, event) {
+                    self.copy_publication(event, kept, None);
                     self.storage.work.end_long_step();
                 }
             }
             self.storage.state.topics.receipts.note_cut(broker);
         }
+        rescue.next = last + 1;
+        events.len() == AT_ONCE
     }
 
     /// Looks at the queues of repeated publications. An empty one goes. What waits for a neighbour that is away returns to its queue

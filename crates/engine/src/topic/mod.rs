@@ -11,6 +11,7 @@ pub(crate) mod copy;
 pub(crate) mod deliver;
 pub(crate) mod distant;
 pub(crate) mod fanout;
+pub(crate) mod heir;
 pub(crate) mod kept;
 mod look;
 pub(crate) mod mq;

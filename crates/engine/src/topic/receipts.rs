@@ -200,7 +200,7 @@ impl State {
 
     /// Whether a publication has not arrived, though a subscriber here may want it. Its topic is empty if it is not known.
     fn lacks(&self, topic: &str, origin: Origin) -> bool {
-        let here = self.topics.abroad.inward(topic);
+        let (here, origin) = (self.topics.abroad.inward(topic), self.late_origin(origin).unwrap_or(origin));
         let channel = self.channels.get(&here).and_then(|key| self.store(*key));
         let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
         let is_wanted = topic.is_empty() || channel.is_some() || self.topics.may_match(&here);

@@ -174,8 +174,12 @@ impl Storage {
             self.state.topics.remembered -= cost;
         }
         if !topics.is_local {
-            let (filter, durable) = (topics.filter.clone(), object.settings.persistent);
+            let (filter, to, durable) =
+                (topics.filter.clone(), topics.to.clone(), object.settings.persistent);
             self.note_topics(&filter, begins, durable);
+            if !to.is_empty() {
+                self.note_filled(&to);
+            }
         }
     }
 }

@@ -173,10 +173,23 @@ impl<'a> Coordinator<'a> {
         conn: ConnId,
         placed: Option<Placed>,
         options: Options,
+        message: Incoming,
+    ) -> Result<Put, Refusal> {
+        let before = self.engine.state().stores.of_first_use();
+        let (placed, options) = self.engine.broker.place_of_message(conn, placed, options, &message)?;
+        let store = placed.store;
+        self.admit_into(conn, placed, options, message)
+            .inspect_err(|_| self.engine.broker.undo_first_use(store, before))
+    }
+
+    fn admit_into(
+        &mut self,
+        conn: ConnId,
+        placed: Placed,
+        mut options: Options,
         mut message: Incoming,
     ) -> Result<Put, Refusal> {
         let engine = &mut *self.engine;
-        let (placed, mut options) = engine.broker.place_of_message(conn, placed, options, &message)?;
         engine.broker.check_reported(conn, &mut options, &message)?;
         engine.broker.charge(conn, message.message.len())?;
         let key = placed.store;

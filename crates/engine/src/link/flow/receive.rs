@@ -15,6 +15,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::store::origins::MAX_STORES;
+use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
@@ -184,7 +185,7 @@ impl Intake<'_> {
         let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
         let is_expired = message.ttl_ms == Some(0);
         let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
-        let event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
+        let mut event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
         if is_expired {
             // Its time was over on the way (ARR-7).
             self.broker.storage.state.count(store, |c| c.expired_total += 1);
@@ -192,13 +193,14 @@ impl Intake<'_> {
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
-        if let Some(topic) = repeated.filter(|_| self.target != Some(store)) {
-            return self.keep_repeated(store, event, &topic);
+        match repeated {
+            Some(topic) if self.target != Some(store) => return self.keep_repeated(store, event, &topic),
+            Some(_) => self.state().renew_passed(&mut event),
+            None => {}
         }
         let (store, mut event) = self.state().place_by_topic(store, event);
-        if self.state().links.rosters.has_predecessor
-            && self.state().comes_too_early(self.conn, store, &event)
-        {
+        let early = self.state().comes_early(self.conn, store, &event);
+        if matches!(early, Some(Early::Unwanted)) {
             // Its origin stays unknown: this broker takes it when its subscriber is back.
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
@@ -210,6 +212,10 @@ impl Intake<'_> {
         } else {
             self.broker.arrive(store, &mut event)
         };
+        if let (Arrival::Stored(_), Some(Early::Passes(origin))) = (&arrival, early) {
+            let at = self.state().now.wall;
+            self.broker.storage.record(Record::OriginTaken { store, origin, at }, true);
+        }
         let taken = match arrival {
             Arrival::Stored(_) => Ok(()),
             Arrival::Known { .. } => {

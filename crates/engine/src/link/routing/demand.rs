@@ -135,7 +135,7 @@ impl Engine {
     /// The demand of a queue's consumers; `None` without any.
     fn wanted(&self, key: StoreKey) -> Option<Wanted> {
         if self.state().is_dead_letter_queue(key) {
-            // All brokers have one of that name, and dead letters stay where they were found.
+            // All brokers have one of that name, and those of earlier versions would send their dead letters here.
             return None;
         }
         let queue = self.state().store(key).and_then(Store::queue)?;

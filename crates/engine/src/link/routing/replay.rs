@@ -156,13 +156,19 @@ impl State {
 }
 
 impl State {
-    /// The other brokers with consumers whose selectors let a message of a queue pass.
+    /// The other brokers with consumers that a message of a queue may go to, and whose selectors let it pass.
     pub(crate) fn brokers_that_want(&self, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
         let view = self.bodies.get(event.body).map(|message| View { message, event });
         let passes = |selector: &Selector| view.as_ref().is_some_and(|view| self.turn.passes(selector, view));
         let wants =
             |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
-        self.stores[key].expect_queue().routes.consuming().filter(wants).map(|demand| demand.broker).collect()
+        let store = &self.stores[key];
+        let consuming = store.expect_queue().routes.consuming();
+        consuming
+            .filter(|it| self.stays(store, event, it).is_none())
+            .filter(wants)
+            .map(|it| it.broker)
+            .collect()
     }
 
     /// Whether a message that has passed some brokers can reach one of those that want it.

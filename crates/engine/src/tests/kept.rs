@@ -1,0 +1,267 @@
+//! No confirmed message ends in silence when brokers are replaced or retired and links are deleted, and none goes where it has a copy.
+
+use super::broker::Broker;
+use super::detours::{enable, pass};
+use super::links::sent;
+use super::network::Network;
+use super::script::{check_with, continue_with};
+use crate::Command;
+use crate::admin::{Disposal, NetworkRequest, Request, Response, Retirement, RetirementView};
+use crate::topic::kept::AT_ONCE;
+use postroad_model::definition::{LinkSettings, Noun};
+use postroad_model::settings::BrokerSettings;
+
+const SUBSCRIBE: &str = "consume S topic://t/# durable=S credit=9999";
+
+/// Each broker calls the next one.
+fn row(names: &[&str]) -> Network {
+    let mut net = Network::new(names);
+    (1..names.len()).for_each(|to| net.link(to - 1, names[to], to, LinkSettings::default()));
+    pass(&mut net, 2);
+    net
+}
+
+fn at(net: &mut Network, broker: usize, script: &str) {
+    continue_with(&mut net.brokers[broker], script);
+    net.settle();
+}
+
+/// A broker loses its disk, and has its name again. No call is answered yet.
+fn replace(net: &mut Network, broker: usize) {
+    net.apart = true;
+    net.crash(broker);
+    net.cut();
+    let now = net.brokers[broker].now;
+    net.brokers[broker] = Broker::salted(net.brokers[broker].settings.clone(), 99);
+    net.brokers[broker].now = now;
+    pass(net, 2);
+}
+
+fn retirement(name: &str, disposal: Option<Disposal>) -> Request {
+    let order = Retirement { name: name.into(), disposal, only_here: false };
+    Request::Network(NetworkRequest::Retire(Box::new(order)))
+}
+
+fn view_of(answer: Response) -> RetirementView {
+    let Response::Retirement(view) = answer else { panic!("{answer:?}") };
+    *view
+}
+
+#[test]
+fn a_replaced_broker_gets_for_its_own_subscriber_what_it_has_passed_on_before() {
+    for crashes in [false, true] {
+        let mut net = row(&["a", "b", "c"]);
+        (1..3).for_each(|broker| at(&mut net, broker, SUBSCRIBE));
+        pass(&mut net, 2);
+        replace(&mut net, 1);
+        at(&mut net, 0, "publish topic://t/x 1 2");
+        // The new broker knows the subscriber behind it before the publications come.
+        enable(&mut net.brokers[0], "b", false);
+        net.apart = false;
+        net.link(1, "c", 2, LinkSettings::default());
+        pass(&mut net, 70);
+        enable(&mut net.brokers[0], "b", true);
+        pass(&mut net, 10);
+        at(&mut net, 0, "publish topic://t/x 3");
+        at(&mut net, 2, "got S = 1 2 3");
+        if crashes {
+            net.crash(1);
+            net.cut();
+        }
+        at(&mut net, 1, SUBSCRIBE);
+        pass(&mut net, 20);
+        at(&mut net, 1, "got S = 1 2 3");
+        at(&mut net, 2, "got S =");
+        assert!(
+            net.brokers[0]
+                .engine
+                .state()
+                .kept_queues()
+                .iter()
+                .all(|(_, queue)| { net.brokers[0].engine.state().stores[*queue].log.len() == 0 })
+        );
+    }
+}
+
+#[test]
+fn news_of_a_retirement_spares_the_messages_for_a_namesake_that_is_not_known_yet() {
+    let mut net = row(&["a", "b", "c"]);
+    enable(&mut net.brokers[0], "b", false);
+    replace(&mut net, 2);
+    sent(&mut net.brokers[0], "PAY@c", &["1"]);
+    at(&mut net, 2, "queue PAY");
+    net.apart = false;
+    pass(&mut net, 70);
+    assert!(view_of(net.brokers[1].ask(retirement("c", Some(Disposal::DeadLetters))).unwrap()).retired);
+    enable(&mut net.brokers[0], "b", true);
+    pass(&mut net, 10);
+    at(&mut net, 0, "stored DLQ =");
+    at(&mut net, 2, "stored PAY = 1");
+}
+
+#[test]
+fn a_broker_without_rosters_passes_repeated_publications_on() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    // As in a cluster with a member of an earlier release.
+    net.brokers[1].engine.broker.storage.state.level = 1;
+    net.link(0, "b", 1, LinkSettings::default());
+    net.link(1, "c", 2, LinkSettings::default());
+    at(&mut net, 2, SUBSCRIBE);
+    pass(&mut net, 2);
+    // The way loses the publication, so only its repeat can arrive.
+    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
+    pass(&mut net, 3);
+    at(&mut net, 0, "publish topic://t/x 1");
+    pass(&mut net, 3);
+    net.link(0, "b", 1, LinkSettings::default());
+    pass(&mut net, 10);
+    at(&mut net, 2, "got S = 1");
+}
+
+/// Carries out a request, and `between` its turns something else. The answer, and the number of turns.
+fn in_turns(
+    broker: &mut Broker,
+    request: Request,
+    mut between: impl FnMut(&mut Broker),
+) -> (Response, usize) {
+    broker.handle(Command::Admin { reply: 0, request: Box::new(request) });
+    let mut turns = 0;
+    while !broker.replies.contains_key(&0) {
+        broker.engine.run(broker.now, 1);
+        broker.collect();
+        between(broker);
+        turns += 1;
+        assert!(turns < 1_000, "no answer");
+    }
+    (broker.replies.remove(&0).unwrap().unwrap(), turns)
+}
+
+/// A subscriber's broker is away, and so many publications wait for it.
+fn with_backlog(publications: usize) -> Network {
+    let mut net = row(&["a", "b"]);
+    at(&mut net, 1, SUBSCRIBE);
+    pass(&mut net, 2);
+    enable(&mut net.brokers[0], "b", false);
+    at(&mut net, 0, &format!("publish topic://t/x 1..{publications}"));
+    net
+}
+
+#[test]
+fn a_retirement_goes_through_a_backlog_in_pieces_and_misses_nothing_that_comes_meanwhile() {
+    let all = 2 * AT_ONCE + 1;
+    let mut net = with_backlog(all);
+    let broker = &mut net.brokers[0];
+    let (counted, turns) = in_turns(broker, retirement("b", None), |_| {});
+    assert!(view_of(counted).publications == all as u64 && turns > 2, "{turns} turns");
+    let (mut dead, mut late) = (0, 0);
+    let (done, _) = in_turns(broker, retirement("b", Some(Disposal::Discard(10))), |broker| {
+        let state = broker.engine.state();
+        let before = std::mem::replace(&mut dead, state.stores[state.queues["DLQ"]].log.len());
+        assert!(dead - before <= AT_ONCE as u64);
+        if before == 0 && dead > 0 {
+            super::ahead::publish_without_turn(broker, "topic://t/x", "late");
+            late += 1;
+        }
+    });
+    let done = view_of(done);
+    assert_eq!((late, done.discarded, done.dead_lettered), (1, 10, all as u64 + 1 - 10));
+    assert_eq!(dead, done.dead_lettered);
+}
+
+#[test]
+fn the_backlog_of_a_deleted_link_is_rescued_in_pieces() {
+    let all = 2 * AT_ONCE + 1;
+    let mut net = with_backlog(all);
+    let broker = &mut net.brokers[0];
+    // As with publications from before there were rosters, only the way has them.
+    let (_, kept) = broker.engine.state().kept_queues()[0];
+    let ids = broker.engine.state().ids_in(kept);
+    broker.engine.broker.take_out(kept, &ids, postroad_record::Removal::Forwarded);
+    let request = Box::new(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() });
+    broker.handle(Command::Admin { reply: 0, request });
+    let mut rescued = 0;
+    while broker.engine.run(broker.now, 1) {
+        let before = std::mem::replace(&mut rescued, broker.engine.state().stores[kept].log.len());
+        assert!(rescued - before <= AT_ONCE as u64);
+    }
+    assert_eq!(broker.engine.state().stores[kept].log.len(), all as u64);
+    net.link(0, "b", 1, LinkSettings::default());
+    pass(&mut net, 10);
+    at(&mut net, 1, &format!("got S = 1..{all}"));
+}
+
+/// The reasons for which `net stuck` lists messages.
+fn stuck(broker: &mut Broker) -> String {
+    serde_json::to_string(&broker.ask(Request::Network(NetworkRequest::Resting)).unwrap()).unwrap()
+}
+
+#[test]
+fn dead_letters_stay_in_a_queue_of_any_name_and_other_messages_there_do_not() {
+    let mut net = row(&["a", "b"]);
+    (0..2).for_each(|broker| at(&mut net, broker, "queue dead\nqueue jobs dead_letter_queue=dead"));
+    at(&mut net, 1, "consume D dead\npublish jobs far");
+    // One of the two has come from the reader's broker, and must not begin anew to get there.
+    at(&mut net, 0, "publish jobs near\nconsume W jobs");
+    at(&mut net, 0, "got W = near far\nreject W near far\npublish dead plain");
+    pass(&mut net, 5);
+    at(&mut net, 1, "got D = plain");
+    at(&mut net, 0, "stored dead = near far");
+    assert!(stuck(&mut net.brokers[0]).contains("they are dead letters"));
+}
+
+#[test]
+fn the_copy_of_a_subscription_does_not_go_to_a_broker_that_makes_the_same() {
+    let red = r#"topic=t/# selector="c='R'""#;
+    for (here, there) in [
+        ("topic=t/#", "topic=t/#"),
+        ("topic=t/x", "topic=+/x"),
+        (red, red),
+        (red, "topic=t/#"),
+        // These make no copy there.
+        ("topic=t/#", r#"topic=t/# selector="c='G'""#),
+        ("topic=t/#", "topic=t/y"),
+    ] {
+        let mut net = row(&["a", "b"]);
+        let define = |settings: &str| format!("queue work\nsubscription s to=work {settings}");
+        // The consumer is there before its queue is filled.
+        at(&mut net, 1, "queue work\nconsume W work");
+        at(&mut net, 0, &define(here));
+        at(&mut net, 1, &define(there));
+        pass(&mut net, 2);
+        at(&mut net, 0, "publish topic://t/x 1{c=R}");
+        pass(&mut net, 3);
+        at(&mut net, 1, "got W = 1");
+    }
+}
+
+#[test]
+fn the_copy_of_a_subscription_goes_where_the_publication_does_not() {
+    let mut net = row(&["a", "b"]);
+    (0..2).for_each(|broker| at(&mut net, broker, "queue work\nsubscription s to=work topic=t/#"));
+    at(&mut net, 1, "consume W work");
+    at(&mut net, 0, "topic t/near scope=broker\npublish topic://t/near 1\npublish topic://t/x 2");
+    at(&mut net, 0, "stored work = 2");
+    assert!(stuck(&mut net.brokers[0]).contains("copies of their own"));
+    assert_eq!(net.brokers[1].consumers["W"].got.len(), 2);
+}
+
+#[test]
+fn a_refused_send_makes_no_queue() {
+    let settings =
+        BrokerSettings { auto_create_queues: vec![">".into()], max_message_size: 200, ..Broker::settings() };
+    let large = format!("{}{{to=new}}", "x".repeat(200));
+    let mut broker = check_with(
+        settings,
+        &format!(
+            "publish * {large} => MSG_TOO_BIG
+             begin T
+             publish * {large} txn=T => MSG_TOO_BIG
+             publish * 1{{to=other}}
+             stored other = 1"
+        ),
+    );
+    let message = super::Draft::new(&large).encoded().into();
+    let send = crate::admin::ConsoleRequest::Send { address: "new".into(), message };
+    broker.ask(Request::Console(send)).unwrap_err();
+    assert!(!broker.engine.state().queues.contains_key("new"));
+}

@@ -1,0 +1,66 @@
+//! A broker that was set up anew under an old name gets publications whose durable subscribers are not back yet (docs/adr/0009).
+//!
+//! Their entry brokers keep them, and ask for them when a subscriber is back. So this broker must not count them as arrived. One that
+//! nobody wants is not taken at all. One that goes on to others is marked as *passed*; when it is repeated, it is taken once more under a
+//! second origin, for the subscribers here alone. Both the mark and that origin lie among the origins of `$topics`.
+
+use crate::channel::reader::{ReaderKey, Who};
+use crate::command::ConnId;
+use crate::link::peer::connect::Link;
+use crate::state::State;
+use postroad_model::id::{Origin, StoreKey};
+use postroad_record::StoredEvent;
+use std::sync::Arc;
+
+/// Names for [`Origin::under_name`]. No topic has a wildcard.
+const PASSED: &str = "#passed";
+const LATE: &str = "#late";
+
+/// Why a publication has no durable subscriber here yet.
+pub(crate) enum Early {
+    /// Nobody else gets it from here.
+    Unwanted,
+    /// Others get it. This is its mark.
+    Passes(Origin),
+}
+
+impl State {
+    /// Whether a publication that a neighbour brings may be for a durable subscriber that is not back yet.
+    pub(crate) fn comes_early(&self, conn: ConnId, store: StoreKey, event: &StoredEvent) -> Option<Early> {
+        if !self.links.rosters.has_predecessor || self.topics.log != Some(store) {
+            return None;
+        }
+        let (extra, link) = (event.extra.as_ref()?, self.links.of_conn(conn));
+        let is_kept =
+            link.and_then(Link::peer).is_some_and(|peer| self.links.rosters.keepers.contains(&peer));
+        let passes_over = |key: &ReaderKey| match self.readers[*key].who {
+            Who::Join(join) if self.joins[&join].keeps_for.is_some() => is_kept,
+            Who::Join(join) => self.joins[&join].interested.as_deref() == link.and_then(Link::neighbour_name),
+            _ => false,
+        };
+        let is_durable = |key: &ReaderKey| {
+            self.readers[*key].who.object().is_some_and(|object| self.objects[&object].settings.persistent)
+        };
+        let mut readers = Vec::new();
+        self.topics.filters.matches(extra.topic.as_ref()?, &mut readers);
+        if readers.iter().all(passes_over) {
+            return Some(Early::Unwanted);
+        }
+        Some(Early::Passes(extra.origin?.under_name(PASSED))).filter(|_| !readers.iter().any(is_durable))
+    }
+
+    /// The origin under which the durable subscribers here get a publication, if it has passed before they were back.
+    pub(super) fn late_origin(&self, origin: Origin) -> Option<Origin> {
+        (self.links.rosters.had_predecessor && self.has_publication(origin.under_name(PASSED)))
+            .then(|| origin.under_name(LATE))
+    }
+
+    /// Makes a repeated publication a new one for this broker alone, if it has only passed before.
+    pub(crate) fn renew_passed(&self, event: &mut StoredEvent) {
+        let Some(extra) = &mut event.extra else { return };
+        if let Some(late) = extra.origin.and_then(|origin| self.late_origin(origin)) {
+            let extra = Arc::make_mut(extra);
+            (extra.origin, extra.is_local) = (Some(late), true);
+        }
+    }
+}
