@@ -43,3 +43,19 @@ def test_a_damaged_member_is_salvaged_as_a_single_broker(make_cluster):
     assert "was a member of a cluster" in last.cli("journal", "salvage", str(last.data)).stdout
     last.arguments = []
     assert [message.body for message in last.start().connect().receiver("q", credit=5).take(2)] == ["first", "third"]
+
+
+def test_a_member_that_needs_the_whole_state_gets_it_from_one_that_cannot_lead_without_it(make_cluster):
+    cluster = make_cluster()
+    leader = cluster.leader()
+    behind, other = cluster.followers()
+    leader.queues("q")
+    behind.kill()
+    sender = leader.connect().sender("q")
+    # More than a member keeps of the log.
+    for _ in range(70):
+        sender.send(bytes(1 << 20), durable=True)
+    leader.kill()
+    behind.start()
+    eventually(lambda: other.cli("send", "q", "x").returncode, 0, 3 * FAILOVER_S)
+    assert other.depth("q", "queues") == 71

@@ -209,8 +209,9 @@ impl World {
         let (state, at) = (leader.followed.clone(), leader.group.applied());
         let (members, past) = (leader.group.members().clone(), leader.group.past().clone());
         let Some(Some(node)) = self.nodes.get(&me) else { return };
-        if leader.leading.is_none() || leader.group.leading().is_none() || at.index <= node.group.last() {
-            // Only a leader hands out its state, and one that has all that this member has confirmed.
+        // A leader hands out a state that has all that this member has confirmed.
+        let leads = leader.leading.is_some() && leader.group.leading().is_some();
+        if !(if leads { at.index > node.group.last() } else { leader.group.owes_state(me) }) {
             return;
         }
         let vote = node.disk.saved.vote;

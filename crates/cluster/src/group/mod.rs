@@ -113,6 +113,8 @@ pub struct Group {
     packets: Vec<Packet>,
     /// Entries are kept for a member that fetches the state.
     serving: Option<Serving>,
+    /// The latest term in which each member was told to fetch it.
+    told_to_fetch: BTreeMap<MemberId, u64>,
     /// The highest safe entry at each of the last two looks, and the time of the last look.
     safe_lately: ([u64; 2], u64),
     /// The copies that this leader made voters last, and the entry that tells their disks so.
@@ -185,6 +187,7 @@ impl Group {
             unwritten: 0,
             packets: Vec::new(),
             serving: None,
+            told_to_fetch: BTreeMap::new(),
             safe_lately: ([u64::MAX; 2], 0),
             handed_over: false,
             told: idle::Told::default(),
@@ -368,8 +371,17 @@ impl Group {
             progress.become_probe();
             progress.next_idx = common + 1;
         } else {
+            self.told_to_fetch.insert(member, self.term());
             self.write(member, Text::Behind { term: self.term(), kept });
         }
+    }
+
+    /// Whether a member may have the state as of [`Self::applied`], although this one has not begun to lead. It begins only when a majority has
+    /// an entry of its term, and for that it may need a member which lacks more than is kept. Such a member loses nothing by this state: its
+    /// log agrees with this one only up to an earlier entry.
+    #[must_use]
+    pub fn owes_state(&self, member: MemberId) -> bool {
+        self.told_to_fetch.get(&member) == Some(&self.term())
     }
 
     /// A member is fetching the state: more entries are kept for a while, so that it can go on behind it. They may take `memory` bytes.

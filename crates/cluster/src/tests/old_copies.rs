@@ -23,8 +23,12 @@ fn put_back(world: &mut World, witnessed: usize) -> [MemberId; 2] {
 
 #[test]
 fn a_follower_exposes_an_old_copy_before_it_votes() {
-    // With this seed the leader's last checkpoint keeps the entries that the third member lacks.
-    let mut world = World::new(2, Sabotage::OldCopy);
+    // The leader's last checkpoint keeps the entries that the third member lacks, or that one needs the state before anybody can lead.
+    assert_eq!([2, 1].map(states_fetched_without_the_old_copy), [0, 1]);
+}
+
+fn states_fetched_without_the_old_copy(seed: u64) -> usize {
+    let mut world = World::new(seed, Sabotage::OldCopy);
     let [leader, old] = put_back(&mut world, 30);
     world.calm(150);
     assert!(
@@ -41,6 +45,7 @@ fn a_follower_exposes_an_old_copy_before_it_votes() {
     for node in world.nodes.values().flatten() {
         assert!(confirmed.iter().all(|operation| node.followed.operations.contains(operation)));
     }
+    world.fetched
 }
 
 #[test]

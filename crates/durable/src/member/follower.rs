@@ -5,6 +5,7 @@ use crate::engine::{DurableEngine, DurableError};
 use crate::log::Log;
 use crate::member::frames::Identity;
 use crate::member::replica::Replica;
+use crate::member::state::StateCopy;
 use bytes::Bytes;
 use postroad_cluster::{Entry, Fault, Group, MemberId, Packet, TooOld};
 use postroad_journal::{Batch, Checkpoint, FreeError, Lsn};
@@ -118,6 +119,14 @@ impl Follower {
     #[must_use]
     pub fn may_lead(&self) -> bool {
         self.replica.group.may_begin().is_some()
+    }
+
+    /// A copy of the state for a member without which this one can't begin to lead ([`Group::owes_state`]). All of it is safe.
+    pub fn copy_state(&mut self, member: MemberId) -> Option<StateCopy> {
+        let group = &self.replica.group;
+        group
+            .owes_state(member)
+            .then(|| StateCopy::of(self.engine.engine(), &self.replica, group.applied(), &mut self.log))
     }
 
     /// Ends the start that following is. What the new leader records is part of its first flush.

@@ -1,7 +1,7 @@
 //! A member that leads: what its engine decides is told when a majority of the disks has it.
 
 use crate::engine::{DurableEngine, DurableError};
-use crate::member::state::{StateCopy, WholePieces};
+use crate::member::state::StateCopy;
 use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Packet, TooOld, Unchanged};
 
@@ -129,15 +129,6 @@ impl<R> DurableEngine<R> {
     /// nothing of it out before its last entry is safe. `None` while the members change, and for a broker of its own.
     pub fn copy_state(&mut self) -> Option<StateCopy> {
         let replica = self.replica.as_ref().filter(|replica| !replica.group.is_changing())?;
-        let mut pieces = Vec::new();
-        self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
-        Some(StateCopy {
-            pieces: WholePieces::of(pieces),
-            at: replica.group.end(),
-            members: replica.group.members().clone(),
-            past: replica.group.past().clone(),
-            identity: replica.identity.clone(),
-            _hold: self.log.hold_segments(),
-        })
+        Some(StateCopy::of(self.engine.engine(), replica, replica.group.end(), &mut self.log))
     }
 }

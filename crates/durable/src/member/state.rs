@@ -1,11 +1,12 @@
 //! A copy of everything, for a member that is new or lacks more than the leader keeps of the log: the state as a checkpoint has
 //! it, and the messages that this only names.
 
-use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE};
+use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE, Log};
 use crate::member::frames::{Identity, MemberFrame, encoded};
+use crate::member::replica::Replica;
 use bytes::Bytes;
 use postroad_cluster::{Members, Past, Position, Vote};
-use postroad_engine::{Loaded, Wanted};
+use postroad_engine::{Engine, Loaded, Wanted};
 use postroad_journal::{
     AppendError, Appended, BatchWriter, Checkpoint, Disk, Error, Journal, JournalId, Keeper, Label, LogId,
     Lsn, Opened, Options, Recovery, Work,
@@ -41,16 +42,30 @@ pub enum StateError {
 /// The state of a leader after one entry. Safe to hand out once that is safe.
 #[derive(Debug)]
 pub struct StateCopy {
-    pub(crate) pieces: WholePieces,
-    pub(crate) at: Position,
-    pub(crate) members: Members,
-    pub(crate) past: Past,
-    pub(crate) identity: Identity,
+    pieces: WholePieces,
+    at: Position,
+    members: Members,
+    past: Past,
+    identity: Identity,
     /// Until it is dropped the journal keeps the messages.
-    pub(crate) _hold: Arc<()>,
+    _hold: Arc<()>,
 }
 
 impl StateCopy {
+    /// The state of an engine that has applied the entries up to `at`.
+    pub(crate) fn of(engine: &Engine, replica: &Replica, at: Position, log: &mut Log) -> Self {
+        let mut pieces = Vec::new();
+        engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
+        Self {
+            pieces: WholePieces::of(pieces),
+            at,
+            members: replica.group.members().clone(),
+            past: replica.group.past().clone(),
+            identity: replica.identity.clone(),
+            _hold: log.hold_segments(),
+        }
+    }
+
     /// The entry that must be safe before anything of this is handed out.
     #[must_use]
     pub const fn index(&self) -> u64 {

@@ -261,7 +261,7 @@ fn a_refused_send_makes_no_queue() {
         ),
     );
     let message = super::Draft::new(&large).encoded().into();
-    let send = crate::admin::ConsoleRequest::Send { address: "new".into(), message };
+    let send = crate::admin::ConsoleRequest::Send { address: "new".into(), message, user: None };
     broker.ask(Request::Console(send)).unwrap_err();
     assert!(!broker.engine.state().queues.contains_key("new"));
 }

@@ -109,6 +109,11 @@ impl FollowerLoop<'_> {
             },
             FromMember::Receiving(from) => follower.receiving(self.clock.mono(), from),
             FromMember::List(answer) => drop(answer.send(views(follower.group(), self.transport))),
+            FromMember::Applied(member, answer) => {
+                if let Some(copy) = follower.copy_state(member) {
+                    drop(answer.send((copy, self.reader.clone())));
+                }
+            }
             FromMember::Messages(Lacking { at, bodies }, answer) => {
                 let applied = follower.group().applied();
                 if applied.term == at.term && applied.index >= at.index {

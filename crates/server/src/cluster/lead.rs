@@ -36,6 +36,8 @@ pub(crate) enum FromMember {
     Change(Change, Changed),
     /// A member needs the whole state.
     Copy(oneshot::Sender<StateCopy>),
+    /// The same at a member that is elected, and has not begun to lead.
+    Applied(MemberId, oneshot::Sender<(StateCopy, postroad_journal::Reader)>),
     /// Change what the members have in common. The answer comes when a majority has the change.
     Amend(Amendment, oneshot::Sender<()>),
     /// Answer when this disk has everything that is safe now.
@@ -252,7 +254,7 @@ impl LeaderTasks {
                     drop(answer.send((group.end(), others.map(|view| view.address).collect())));
                 }
             }
-            FromMember::Messages(..) | FromMember::Receiving(_) => {}
+            FromMember::Messages(..) | FromMember::Applied(..) | FromMember::Receiving(_) => {}
         }
         Ok(())
     }

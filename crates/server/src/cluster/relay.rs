@@ -5,7 +5,7 @@ use crate::auth::login::Via;
 use crate::cluster::MemberGate;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
-use crate::http::{Limits, Origin, Places, Visitor, member_routes};
+use crate::http::{Limits, Origin, Places, Visitor, member_routes, state_of_elected};
 use crate::reactor::connection::Arrival;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::listener::Connections;
@@ -159,9 +159,18 @@ impl Relay {
         };
         let believing =
             axum::middleware::map_request_with_state(self.transport.clone(), Origin::believe_members);
+        let own = gate.clone();
+        let state = async move |relay, request: Request| {
+            let headers = request.headers().clone();
+            match state_of_elected(own, &headers).await {
+                Some(state) => state,
+                None => ask_leader(relay, request).await,
+            }
+        };
         Router::new()
             .route("/healthz", get(healthy))
             .route("/readyz", get(ready))
+            .route(super::STATE, get(state))
             .fallback(ask_leader)
             .with_state(self)
             .merge(member_routes(gate, None))

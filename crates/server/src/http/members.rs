@@ -17,6 +17,8 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use postroad_cluster::{TooOld, Unchanged};
 use postroad_config::member_url;
+use postroad_durable::member::StateCopy;
+use postroad_journal::Reader;
 use postroad_model::refusal::Code;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -40,6 +42,11 @@ impl MemberGate {
         question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
     ) -> ApiResult<T> {
         self.answer(question).await.ok_or_else(busy)
+    }
+
+    /// The member that a request comes from.
+    fn asker(&self, headers: &HeaderMap) -> Option<u64> {
+        headers.get(MEMBER).filter(|_| self.knows(headers))?.to_str().ok()?.parse().ok()
     }
 
     /// Whether a request shows what only members know.
@@ -286,17 +293,24 @@ fn upgrade(mut request: Request, take: impl FnOnce(Upgraded) + Send + 'static) -
 }
 
 /// Everything that the leader has.
-async fn state(State(gate): State<MemberGate>, request: Request) -> Response {
-    let member = text(&request, &MEMBER).and_then(|member| member.parse::<u64>().ok());
-    let (Some(member), Some(reader)) =
-        (member.filter(|_| gate.knows(request.headers())), gate.reader.clone())
-    else {
+async fn state(State(gate): State<MemberGate>, headers: HeaderMap) -> Response {
+    let (Some(member), Some(reader)) = (gate.asker(&headers), gate.reader.clone()) else {
         return stranger();
     };
-    let copy = match gate.ask(FromMember::Copy).await {
-        Ok(copy) => copy,
-        Err(error) => return error.into_response(),
-    };
+    match gate.ask(FromMember::Copy).await {
+        Ok(copy) => state_for(member, copy, reader, gate),
+        Err(error) => error.into_response(),
+    }
+}
+
+/// The state of a member that is elected, if it can't begin to lead without the one that asks.
+pub(crate) async fn state_of_elected(gate: MemberGate, headers: &HeaderMap) -> Option<Response> {
+    let member = gate.asker(headers)?;
+    let (copy, reader) = gate.answer(|answer| FromMember::Applied(member, answer)).await?;
+    Some(state_for(member, copy, reader, gate))
+}
+
+fn state_for(member: u64, copy: StateCopy, reader: Reader, gate: MemberGate) -> Response {
     tracing::info!(member, entry = copy.index(), "a member gets the whole state");
     let (pieces, mut sent) = mpsc::channel(PIECES);
     // Reads from the disk.

@@ -57,7 +57,7 @@ pub use answers::Answers;
 pub use backups::Backups;
 pub(crate) use connections::{Limits, Places, Visitor};
 pub(crate) use invitations::Reach;
-pub(crate) use members::{Founder, Joined, Joining, member_routes};
+pub(crate) use members::{Founder, Joined, Joining, member_routes, state_of_elected};
 pub use metrics::{Metric, metric_list};
 pub(crate) use origin::Origin;
 pub(crate) use remote::answer_remote;
