@@ -113,6 +113,7 @@ fn a_broker_without_rosters_passes_repeated_publications_on() {
     pass(&mut net, 3);
     at(&mut net, 0, "publish topic://t/x 1");
     pass(&mut net, 3);
+    assert_eq!(net.brokers[0].engine.status().absent.len(), 1, "the operator is told what waits");
     net.link(0, "b", 1, LinkSettings::default());
     pass(&mut net, 10);
     at(&mut net, 2, "got S = 1");

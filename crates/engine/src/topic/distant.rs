@@ -213,6 +213,11 @@ impl Engine {
                 self.broker.storage.state.topics.distant.rescues.insert(key, rescue);
             } else {
                 self.broker.end_join(key);
+                let state = &mut self.broker.storage.state;
+                state
+                    .kept_queues()
+                    .into_iter()
+                    .for_each(|(broker, _)| state.topics.receipts.note_cut(broker));
             }
         }
     }

@@ -106,7 +106,12 @@ pub(crate) struct Receipts {
 impl Receipts {
     /// The ways may have lost publications that wait for a broker.
     pub(crate) fn note_cut(&mut self, broker: BrokerId) {
-        self.all.entry(broker).or_default().is_unbroken = false;
+        self.all.entry(broker).and_modify(|progress| progress.is_unbroken = false);
+    }
+
+    /// The last link is deleted, and with it the ticks that would notice that all brokers are away.
+    pub(crate) fn note_no_links(&mut self) {
+        self.all.clear();
     }
 
     /// Whether no way to a broker is known.

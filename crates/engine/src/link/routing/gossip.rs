@@ -56,6 +56,7 @@ impl Engine {
     pub(crate) fn talk(&mut self) -> bool {
         let now = self.state().now.mono;
         if self.state().links.table.is_empty() {
+            self.broker.storage.state.topics.receipts.note_no_links();
             return self.follow_topics() | self.follow_interest();
         }
         let is_tick = now >= self.state().links.next_tick;
