@@ -3,6 +3,7 @@
 //! This crate knows requests, answers, and the rule by which the configuration file and operators' changes live
 //! together (`written`). It must never know how a request is carried out, HTTP, or the command line.
 
+pub mod ask;
 mod count;
 mod interest;
 mod network;

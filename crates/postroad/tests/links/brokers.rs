@@ -1,7 +1,7 @@
 //! Broker processes with ports that they keep over a restart.
 
+use postroad_api::ask::{self, Ask};
 use postroad_config::{Options, load};
-use postroad_engine::admin::{Request, Response};
 use postroad_model::definition::{Backoff, Definition, LinkSettings};
 use postroad_server::{Broker, EngineThread};
 use std::io::{BufRead, BufReader};
@@ -49,13 +49,13 @@ impl Node {
     }
 
     /// Asks the broker as an operator does, within this process. It must not run.
-    pub(crate) async fn ask(&self, request: Request) -> Response {
+    pub(crate) async fn ask<T>(&self, request: Ask<T>) -> T {
         let options =
             Options { broker_name: self.name.into(), allow_open_remote: false, stores_elsewhere: false };
         let (config, report) = load(&self.folder.path().join("broker.toml"), &options);
         let config = config.unwrap_or_else(|| panic!("{report}"));
         let broker = Broker::start(&config, EngineThread::Own).unwrap();
-        let answer = broker.admin().request(request).await.unwrap();
+        let answer = broker.admin().ask(request).await.unwrap();
         tokio::task::spawn_blocking(move || broker.stop().unwrap()).await.unwrap();
         answer
     }
@@ -66,7 +66,7 @@ impl Node {
         let address = if settings.address.is_empty() { vec![other.url()] } else { settings.address };
         let settings = LinkSettings { address, backoff, ..settings };
         let definition = Definition::Link(Box::new(settings));
-        self.ask(Request::PutDefinition { name: other.name.into(), definition }).await;
+        self.ask(ask::put_definition(other.name.into(), definition)).await;
     }
 
     /// Starts the broker, and waits until it serves.

@@ -2,7 +2,7 @@
 //! more again.
 
 use crate::http::AdminHandle;
-use postroad_api::Request;
+use postroad_api::ask;
 use postroad_config::{Config, SecurityMode};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(crate) fn watch(config: &Config, engine: AdminHandle) -> impl Future<Output 
                     ),
                     false => tracing::info!("the disk has room for the messages of all users again"),
                 }
-                if engine.request(Request::DiskLow(is_low)).await.is_err() {
+                if engine.ask(ask::disk_low(is_low)).await.is_err() {
                     return;
                 }
             }

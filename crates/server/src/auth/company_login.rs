@@ -6,7 +6,7 @@ use super::issuer::Issuer;
 use super::login::{Caller, LoginError, Logins, Proof, REFUSAL, Via};
 use super::openid::Attempt;
 use crate::http::AdminError;
-use postroad_api::Request;
+use postroad_api::ask;
 use postroad_config::Protocol;
 use postroad_model::refusal::Code;
 use std::sync::Arc;
@@ -135,10 +135,10 @@ impl Logins {
     ) -> Result<Caller, LoginError> {
         let kept = async {
             let engine = self.engine.as_ref().ok_or(AdminError::Stopped)?;
-            engine.request(Request::AdmitCompanyUser { user: user.clone(), groups }).await
+            engine.ask(ask::admit_company_user(user.clone(), groups)).await
         };
         let denied = match timeout(KEPT_WITHIN, kept).await.unwrap_or(Err(AdminError::Busy)) {
-            Ok(_) => {
+            Ok(()) => {
                 return Ok(Caller {
                     user,
                     brokers: Arc::default(),

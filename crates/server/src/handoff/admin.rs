@@ -1,6 +1,7 @@
 //! How handlers reach the engine: a bounded queue of requests, each with the place for its answer.
 
 use crate::startup::define::ReadFile;
+use postroad_api::ask::Ask;
 use postroad_api::{Reload, Request, Response};
 use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};
@@ -91,8 +92,8 @@ impl AdminHandle {
     ///
     /// # Errors
     /// The engine's refusal, or that there is no engine to answer.
-    pub async fn request(&self, request: Request) -> Result<Response, AdminError> {
-        answer(self.send(request).await?).await
+    pub async fn ask<T>(&self, Ask { name, request, read, .. }: Ask<T>) -> Result<T, AdminError> {
+        typed(name, read, answer(self.send(request).await?).await?)
     }
 
     /// Begins a change of a definition, once nobody else is at one. Without this, a change of one setting that read the
@@ -114,6 +115,18 @@ async fn answer(answered: Answer) -> Result<Response, AdminError> {
     Ok(answered.await.map_err(|_| AdminError::Stopped)??)
 }
 
+/// The one place where a response becomes the answer that its request declares.
+pub(crate) fn typed<T>(
+    name: &str,
+    read: fn(Response) -> Option<T>,
+    response: Response,
+) -> Result<T, AdminError> {
+    read(response).ok_or_else(|| {
+        tracing::error!(request = name, "the engine gave an answer of another kind");
+        AdminError::OddAnswer
+    })
+}
+
 /// A change of a definition, while nobody else makes one.
 pub(crate) struct Change<'a> {
     handle: &'a AdminHandle,
@@ -124,17 +137,21 @@ impl Change<'_> {
     /// Reads what the change goes out from.
     ///
     /// # Errors
-    /// As [`AdminHandle::request`], or that the answer takes too long.
-    pub(crate) async fn read(&self, request: Request) -> Result<Response, AdminError> {
-        let asked = self.handle.request(request);
-        tokio::time::timeout(READ_WITHIN, asked).await.map_err(|_| AdminError::Busy)?
+    /// As [`AdminHandle::ask`], or that the answer takes too long.
+    pub(crate) async fn read<T>(&self, ask: Ask<T>) -> Result<T, AdminError> {
+        tokio::time::timeout(READ_WITHIN, self.handle.ask(ask)).await.map_err(|_| AdminError::Busy)?
     }
 
     /// Asks for the change, and waits for the answer. The engine takes requests in the order in which they were sent,
     /// so the next change begins without the answer, which may never come on a full disk.
     ///
     /// # Errors
-    /// As [`AdminHandle::request`].
+    /// As [`AdminHandle::ask`].
+    pub(crate) async fn ask<T>(self, Ask { name, request, read, .. }: Ask<T>) -> Result<T, AdminError> {
+        typed(name, read, self.request(request).await?)
+    }
+
+    /// The same for those who read the response themselves.
     pub(crate) async fn request(self, request: Request) -> Result<Response, AdminError> {
         let answered = self.handle.send(request).await?;
         drop(self);

@@ -91,7 +91,7 @@ pub(super) async fn limit_unread(
     let (head, body) = answer.into_parts();
     match axum::body::to_bytes(body, usize::MAX).await {
         Ok(bytes) => Response::from_parts(head, Body::from(Bytes::from_owner(Sent { bytes, _room: room }))),
-        Err(_) => ApiError::odd_answer().into_response(),
+        Err(_) => ApiError::internal().into_response(),
     }
 }
 

@@ -103,7 +103,7 @@ pub(super) async fn begin(
         gate.ask(crate::cluster::FromMember::Written).await?;
     }
     let pinned = tokio::task::spawn_blocking(move || reader.pin()).await;
-    let moment = Arc::new(pinned.map_err(|_| ApiError::odd_answer())?.map_err(|error| unreadable(&error))?);
+    let moment = Arc::new(pinned?.map_err(|error| unreadable(&error))?);
     let segments: Vec<Value> = moment.segments().iter().map(segment).collect();
     let mut answer = json!({
         "broker": app.info.name,
@@ -147,7 +147,7 @@ pub(super) async fn read(
 ) -> ApiResult<Bytes> {
     let moment = app.info.backups.moment(id)?;
     let read = move || moment.read(SegmentNumber(number), from, PIECE);
-    let read = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
+    let read = tokio::task::spawn_blocking(read).await?;
     read.map_err(|error| failed_read(id, &error))
 }
 
@@ -174,7 +174,7 @@ pub(super) async fn digest(
             at += piece.len() as u64;
         }
     };
-    tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?
+    tokio::task::spawn_blocking(read).await?
 }
 
 pub(super) async fn end(

@@ -2,11 +2,11 @@
 
 use super::App;
 use super::body::Params;
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::paging;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Page, Request, Response, Selection, StoreKind};
+use postroad_api::{Page, Selection, StoreKind, ask};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -49,17 +49,14 @@ pub(super) async fn causes(
     let max = paging::limit(params.max, DEFAULT_MAX)?;
     let queue = match params.queue {
         Some(queue) => queue,
-        None => dead_letter_queue(&app).await?,
+        None => app.admin.ask(ask::status()).await?.dead_letter_queue,
     };
     let mut causes: BTreeMap<(String, String), Cause> = BTreeMap::new();
     let (mut letters, mut after) = (0, None);
     loop {
-        let (kind, name, selection) = (StoreKind::Queue, queue.clone(), Selection::default());
-        let request =
-            Request::BrowseStore { kind, name, selection, page: Page { after, limit: max - letters } };
-        let Response::Events { items, next } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let page = Page { after, limit: max - letters };
+        let browse = ask::browse_store(StoreKind::Queue, queue.clone(), Selection::default(), page);
+        let (items, next) = app.admin.ask(browse).await?;
         letters += items.len();
         for event in items {
             // Messages that a client sent there itself have no dead-letter header.
@@ -95,11 +92,4 @@ pub(super) async fn causes(
     Ok(Json(
         json!({ "queue": queue, "others": others, "letters": letters, "more": after.is_some(), "items": causes }),
     ))
-}
-
-async fn dead_letter_queue(app: &App) -> ApiResult<String> {
-    match app.admin.request(Request::Status).await? {
-        Response::Status(status) => Ok(status.dead_letter_queue),
-        _ => Err(ApiError::odd_answer()),
-    }
 }

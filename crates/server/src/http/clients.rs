@@ -9,8 +9,7 @@ use crate::auth::login::Caller;
 use crate::stats::{ClientLine, Table};
 use axum::extract::State;
 use axum::{Extension, Json};
-use postroad_api::Alarm;
-use postroad_api::{ConsoleRequest, EndCount, Request, Response};
+use postroad_api::{Alarm, EndCount, ask};
 use postroad_model::refusal::{Code, Refusal};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -137,10 +136,8 @@ pub(super) async fn close(
     let by = caller
         .map_or_else(|| "an operator".to_owned(), |Extension(caller)| format!("operator {}", caller.user));
     let number: u64 = number.parse().map_err(|_| unknown(&number))?;
-    match app.admin.request(Request::Console(ConsoleRequest::CloseClient { number, by })).await? {
-        Response::Done => Ok(Json(json!({ "id": number.to_string() }))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    app.admin.ask(ask::close_client(number, by)).await?;
+    Ok(Json(json!({ "id": number.to_string() })))
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use super::App;
 use super::body::{NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Reload, Request, Response};
+use postroad_api::{Reload, ask};
 use serde_json::{Value, json};
 
 /// Shows the changes by operators since the file was read, and the definitions of the file that could not be applied.
@@ -15,11 +15,7 @@ pub(super) async fn diff(
 ) -> ApiResult<Json<Value>> {
     let (file, mut found, mut after) = (app.admin.file(), Vec::new(), None);
     loop {
-        let Response::Differences { mut items, next } =
-            app.admin.request(Request::ListDifferences { after }).await?
-        else {
-            return Err(ApiError::odd_answer());
-        };
+        let (mut items, next) = app.admin.ask(ask::list_differences(after)).await?;
         file.place(&mut items);
         found.append(&mut items);
         after = next;

@@ -2,12 +2,11 @@
 
 use super::App;
 use super::body::{JsonBody, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::events::selection;
-use super::status::status_view;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Request, Resend, Response};
+use postroad_api::{Resend, ask};
 use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Map, Value, json};
 
@@ -19,7 +18,7 @@ pub(super) async fn resend(
 ) -> ApiResult<Json<Value>> {
     let queue = match text(&mut body, "queue")? {
         Some(queue) => queue,
-        None => status_view(&app).await?.dead_letter_queue,
+        None => app.admin.ask(ask::status()).await?.dead_letter_queue,
     };
     let (action, address) = (text(&mut body, "action")?, text(&mut body, "address")?);
     let to = match (action.as_deref(), address) {
@@ -33,12 +32,8 @@ pub(super) async fn resend(
         }
     };
     let selection = selection(&queue, &body)?;
-    match app.admin.request(Request::Resend { queue, selection, to }).await? {
-        Response::Resent { resent, stuck, next, last } => {
-            Ok(Json(json!({ "resent": resent, "stuck": stuck, "next": next, "to": last })))
-        }
-        _ => Err(ApiError::odd_answer()),
-    }
+    let (resent, (stuck, next), last) = app.admin.ask(ask::resend(queue, selection, to)).await?;
+    Ok(Json(json!({ "resent": resent, "stuck": stuck, "next": next, "to": last })))
 }
 
 /// Takes a text out of a body.

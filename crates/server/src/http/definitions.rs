@@ -3,7 +3,7 @@
 use super::App;
 use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::paging::PageParams;
 use super::settings::{drop_name, settings};
 use super::shapes;
@@ -11,7 +11,8 @@ use crate::handoff::admin::Change;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::{DefinitionView, LinkOrder, Request, Response};
+use postroad_api::ask::{self, Ask};
+use postroad_api::{DefinitionView, LinkOrder};
 use postroad_model::definition::Plain;
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,9 +21,8 @@ pub(super) async fn list<S: Plain + Send>(
     State(app): State<App>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
-    let request = |after, limit| Request::ListDefinitions { noun: S::NOUN, after, limit };
-    let items = |response| if let Response::Definitions { items } = response { Some(items) } else { None };
-    page.in_pieces(&app, request, items, |item| item.name.clone(), shapes::definition).await
+    let request = |after, limit| ask::list_definitions(S::NOUN, after, limit);
+    page.in_pieces(&app, request, |item| item.name.clone(), shapes::definition).await
 }
 
 pub(super) async fn show<S: Plain + Send>(
@@ -30,16 +30,9 @@ pub(super) async fn show<S: Plain + Send>(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    let mut view = shown(app.admin.request(Request::ShowDefinition { noun: S::NOUN, name }).await?)?;
+    let mut view = app.admin.ask(ask::show_definition(S::NOUN, name)).await?;
     app.admin.file().place(&mut view.differs);
     Ok(Json(shapes::definition(&view)))
-}
-
-pub(super) fn shown(response: Response) -> ApiResult<DefinitionView> {
-    match response {
-        Response::Definition(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
 }
 
 /// Creates, or replaces all settings: those that the body leaves out take their defaults.
@@ -51,7 +44,7 @@ pub(super) async fn put<S: Plain + Send>(
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
     let definition = settings(&name, &S::default(), &body)?.wrap();
-    changed(app.admin.change().await, Request::PutDefinition { name, definition }).await
+    changed(app.admin.change().await, ask::put_definition(name, definition)).await
 }
 
 /// Changes what the body names and keeps the rest.
@@ -63,10 +56,9 @@ pub(super) async fn alter<S: Plain + Send>(
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
-    let view = shown(change.read(Request::ShowDefinition { noun: S::NOUN, name: name.clone() }).await?)?;
-    let held = S::unwrap(&view.definition).ok_or_else(ApiError::odd_answer)?;
-    let definition = settings(&name, held, &body)?.wrap();
-    changed(change, Request::PutDefinition { name, definition }).await
+    let held: S = change.read(ask::settings(name.clone())).await?;
+    let definition = settings(&name, &held, &body)?.wrap();
+    changed(change, ask::put_definition(name, definition)).await
 }
 
 pub(super) async fn delete<S: Plain + Send>(
@@ -76,10 +68,8 @@ pub(super) async fn delete<S: Plain + Send>(
 ) -> ApiResult<Json<Value>> {
     let change = app.admin.change().await;
     let file = change.file();
-    match change.request(Request::DeleteDefinition { noun: S::NOUN, name }).await? {
-        Response::Deleted { name } => Ok(Json(shapes::deleted(&name, file.line(S::NOUN, &name)))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let name = change.ask(ask::delete_definition(S::NOUN, name)).await?;
+    Ok(Json(shapes::deleted(&name, file.line(S::NOUN, &name))))
 }
 
 pub(super) async fn start(
@@ -87,7 +77,7 @@ pub(super) async fn start(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<HttpResponse> {
-    changed(app.admin.change().await, Request::Link { name, order: LinkOrder::Start }).await
+    changed(app.admin.change().await, ask::order_link(name, LinkOrder::Start)).await
 }
 
 pub(super) async fn stop(
@@ -95,7 +85,7 @@ pub(super) async fn stop(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<HttpResponse> {
-    changed(app.admin.change().await, Request::Link { name, order: LinkOrder::Stop }).await
+    changed(app.admin.change().await, ask::order_link(name, LinkOrder::Stop)).await
 }
 
 pub(super) async fn drain(
@@ -103,7 +93,7 @@ pub(super) async fn drain(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<HttpResponse> {
-    changed(app.admin.change().await, Request::Link { name, order: LinkOrder::Drain }).await
+    changed(app.admin.change().await, ask::order_link(name, LinkOrder::Drain)).await
 }
 
 /// `?delivered=true&queue=`.
@@ -120,12 +110,12 @@ pub(super) async fn resolve(
     Params(Doubt { delivered, queue }): Params<Doubt>,
 ) -> ApiResult<HttpResponse> {
     let order = LinkOrder::Resolve { queue, delivered };
-    changed(app.admin.change().await, Request::Link { name, order }).await
+    changed(app.admin.change().await, ask::order_link(name, order)).await
 }
 
-pub(super) async fn changed(change: Change<'_>, request: Request) -> ApiResult<HttpResponse> {
+pub(super) async fn changed(change: Change<'_>, request: Ask<DefinitionView>) -> ApiResult<HttpResponse> {
     let file = change.file();
-    let mut view = shown(change.request(request).await?)?;
+    let mut view = change.ask(request).await?;
     file.place(&mut view.differs);
     Ok(shapes::defined(view.created, shapes::definition(&view)))
 }

@@ -1,11 +1,11 @@
 //! `/api/v1/deleted`: deleted queues and channels that can be brought back (UND-1).
 
 use super::body::{Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::{App, shapes};
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{ConsoleRequest, DeletedRequest, Request, Response};
+use postroad_api::ask;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ pub(super) async fn list(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    ask(&app, DeletedRequest::List).await
+    Ok(Json(json!({ "items": app.admin.change().await.ask(ask::list_deleted()).await? })))
 }
 
 pub(super) async fn undelete(
@@ -28,7 +28,7 @@ pub(super) async fn undelete(
     Names(number): Names<u64>,
     Params(UndeleteParams { name }): Params<UndeleteParams>,
 ) -> ApiResult<Json<Value>> {
-    ask(&app, DeletedRequest::Undelete { number, name }).await
+    Ok(Json(shapes::store(&app.admin.change().await.ask(ask::undelete(number, name)).await?)))
 }
 
 pub(super) async fn forget(
@@ -36,14 +36,5 @@ pub(super) async fn forget(
     Names(number): Names<u64>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    ask(&app, DeletedRequest::Forget { number }).await
-}
-
-async fn ask(app: &App, request: DeletedRequest) -> ApiResult<Json<Value>> {
-    match app.admin.change().await.request(Request::Console(ConsoleRequest::Deleted(request))).await? {
-        Response::Kept { items } => Ok(Json(json!({ "items": items }))),
-        Response::Store(view) => Ok(Json(shapes::store(&view))),
-        Response::Deleted { name } => Ok(Json(shapes::deleted(&name, None))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(shapes::deleted(&app.admin.change().await.ask(ask::forget_deleted(number)).await?, None)))
 }

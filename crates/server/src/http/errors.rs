@@ -121,10 +121,14 @@ impl ApiError {
         Self::of_http(StatusCode::SERVICE_UNAVAILABLE, "OUTCOME_UNKNOWN", "cluster", message)
     }
 
-    /// The engine answered with something else than was asked: a fault of ours.
-    pub(super) fn odd_answer() -> Self {
-        let message = "the broker gave an answer of another kind: please report this";
-        Self::of_http(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", "broker", message)
+    /// A fault of ours.
+    pub(super) fn internal() -> Self {
+        Self::of_http(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "INTERNAL",
+            "broker",
+            AdminError::OddAnswer.to_string(),
+        )
     }
 }
 
@@ -142,11 +146,18 @@ impl From<Refusal> for ApiError {
     }
 }
 
+/// A task of the handler has panicked.
+impl From<tokio::task::JoinError> for ApiError {
+    fn from(_: tokio::task::JoinError) -> Self {
+        Self::internal()
+    }
+}
+
 impl From<AdminError> for ApiError {
     fn from(error: AdminError) -> Self {
         match error {
             AdminError::Refused(refusal) => refusal.into(),
-            AdminError::OddAnswer => Self::odd_answer(),
+            AdminError::OddAnswer => Self::internal(),
             AdminError::Stopped | AdminError::Busy => Self::unavailable(error.to_string()),
         }
     }

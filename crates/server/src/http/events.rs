@@ -7,7 +7,8 @@ use super::paging;
 use super::settings::merge;
 use super::shapes;
 use axum::Json;
-use postroad_api::{EventView, Page, Request, Response, Selection, StoreKind};
+use postroad_api::ask::{self, Ask, Paged};
+use postroad_api::{EventView, Page, Selection, StoreKind};
 use postroad_model::id::EventId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,7 @@ impl BrowseParams {
     pub(super) async fn show(
         self,
         app: &App,
-        request: impl Fn(Selection, Page) -> Request,
+        request: impl Fn(Selection, Page) -> Ask<Paged<EventView>>,
     ) -> ApiResult<Large> {
         let max = self.limit()?;
         let mut shown = app.info.answers.page().await?;
@@ -57,11 +58,7 @@ impl BrowseParams {
         let (mut bytes, mut next) = (0, self.after);
         for _ in 0..MAX_ROUNDS {
             let page = Page { after: next.take(), limit: max - shown.items() };
-            let Response::Events { items, next: further } =
-                app.admin.request(request(selection.clone(), page)).await?
-            else {
-                return Err(ApiError::odd_answer());
-            };
+            let (items, further) = app.admin.ask(request(selection.clone(), page)).await?;
             bytes += items.iter().map(EventView::bytes).sum::<usize>();
             items.iter().for_each(|item| shown.push(&shapes::event(item)));
             next = further;
@@ -104,11 +101,9 @@ pub(super) async fn count(
 ) -> ApiResult<(usize, bool)> {
     let (mut count, mut after) = (0, None);
     loop {
-        let (name, selection) = (name.to_owned(), selection.clone());
-        let request = Request::BrowseStore { kind, name, selection, page: Page { after, limit: AT_ONCE } };
-        let Response::Events { items, next } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let page = Page { after, limit: AT_ONCE };
+        let (items, next) =
+            app.admin.ask(ask::browse_store(kind, name.to_owned(), selection.clone(), page)).await?;
         count += items.len();
         after = next;
         if after.is_none() || count >= MAX_COUNTED {
@@ -117,13 +112,10 @@ pub(super) async fn count(
     }
 }
 
-/// The answer to a purge.
+/// Purges, and says how many events that were.
 ///
 /// # Errors
-/// If the engine answered something else.
-pub(super) fn purged(response: &Response) -> ApiResult<Json<Value>> {
-    match response {
-        Response::Purged { purged } => Ok(Json(json!({ "purged": purged }))),
-        _ => Err(ApiError::odd_answer()),
-    }
+/// The engine's refusal.
+pub(super) async fn purge(app: &App, request: Ask<u64>) -> ApiResult<Json<Value>> {
+    Ok(Json(json!({ "purged": app.admin.ask(request).await? })))
 }

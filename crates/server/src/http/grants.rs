@@ -2,7 +2,7 @@
 
 use super::errors::{ApiError, ApiResult};
 use crate::handoff::admin::{AdminError, Change};
-use postroad_api::Request;
+use postroad_api::ask;
 use postroad_model::definition::{AuthoritySettings, Noun, Plain, Right};
 use postroad_model::fields::{Members, Settings};
 use serde_json::Value;
@@ -52,13 +52,13 @@ impl Grant {
     pub(super) async fn apply(&self, app: &super::App) -> ApiResult<()> {
         for (name, entry) in self.0.clone() {
             let change: Change<'_> = app.admin.change().await;
-            let request = match entry {
-                Some(entry) => Request::PutDefinition { name, definition: entry.wrap() },
-                None => Request::DeleteDefinition { noun: Noun::Authority, name },
+            let done = match entry {
+                Some(entry) => change.ask(ask::put_definition(name, entry.wrap())).await.map(drop),
+                None => change.ask(ask::delete_definition(Noun::Authority, name)).await.map(drop),
             };
-            match change.request(request).await {
+            match done {
                 Err(AdminError::Refused(refusal)) if refusal.code == Noun::Authority.not_found() => {}
-                other => drop(other?),
+                other => other?,
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::stream::{Stream, unfold};
-use postroad_api::{InterestRequest, InterestView, Request, Response, SettingsView, StoreKind};
+use postroad_api::{InterestView, ask};
 use postroad_model::refusal::Code;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -28,21 +28,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const CHANNELS_PER_LOOK: usize = 200;
 
 pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
-    let request = |after, limit| Request::Interest(InterestRequest::List { after, limit });
-    let items = |response| Some(interest(response).ok()?.0);
-    page.in_pieces(&app, request, items, |view| view.channel.clone(), |view| json!(view)).await
-}
-
-fn interest(response: Response) -> ApiResult<(Vec<InterestView>, u64)> {
-    match response {
-        Response::Interest { items, changes } => Ok((items, changes)),
-        _ => Err(ApiError::odd_answer()),
-    }
+    page.in_pieces(&app, ask::list_interest, |view| view.channel.clone(), |view| json!(view)).await
 }
 
 async fn shown(admin: &AdminHandle, channel: String) -> ApiResult<Json<Value>> {
-    let (items, _) = interest(admin.request(Request::Interest(InterestRequest::Show { channel })).await?)?;
-    items.first().map(|view| Json(json!(view))).ok_or_else(ApiError::odd_answer)
+    Ok(Json(json!(admin.ask(ask::show_interest(channel)).await?)))
 }
 
 pub(super) async fn show(
@@ -83,14 +73,9 @@ async fn change(app: &App, channel: String, body: Map<String, Value>) -> ApiResu
     }
     let change = app.admin.change().await;
     // The answer says what is wrong if the name is a queue's.
-    change.read(Request::Interest(InterestRequest::Show { channel: channel.clone() })).await?;
-    let request = Request::ShowStore { kind: StoreKind::Channel, name: channel };
-    let Response::Store(view) = change.read(request).await? else { return Err(ApiError::odd_answer()) };
-    let (name, SettingsView::Channel(base)) = (view.name, &view.settings) else {
-        return Err(ApiError::odd_answer());
-    };
-    let settings = settings(&name, base, &body)?;
-    change.request(Request::PutChannel { name: name.clone(), settings }).await?;
+    change.read(ask::show_interest(channel.clone())).await?;
+    let (name, base) = change.read(ask::channel_settings(channel)).await?;
+    change.ask(ask::put_channel(name.clone(), settings(&name, &base, &body)?)).await?;
     shown(&app.admin, name).await
 }
 
@@ -106,10 +91,7 @@ pub(super) async fn explain(
     State(app): State<App>,
     Params(ExplainParams { channel, from, to }): Params<ExplainParams>,
 ) -> ApiResult<Json<Value>> {
-    match app.admin.request(Request::Interest(InterestRequest::Explain { channel, from, to })).await? {
-        Response::ExplainedInterest(explained) => Ok(Json(json!(explained))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(json!(app.admin.ask(ask::explain_interest(channel, from, to)).await?)))
 }
 
 /// Every channel of the table as an event, and from then on each one that changes.
@@ -150,13 +132,13 @@ impl Watch {
     }
 
     async fn look(&mut self) -> Result<(), AdminError> {
-        let (_, changes) = self.page(None, 0).await?;
+        let changes = self.admin.ask(ask::interest_changes()).await?;
         if self.changes.replace(changes) == Some(changes) {
             return Ok(());
         }
         let (mut after, mut seen) = (None, BTreeSet::new());
         loop {
-            let (items, _) = self.page(after, CHANNELS_PER_LOOK).await?;
+            let items = self.admin.ask(ask::list_interest(after, CHANNELS_PER_LOOK)).await?;
             let Some(last) = items.last() else { break };
             after = Some(last.channel.clone());
             for view in items.into_iter().map(without_counters) {
@@ -173,17 +155,6 @@ impl Watch {
             self.ready.push_back(InterestView { channel: name, ..InterestView::default() });
         }
         Ok(())
-    }
-
-    async fn page(
-        &self,
-        after: Option<String>,
-        limit: usize,
-    ) -> Result<(Vec<InterestView>, u64), AdminError> {
-        match self.admin.request(Request::Interest(InterestRequest::List { after, limit })).await? {
-            Response::Interest { items, changes } => Ok((items, changes)),
-            _ => Err(AdminError::OddAnswer),
-        }
     }
 }
 

@@ -5,7 +5,6 @@
 
 use super::App;
 use super::body::{JsonBody, NoParams, Params};
-use super::definitions::shown;
 use super::errors::{ApiError, ApiResult};
 use super::grants::Grant;
 use super::shapes;
@@ -20,10 +19,10 @@ use axum::extract::State;
 use axum::response::Response as HttpResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use postroad_api::Request;
+use postroad_api::ask;
 use postroad_config::{Config, Protocol, TlsSettings, host_name};
 use postroad_model::definition::{
-    Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Noun, Plain, UserSettings,
+    Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Plain, UserSettings,
 };
 use postroad_model::name::check_broker_name;
 use postroad_model::refusal::Code;
@@ -169,8 +168,7 @@ pub(super) async fn invite(
         ApiError::coded(Code::NameTaken, &to, text)
     })?;
     let user = UserSettings { password: kept, invited_until: until, ..user };
-    let request = Request::PutDefinition { name: to.clone(), definition: user.wrap() };
-    let view = shown(change.request(request).await?)?;
+    let view = change.ask(ask::put_definition(to.clone(), user.wrap())).await?;
     follow(&app.admin, &app.info.logins).await?;
     if let Some(grant) = &grant {
         grant.apply(&app).await?;
@@ -191,9 +189,8 @@ pub(super) async fn invite(
 
 /// The user as whom a broker logs in: the one of an earlier invitation, or a new one. `None`: a client has that name.
 async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<Option<UserSettings>> {
-    let held = match change.read(Request::ShowDefinition { noun: Noun::User, name: broker.to_owned() }).await
-    {
-        Ok(response) => UserSettings::unwrap(&shown(response)?.definition).cloned(),
+    let held = match change.read(ask::settings::<UserSettings>(broker.to_owned())).await {
+        Ok(held) => Some(held),
         Err(AdminError::Refused(_)) => {
             Some(UserSettings { brokers: vec![broker.to_owned()], ..UserSettings::default() })
         }
@@ -257,7 +254,7 @@ async fn vouching(tls: &TlsSettings, address: &[String]) -> ApiResult<(Vec<Strin
         }
         Ok(found)
     });
-    let checked: Result<Vec<String>, String> = checked.await.map_err(|_| ApiError::odd_answer())?;
+    let checked: Result<Vec<String>, String> = checked.await?;
     checked.map(|ca| (ca, warnings)).map_err(|why| ApiError::coded(Code::LinkBadAddress, "invitation", why))
 }
 
@@ -288,8 +285,8 @@ pub(super) async fn accept(
         check_no_other_user(&app, &name).await?;
     }
     let change = app.admin.change().await;
-    let held = match change.read(Request::ShowDefinition { noun: Noun::Link, name: name.clone() }).await {
-        Ok(response) => LinkSettings::unwrap(&shown(response)?.definition).cloned(),
+    let held = match change.read(ask::settings::<LinkSettings>(name.clone())).await {
+        Ok(held) => Some(held),
         Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => None,
         Err(error) => return Err(error.into()),
     };
@@ -310,8 +307,7 @@ pub(super) async fn accept(
         }
     };
     let rights = Grant::told(grant.as_ref(), &app, &name, without);
-    let request = Request::PutDefinition { name, definition: settings.wrap() };
-    let view = shown(app.admin.change().await.request(request).await?)?;
+    let view = app.admin.change().await.ask(ask::put_definition(name, settings.wrap())).await?;
     let mut answer = shapes::definition(&view);
     answer["may"] = rights.into();
     Ok(shapes::defined(view.created, answer))
@@ -334,7 +330,7 @@ async fn check_no_other_user(app: &App, broker: &str) -> ApiResult<()> {
 async fn check_same_broker(held: &LinkSettings, invitation: &Invitation) -> ApiResult<()> {
     let file = held.ca.clone();
     let read = move || if file.is_empty() { Ok(file) } else { std::fs::read_to_string(file) };
-    let authorities = tokio::task::spawn_blocking(read).await.map_err(|_| ApiError::odd_answer())?;
+    let authorities = tokio::task::spawn_blocking(read).await?;
     if held.address == invitation.address && authorities.is_ok_and(|pem| pem == invitation.pem()) {
         return Ok(());
     }
@@ -365,9 +361,7 @@ async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResul
     if let Some(gate) = &app.info.gate {
         gate.amend(Amendment::LinkFiles(files.clone())).await.ok_or_else(super::members::busy)?;
     }
-    let written = tokio::task::spawn_blocking(move || folder.write(&files))
-        .await
-        .map_err(|_| ApiError::odd_answer())?;
+    let written = tokio::task::spawn_blocking(move || folder.write(&files)).await?;
     written.map_err(|error| {
         ApiError::unavailable(format!("the secrets of the link can't be written: {error}"))
     })?;

@@ -3,7 +3,7 @@
 use super::App;
 use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::paging::{first_page, limit};
 use super::preview::preview;
 use super::settings::{drop_name, settings, take_name};
@@ -12,7 +12,7 @@ use crate::handoff::admin::AdminError;
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response as HttpResponse};
-use postroad_api::{JoinView, Request, Response};
+use postroad_api::{JoinView, ask};
 use postroad_model::definition::Noun;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::JoinSettings;
@@ -29,10 +29,7 @@ pub(super) struct ListParams {
 
 pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
-    let Response::Joins { mut items } = app.admin.request(Request::ListJoins { store: params.store }).await?
-    else {
-        return Err(ApiError::odd_answer());
-    };
+    let mut items = app.admin.ask(ask::list_joins(params.store)).await?;
     items.retain(|join| params.after.as_ref().is_none_or(|after| join.name > *after));
     let table = app.info.statistics.table();
     let rated = |view: &JoinView| {
@@ -60,8 +57,7 @@ pub(super) async fn create(
     if dry_run {
         return Ok(preview(&app, name.as_deref(), &settings).await?.into_response());
     }
-    let request = Request::CreateJoin { name, settings };
-    answered(&app, app.admin.change().await.request(request).await?)
+    Ok(answered(&app, app.admin.change().await.ask(ask::create_join(name, settings)).await?))
 }
 
 pub(super) async fn show(
@@ -69,16 +65,9 @@ pub(super) async fn show(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    let mut view = shown(app.admin.request(Request::ShowJoin { name }).await?)?;
+    let mut view = app.admin.ask(ask::show_join(name)).await?;
     app.admin.file().place(&mut view.differs);
     Ok(Json(shapes::join(&view)))
-}
-
-fn shown(response: Response) -> ApiResult<JoinView> {
-    match response {
-        Response::Join(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
 }
 
 /// Creates, or replaces all settings that can change.
@@ -91,18 +80,18 @@ pub(super) async fn put(
     drop_name(&name, &mut body)?;
     let settings = joined(&name, &JoinSettings::default(), &body)?;
     let mut change = app.admin.change().await;
-    let exists = match change.read(Request::ShowJoin { name: name.clone() }).await {
+    let exists = match change.read(ask::show_join(name.clone())).await {
         Ok(_) => true,
         Err(AdminError::Refused(refusal)) if refusal.code == Code::JoinNotFound => false,
         Err(error) => return Err(error.into()),
     };
     let request = if exists {
         change.end_drain(&name);
-        Request::AlterJoin { name, settings }
+        ask::alter_join(name, settings)
     } else {
-        Request::CreateJoin { name: Some(name), settings }
+        ask::create_join(Some(name), settings)
     };
-    answered(&app, change.request(request).await?)
+    Ok(answered(&app, change.ask(request).await?))
 }
 
 /// Changes what the body names and keeps the rest.
@@ -114,12 +103,12 @@ pub(super) async fn alter(
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
     let mut change = app.admin.change().await;
-    let view = shown(change.read(Request::ShowJoin { name: name.clone() }).await?)?;
+    let view = change.read(ask::show_join(name.clone())).await?;
     let settings = joined(&name, &view.settings, &body)?;
     if body.contains_key("enabled") {
         change.end_drain(&name);
     }
-    answered(&app, change.request(Request::AlterJoin { name, settings }).await?)
+    Ok(answered(&app, change.ask(ask::alter_join(name, settings)).await?))
 }
 
 /// Settings of a join, which can't do without a destination.
@@ -132,10 +121,9 @@ fn joined(name: &str, base: &JoinSettings, body: &Map<String, Value>) -> ApiResu
     Ok(settings)
 }
 
-fn answered(app: &App, response: Response) -> ApiResult<HttpResponse> {
-    let mut view = shown(response)?;
+fn answered(app: &App, mut view: JoinView) -> HttpResponse {
     app.admin.file().place(&mut view.differs);
-    Ok(shapes::defined(view.created, shapes::join(&view)))
+    shapes::defined(view.created, shapes::join(&view))
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -155,14 +143,10 @@ pub(super) async fn delete(
         change.end_drain(&name);
     }
     let file = change.file();
-    match change.request(Request::DeleteJoin { name, drain }).await? {
-        Response::JoinDeleted { name, not_forwarded } => {
-            let mut deleted = shapes::deleted(&name, file.line(Noun::Join, &name));
-            deleted["not_forwarded"] = not_forwarded.into();
-            Ok(Json(deleted))
-        }
-        _ => Err(ApiError::odd_answer()),
-    }
+    let (name, not_forwarded) = change.ask(ask::delete_join(name, drain)).await?;
+    let mut deleted = shapes::deleted(&name, file.line(Noun::Join, &name));
+    deleted["not_forwarded"] = not_forwarded.into();
+    Ok(Json(deleted))
 }
 
 pub(super) async fn pause(
@@ -184,7 +168,7 @@ pub(super) async fn resume(
 async fn enable(app: &App, name: String, enabled: bool) -> ApiResult<HttpResponse> {
     let mut change = app.admin.change().await;
     change.end_drain(&name);
-    answered(app, change.request(Request::EnableJoin { name, enabled }).await?)
+    Ok(answered(app, change.ask(ask::enable_join(name, enabled)).await?))
 }
 
 /// Forwards what waits and leaves the join as it was. One that runs does so by itself; a paused one is resumed for
@@ -196,7 +180,7 @@ pub(super) async fn drain(
 ) -> ApiResult<HttpResponse> {
     // A task of its own: it must pause the join again even if the caller has gone.
     match tokio::spawn(super::drain::drain(app.admin.clone(), name)).await {
-        Ok(response) => answered(&app, response?),
+        Ok(view) => Ok(answered(&app, view?)),
         Err(_) => Err(AdminError::Stopped.into()),
     }
 }

@@ -219,7 +219,7 @@ pub(super) async fn no_member(State(app): State<App>, request: Request) -> Respo
             tracing::error!(%peer, "a cluster takes this single broker for its member: if it lost its disk, keep its data folder, and start it with --join and another one");
         }
         // A broker that stops takes no messages anyway.
-        drop(app.admin.request(postroad_api::Request::Claimed { trusted: app.info.logins.is_open() }).await);
+        drop(app.admin.ask(postroad_api::ask::claimed(app.info.logins.is_open())).await);
     }
     conflict(
         &"the broker at this address is no member of a cluster: keep its data folder, and start it with --join and another one",

@@ -12,9 +12,9 @@ use super::shapes;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::{ObjectChange, ObjectView, Request, Response, Selection};
+use postroad_api::{ObjectChange, ObjectView, Selection, ask};
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 /// A named object as a path names it.
 pub(super) struct Key {
@@ -39,25 +39,26 @@ pub(super) struct Owned {
     name: String,
 }
 
-impl TryFrom<Native> for Key {
-    type Error = ApiError;
+/// The names in a path that leads to a named object.
+pub(super) trait ObjectPath {
+    fn key(self) -> ApiResult<Key>;
+}
 
-    fn try_from(path: Native) -> ApiResult<Self> {
-        Ok(Self { channel: path.channel, owner: None, name: path.name })
+impl ObjectPath for Native {
+    fn key(self) -> ApiResult<Key> {
+        Ok(Key { channel: self.channel, owner: None, name: self.name })
     }
 }
 
-impl TryFrom<Owned> for Key {
-    type Error = ApiError;
-
-    fn try_from(path: Owned) -> ApiResult<Self> {
+impl ObjectPath for Owned {
+    fn key(self) -> ApiResult<Key> {
         // A blank id stands for all clients that have none.
-        let client = if path.owner == "global" { Some("") } else { path.owner.strip_prefix("client:") };
+        let client = if self.owner == "global" { Some("") } else { self.owner.strip_prefix("client:") };
         let Some(client) = client else {
-            let text = format!("the owner '{}' must be written client:ID, or global", path.owner);
-            return Err(ApiError::bad_value(&path.owner, "owner", text));
+            let text = format!("the owner '{}' must be written client:ID, or global", self.owner);
+            return Err(ApiError::bad_value(&self.owner, "owner", text));
         };
-        Ok(Self { channel: path.channel, owner: Some(client.to_owned()), name: path.name })
+        Ok(Key { channel: self.channel, owner: Some(client.to_owned()), name: self.name })
     }
 }
 
@@ -67,16 +68,9 @@ pub(super) async fn list(
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
     let limit = page.limit()?;
-    let mut items = objects(&app, Some(channel)).await?;
+    let mut items = app.admin.ask(ask::list_objects(Some(channel))).await?;
     items.retain(|object| page.after.as_ref().is_none_or(|after| object.id > *after));
     Ok(first_page(&items, limit, |object| object.id.clone(), shapes::object))
-}
-
-async fn objects(app: &App, channel: Option<String>) -> ApiResult<Vec<ObjectView>> {
-    match app.admin.request(Request::ListObjects { channel }).await? {
-        Response::Objects { items } => Ok(items),
-        _ => Err(ApiError::odd_answer()),
-    }
 }
 
 /// Which of all named objects.
@@ -105,7 +99,7 @@ pub(super) async fn list_subscriptions(
 
 async fn listed(app: &App, params: ObjectParams, wanted: impl Fn(&ObjectView) -> bool) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
-    let mut items = objects(app, params.channel).await?;
+    let mut items = app.admin.ask(ask::list_objects(params.channel)).await?;
     items.retain(|object| wanted(object) && params.owner.as_ref().is_none_or(|owner| object.owner == *owner));
     items.sort_by_cached_key(cursor);
     items.retain(|object| params.after.as_ref().is_none_or(|after| cursor(object) > *after));
@@ -147,25 +141,17 @@ async fn define(
     body: &Map<String, Value>,
 ) -> ApiResult<HttpResponse> {
     let settings = settings(&name, &app.info.defaults.named_object, body)?;
-    match app.admin.request(Request::CreateObject { channel, name, settings }).await? {
-        Response::Object(view) => Ok(shapes::defined(view.created, shapes::object(&view))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let view = app.admin.ask(ask::create_object(channel, name, settings)).await?;
+    Ok(shapes::defined(view.created, shapes::object(&view)))
 }
 
-pub(super) async fn show<P>(
+pub(super) async fn show<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
-    let Key { channel, owner, name } = path.try_into()?;
-    match app.admin.request(Request::ShowObject { channel, owner, name }).await? {
-        Response::Object(view) => Ok(Json(shapes::object(&view))),
-        _ => Err(ApiError::odd_answer()),
-    }
+) -> ApiResult<Json<Value>> {
+    let Key { channel, owner, name } = path.key()?;
+    Ok(Json(shapes::object(&app.admin.ask(ask::show_object(channel, owner, name)).await?)))
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -174,49 +160,36 @@ pub(super) struct DeleteParams {
     force: bool,
 }
 
-pub(super) async fn delete<P>(
+pub(super) async fn delete<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(DeleteParams { force }): Params<DeleteParams>,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
-    let Key { channel, owner, name } = path.try_into()?;
-    match app.admin.request(Request::DeleteObject { channel, owner, name, force }).await? {
-        Response::Deleted { name } => Ok(Json(json!({ "name": name }))),
-        _ => Err(ApiError::odd_answer()),
-    }
+) -> ApiResult<Json<Value>> {
+    let Key { channel, owner, name } = path.key()?;
+    let name = app.admin.ask(ask::delete_object(channel, owner, name, force)).await?;
+    Ok(Json(shapes::deleted(&name, None)))
 }
 
-pub(super) async fn browse<P>(
+pub(super) async fn browse<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(params): Params<BrowseParams>,
-) -> ApiResult<Large>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
-    let Key { channel, owner, name } = path.try_into()?;
-    let request = |selection, page| {
-        let (channel, owner, name) = (channel.clone(), owner.clone(), name.clone());
-        Request::BrowseObject { channel, owner, name, selection, page }
-    };
+) -> ApiResult<Large> {
+    let Key { channel, owner, name } = path.key()?;
+    let request =
+        |selection, page| ask::browse_object(channel.clone(), owner.clone(), name.clone(), selection, page);
     params.show(&app, request).await
 }
 
-pub(super) async fn purge<P>(
+pub(super) async fn purge<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
     JsonBody(body): JsonBody,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
-    let Key { channel, owner, name } = path.try_into()?;
+) -> ApiResult<Json<Value>> {
+    let Key { channel, owner, name } = path.key()?;
     let selection = events::selection(&name, &body)?;
-    events::purged(&app.admin.request(Request::PurgeObject { channel, owner, name, selection }).await?)
+    events::purge(&app, ask::purge_object(channel, owner, name, selection)).await
 }
 
 /// Changes the settings that the body names. The object keeps what it owes.
@@ -227,68 +200,39 @@ pub(super) async fn alter(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     drop_name(&name, &mut body)?;
-    let key = Key { channel, owner: None, name };
     let change = app.admin.change().await;
-    let (channel, owner, name) = (key.channel.clone(), None, key.name.clone());
-    let held = shown(change.read(Request::ShowObject { channel, owner, name }).await?)?;
-    let settings = settings(&key.name, &held.settings, &body)?;
-    let request = key.change(ObjectChange::Settings(Box::new(settings)));
-    Ok(Json(shapes::object(&shown(change.request(request).await?)?)))
+    let held = change.read(ask::show_object(channel.clone(), None, name.clone())).await?;
+    let settings = ObjectChange::Settings(Box::new(settings(&name, &held.settings, &body)?));
+    Ok(Json(shapes::object(&change.ask(ask::change_object(channel, None, name, settings)).await?)))
 }
 
-fn shown(response: Response) -> ApiResult<ObjectView> {
-    match response {
-        Response::Object(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
-}
-
-impl Key {
-    fn change(self, change: ObjectChange) -> Request {
-        let Self { channel, owner, name } = self;
-        Request::ChangeObject { channel, owner, name, change }
-    }
-}
-
-async fn changed<P>(app: &App, path: P, change: ObjectChange) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
-    let request = Key::try_from(path)?.change(change);
-    Ok(Json(shapes::object(&shown(app.admin.request(request).await?)?)))
+async fn changed<P: ObjectPath>(app: &App, path: P, change: ObjectChange) -> ApiResult<Json<Value>> {
+    let Key { channel, owner, name } = path.key()?;
+    Ok(Json(shapes::object(&app.admin.ask(ask::change_object(channel, owner, name, change)).await?)))
 }
 
 /// It collects events, and gives none to its consumers.
-pub(super) async fn pause<P>(
+pub(super) async fn pause<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
+) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Enabled(false)).await
 }
 
-pub(super) async fn resume<P>(
+pub(super) async fn resume<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
+) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Enabled(true)).await
 }
 
-pub(super) async fn detach<P>(
+pub(super) async fn detach<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
+) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Detached).await
 }
 
@@ -306,15 +250,12 @@ fn only(body: &Map<String, Value>, names: &[&'static str]) -> ApiResult<(&'stati
 }
 
 /// `{"event_id": N}` or `{"time": MS}`.
-pub(super) async fn seek<P>(
+pub(super) async fn seek<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
     JsonBody(body): JsonBody,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
+) -> ApiResult<Json<Value>> {
     let change = match only(&body, &["event_id", "time"])? {
         ("time", time) => ObjectChange::Time(time),
         (_, id) => ObjectChange::Event(id),
@@ -323,19 +264,16 @@ where
 }
 
 /// `{"up_to": N}`: records everything up to an event as finished.
-pub(super) async fn acknowledge<P>(
+pub(super) async fn acknowledge<P: ObjectPath>(
     State(app): State<App>,
     Names(path): Names<P>,
     Params(NoParams {}): Params<NoParams>,
     JsonBody(body): JsonBody,
-) -> ApiResult<Json<Value>>
-where
-    Key: TryFrom<P, Error = ApiError>,
-{
+) -> ApiResult<Json<Value>> {
     let (_, up_to) = only(&body, &["up_to"])?;
-    let Key { channel, owner, name } = path.try_into()?;
+    let Key { channel, owner, name } = path.key()?;
     let selection = Selection { to: Some(up_to), ..Selection::default() };
-    events::purged(&app.admin.request(Request::PurgeObject { channel, owner, name, selection }).await?)
+    events::purge(&app, ask::purge_object(channel, owner, name, selection)).await
 }
 
 /// `{"to": NAME}`.
@@ -348,6 +286,5 @@ pub(super) async fn rename(
     let Some(to) = body.get("to").and_then(Value::as_str).filter(|_| body.len() == 1) else {
         return Err(ApiError::bad_value(&name, "to", "write the new name: {\"to\": \"NAME\"}"));
     };
-    let request = Key { channel, owner: None, name }.change(ObjectChange::Name(to.to_owned()));
-    Ok(Json(shapes::object(&shown(app.admin.request(request).await?)?)))
+    changed(&app, Native { channel, name }, ObjectChange::Name(to.to_owned())).await
 }

@@ -7,10 +7,10 @@ use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{DemandView, Disposal, NetworkRequest, Request, Response, Retirement};
+use postroad_api::{DemandView, Disposal, Retirement, ask};
 use postroad_resolver::Intent;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// `?address=&intent=&verbose=&trace=`.
 #[derive(Debug, Deserialize)]
@@ -39,17 +39,11 @@ pub(super) async fn explain(
         return Err(ApiError::bad_value("query", "trace", text));
     }
     if trace {
-        let answer = app.admin.request(Request::Trace { address, verbose }).await?;
-        let Response::Traced { mut stations } = answer else { return Err(ApiError::odd_answer()) };
-        let next = stations.split_off(stations.len().min(1));
-        let mut own = stations.pop().ok_or_else(ApiError::odd_answer)?;
+        let (mut own, next) = app.admin.ask(ask::trace(address, verbose)).await?;
         own["next"] = next.into();
         return Ok(Json(own));
     }
-    match app.admin.request(Request::Explain { address, intent }).await? {
-        Response::Explained(explanation) => Ok(Json(explanation.json(verbose))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(app.admin.ask(ask::explain(address, intent)).await?.json(verbose)))
 }
 
 /// The brokers of the network, the links between them, and the way to each.
@@ -57,22 +51,17 @@ pub(super) async fn topology(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    match app.admin.request(Request::Network(NetworkRequest::Topology)).await? {
-        response @ Response::Network { .. } => Ok(Json(serde_json::to_value(&response).unwrap_or_default())),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let (brokers, links) = app.admin.ask(ask::topology()).await?;
+    Ok(Json(json!({ "brokers": brokers, "links": links })))
 }
 
 /// Which brokers have consumers, and for what.
 pub(super) async fn demand(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
-    let Response::Demand { mut items } = app.admin.request(Request::Network(NetworkRequest::Demand)).await?
-    else {
-        return Err(ApiError::odd_answer());
-    };
+    let mut items = app.admin.ask(ask::demand()).await?;
     items.sort_by_cached_key(cursor);
     items.retain(|item| page.after.as_ref().is_none_or(|after| cursor(item) > *after));
-    Ok(first_page(&items, limit, cursor, |item| serde_json::to_value(item).unwrap_or_default()))
+    Ok(first_page(&items, limit, cursor, |item| json!(item)))
 }
 
 /// `?passed=A,B`.
@@ -89,10 +78,7 @@ pub(super) async fn routes(
     Params(RouteParams { passed }): Params<RouteParams>,
 ) -> ApiResult<Json<Value>> {
     let passed = passed.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    match app.admin.request(Request::Network(NetworkRequest::Routes { queue, passed })).await? {
-        response @ Response::Routes { .. } => Ok(Json(serde_json::to_value(&response).unwrap_or_default())),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(json!({ "items": app.admin.ask(ask::routes(queue, passed)).await? })))
 }
 
 /// Messages that can't go to the brokers which want them.
@@ -100,10 +86,7 @@ pub(super) async fn resting(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    match app.admin.request(Request::Network(NetworkRequest::Resting)).await? {
-        response @ Response::Resting { .. } => Ok(Json(serde_json::to_value(&response).unwrap_or_default())),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(json!({ "items": app.admin.ask(ask::resting()).await? })))
 }
 
 /// The place in the list. Neither kinds nor names of brokers hold a blank.
@@ -147,8 +130,5 @@ pub(super) async fn retire(
 }
 
 async fn retirement(app: &App, order: Retirement) -> ApiResult<Json<Value>> {
-    match app.admin.request(Request::Network(NetworkRequest::Retire(Box::new(order)))).await? {
-        Response::Retirement(view) => Ok(Json(serde_json::to_value(view).unwrap_or_default())),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(Json(json!(app.admin.ask(ask::retire(order)).await?)))
 }

@@ -12,8 +12,7 @@ use crate::stats::{PERIOD, Situation, headline};
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{
-    Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Request, Response,
-    Severity,
+    Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity, ask,
 };
 use postroad_api::{NetworkBrokerView, NetworkLinkView};
 use serde::Deserialize;
@@ -134,11 +133,7 @@ pub(super) async fn network(
 
 impl Network {
     async fn refresh(&mut self, app: &App) -> ApiResult<()> {
-        let Response::Network { brokers, links } =
-            app.admin.request(Request::Network(postroad_api::NetworkRequest::Topology)).await?
-        else {
-            return Err(ApiError::odd_answer());
-        };
+        let (brokers, links) = app.admin.ask(ask::topology()).await?;
         let own = own(&app.info);
         let now = app.info.statistics.now();
         self.ask_all(app, &own.name, &brokers, now).await;

@@ -3,7 +3,7 @@
 use super::App;
 use super::answers::Large;
 use super::errors::{ApiError, ApiResult};
-use postroad_api::{Request, Response};
+use postroad_api::ask::Ask;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -33,15 +33,14 @@ impl PageParams {
         limit(self.limit, DEFAULT_LIMIT)
     }
 
-    /// Builds the page from pieces. `request` asks for so many items behind a cursor, and `items` finds them in the answer.
+    /// Builds the page from pieces. `request` asks for so many items behind a cursor.
     ///
     /// # Errors
     /// The engine's refusal, `BAD_VALUE`, or `UNAVAILABLE` if a page of several pieces gets no turn.
     pub(super) async fn in_pieces<T>(
         self,
         app: &App,
-        request: impl Fn(Option<String>, usize) -> Request,
-        items: fn(Response) -> Option<Vec<T>>,
+        request: impl Fn(Option<String>, usize) -> Ask<Vec<T>>,
         cursor: fn(&T) -> String,
         shape: fn(&T) -> Value,
     ) -> ApiResult<Large> {
@@ -50,8 +49,8 @@ impl PageParams {
         let (mut page, mut after) = (Large::default(), self.after);
         loop {
             let wanted = PIECE.min(limit - page.items());
-            let piece = items(app.admin.request(request(after, wanted + 1)).await?);
-            add(&mut page, &piece.ok_or_else(ApiError::odd_answer)?, wanted, cursor, shape);
+            let piece = app.admin.ask(request(after, wanted + 1)).await?;
+            add(&mut page, &piece, wanted, cursor, shape);
             if page.next.is_none() || page.items() == limit || page.is_full() {
                 return Ok(page);
             }

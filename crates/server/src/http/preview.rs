@@ -1,10 +1,10 @@
 //! Dry runs of joins: the effect of a new join, before it is made: `POST /api/v1/joins?dry_run=true`.
 
 use super::App;
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::events::count;
 use axum::Json;
-use postroad_api::{ConsoleRequest, JoinView, LinkState, Request, Response, Selection, StoreKind};
+use postroad_api::{JoinView, LinkState, Selection, StoreKind, ask};
 use postroad_model::settings::JoinSettings;
 use postroad_resolver::Intent;
 use serde::Serialize;
@@ -33,13 +33,9 @@ pub(super) async fn preview(
     name: Option<&str>,
     settings: &JoinSettings,
 ) -> ApiResult<Json<Value>> {
-    let check = ConsoleRequest::CheckJoin { name: name.map(str::to_owned), settings: settings.clone() };
-    app.admin.request(Request::Console(check)).await?;
+    app.admin.ask(ask::check_join(name.map(str::to_owned), settings.clone())).await?;
     let source = settings.source.clone();
-    let request = Request::ShowStore { kind: StoreKind::Channel, name: source.clone() };
-    let Response::Store(store) = app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let store = app.admin.ask(ask::show_store(StoreKind::Channel, source.clone())).await?;
     let from = store.last_event_id.saturating_sub(TRIED - 1).max(store.first_event_id);
     let place = (StoreKind::Channel, source.as_str());
     let newest = Selection { from: Some(from), ..Selection::default() };
@@ -56,10 +52,7 @@ pub(super) async fn preview(
     let share = if all == 0 { 1.0 } else { matching as f64 / all as f64 };
     let rate = (rate * share * 10.0).round() / 10.0;
     let mut consequences = vec![destination(app, settings).await?];
-    let Response::Joins { items: joins } = app.admin.request(Request::ListJoins { store: None }).await?
-    else {
-        return Err(ApiError::odd_answer());
-    };
+    let joins = app.admin.ask(ask::list_joins(None)).await?;
     consequences.extend(neighbours(name, settings, &joins));
     Ok(Json(json!({ "tried": all, "matching": matching, "rate": rate, "consequences": consequences })))
 }
@@ -67,10 +60,7 @@ pub(super) async fn preview(
 /// Where the events would go.
 async fn destination(app: &App, settings: &JoinSettings) -> ApiResult<Consequence> {
     let address = settings.destination.clone();
-    let request = Request::Explain { address: address.clone(), intent: Intent::Put };
-    let Response::Explained(explanation) = app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let explanation = app.admin.ask(ask::explain(address.clone(), Intent::Put)).await?;
     Ok(match (&explanation.result, address.rsplit_once('@')) {
         (Err(refusal), _) => Consequence::new("bad", refusal.message.clone()),
         (Ok(_), Some((store, broker))) => {

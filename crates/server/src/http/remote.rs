@@ -10,7 +10,7 @@ use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Json, Router};
-use postroad_api::{ConsoleRequest, Request, Response, RightOn};
+use postroad_api::{RightOn, ask};
 use postroad_engine::RemoteRequest;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
@@ -101,10 +101,7 @@ pub(super) async fn look(admin: &AdminHandle, name: &str, broker: String, path: 
 }
 
 async fn asked(admin: &AdminHandle, broker: String, text: String) -> ApiResult<Answer> {
-    match admin.request(Request::Console(ConsoleRequest::AskBroker { broker, text })).await? {
-        Response::Answered { text } => serde_json::from_str(&text).map_err(|_| ApiError::odd_answer()),
-        _ => Err(ApiError::odd_answer()),
-    }
+    serde_json::from_str(&admin.ask(ask::ask_broker(broker, text)).await?).map_err(|_| ApiError::internal())
 }
 
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
@@ -124,9 +121,7 @@ pub(crate) async fn answer_remote(
             });
             let text = json!(answer).to_string();
             // A broker that stops expects no answer.
-            let _ = admin
-                .request(Request::Console(ConsoleRequest::AnswerBroker { number: request.number, text }))
-                .await;
+            let _ = admin.ask(ask::answer_broker(request.number, text)).await;
         });
     }
 }

@@ -9,7 +9,7 @@ use axum::body::{Body, to_bytes};
 use axum::extract::{Request as HttpRequest, State};
 use axum::http::{StatusCode, header};
 use axum::response::Response as HttpResponse;
-use postroad_api::{Request, Response, RightOn, RightView};
+use postroad_api::{RightOn, RightView, ask};
 use postroad_model::definition::Right;
 use postroad_model::name::normalise_channel_name;
 use postroad_model::percent::percent_decoded;
@@ -118,10 +118,7 @@ pub(super) async fn require(app: &App, caller: &Caller, right: Right, on: RightO
 }
 
 async fn ask(app: &App, user: String, right: Right, on: RightOn) -> ApiResult<RightView> {
-    match app.admin.request(Request::ExplainRight { user, right, on }).await? {
-        Response::Right(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
+    Ok(app.admin.ask(ask::explain_right(user, right, on)).await?)
 }
 
 /// A refusal that suggests a name does so only to those who may look at everything: it may be one that the caller has no right to see.

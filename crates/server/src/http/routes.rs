@@ -559,7 +559,7 @@ async fn permit(
         }
         rights::without_names(&app, caller.as_ref(), response).await
     });
-    changed.await.unwrap_or_else(|_| ApiError::odd_answer().into_response())
+    changed.await.unwrap_or_else(|_| ApiError::internal().into_response())
 }
 
 fn note_change(app: &App, by: Option<String>, caller: Option<&Caller>, text: String) {

@@ -2,13 +2,13 @@
 
 use super::answers::Large;
 use super::body::{Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::paging;
 use super::shapes;
 use super::stores::Stores;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Page, Request, Response, ScheduledView};
+use postroad_api::{Page, ScheduledView, ask};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -33,10 +33,8 @@ pub(super) async fn list(
     let (mut messages, mut bytes, mut next) = (stores.app.info.answers.page().await?, 0, params.after);
     loop {
         let page = Page { after: next.take(), limit: max - messages.items() };
-        let request = Request::ListScheduled { kind: stores.kind, name: name.clone(), page };
-        let Response::Scheduled { items, next: further } = stores.app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let (items, further) =
+            stores.app.admin.ask(ask::list_scheduled(stores.kind, name.clone(), page)).await?;
         let is_stuck = items.is_empty();
         bytes += items.iter().map(ScheduledView::bytes).sum::<usize>();
         items.iter().for_each(|item| messages.push(&shapes::scheduled(item)));
@@ -55,9 +53,6 @@ pub(super) async fn cancel(
     Names((name, number)): Names<(String, u64)>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    let request = Request::CancelScheduled { kind: stores.kind, name, number };
-    match stores.app.admin.request(request).await? {
-        Response::Cancelled { number } => Ok(Json(json!({ "number": number }))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let number = stores.app.admin.ask(ask::cancel_scheduled(stores.kind, name, number)).await?;
+    Ok(Json(json!({ "number": number })))
 }

@@ -9,7 +9,7 @@ use axum::{Extension, Json};
 use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties};
 use postroad_amqp_codec::{Encode, Map, Value as AmqpValue};
-use postroad_api::{ConsoleRequest, Request, Response};
+use postroad_api::ask;
 use postroad_model::fields::Members;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -54,15 +54,9 @@ pub(super) async fn send(
     let address = sent.to.clone();
     let message = Bytes::from(encoded(sent, properties)?);
     let user = caller.map(|Extension(caller)| caller.user);
-    match app
-        .admin
-        .request(Request::Console(ConsoleRequest::Send { address: address.clone(), message, user }))
-        .await?
-    {
-        // The content of messages must not appear in the log.
-        Response::Done => Ok((Extension(Noted(format!("to {address}"))), Json(json!({ "to": address })))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    app.admin.ask(ask::send(address.clone(), message, user)).await?;
+    // The content of messages must not appear in the log.
+    Ok((Extension(Noted(format!("to {address}"))), Json(json!({ "to": address }))))
 }
 
 fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {

@@ -5,7 +5,7 @@ use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Request, Response, StatusView};
+use postroad_api::ask;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ pub(super) async fn healthz() -> Json<Value> {
 
 /// The engine answers: recovery is over, and it is not stuck.
 pub(super) async fn readyz(State(app): State<App>) -> ApiResult<Json<Value>> {
-    match tokio::time::timeout(READY_WITHIN, status_view(&app)).await {
-        Ok(answer) => answer.map(|_| Json(json!({ "status": "ready" }))),
+    match tokio::time::timeout(READY_WITHIN, app.admin.ask(ask::status())).await {
+        Ok(answer) => Ok(answer.map(|_| Json(json!({ "status": "ready" })))?),
         Err(_) => Err(ApiError::unavailable("the broker is too busy to answer: look at its log")),
     }
 }
@@ -30,18 +30,11 @@ pub(super) async fn status(
     State(app): State<App>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    let view = status_view(&app).await?;
+    let view = app.admin.ask(ask::status()).await?;
     let mut status = serde_json::to_value(&view).unwrap_or_default();
     if let Value::Object(members) = &mut status {
         members.insert("version".to_owned(), app.info.version.as_str().into());
         members.insert("uptime_seconds".to_owned(), app.info.started.elapsed().as_secs().into());
     }
     Ok(Json(status))
-}
-
-pub(super) async fn status_view(app: &App) -> ApiResult<StatusView> {
-    match app.admin.request(Request::Status).await? {
-        Response::Status(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
 }

@@ -3,7 +3,7 @@
 use super::App;
 use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::events::{self, BrowseParams};
 use super::paging::PageParams;
 use super::settings::{drop_name, merge, settings};
@@ -12,7 +12,7 @@ use crate::handoff::admin::Change;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::{Request, Response, SettingsView, StoreKind, StoreView};
+use postroad_api::{SettingsView, StoreKind, ask};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -24,9 +24,8 @@ pub(super) struct Stores {
 }
 
 pub(super) async fn list(State(stores): State<Stores>, Params(page): Params<PageParams>) -> ApiResult<Large> {
-    let request = |after, limit| Request::ListStores { kind: stores.kind, after, limit };
-    let items = |response| if let Response::Stores { items } = response { Some(items) } else { None };
-    page.in_pieces(&stores.app, request, items, |store| store.name.clone(), shapes::store).await
+    let request = |after, limit| ask::list_stores(stores.kind, after, limit);
+    page.in_pieces(&stores.app, request, |store| store.name.clone(), shapes::store).await
 }
 
 pub(super) async fn show(
@@ -34,17 +33,9 @@ pub(super) async fn show(
     Names(name): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    let response = stores.app.admin.request(Request::ShowStore { kind: stores.kind, name }).await?;
-    let mut view = shown(response)?;
+    let mut view = stores.app.admin.ask(ask::show_store(stores.kind, name)).await?;
     stores.app.admin.file().place(&mut view.differs);
     Ok(Json(shapes::store(&view)))
-}
-
-fn shown(response: Response) -> ApiResult<StoreView> {
-    match response {
-        Response::Store(view) => Ok(*view),
-        _ => Err(ApiError::odd_answer()),
-    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -76,7 +67,7 @@ pub(super) async fn alter(
     JsonBody(body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     let change = stores.app.admin.change().await;
-    let view = shown(change.read(Request::ShowStore { kind: stores.kind, name }).await?)?;
+    let view = change.read(ask::show_store(stores.kind, name)).await?;
     define(change, view.name, &view.settings, body, true).await
 }
 
@@ -89,17 +80,11 @@ async fn define(
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
     let request = match base {
-        SettingsView::Channel(base) => {
-            let settings = settings(&name, base, &body)?;
-            Request::PutChannel { name, settings }
-        }
-        SettingsView::Queue(base) => {
-            let settings = settings(&name, base, &body)?;
-            Request::PutQueue { name, settings, force }
-        }
+        SettingsView::Channel(base) => ask::put_channel(name.clone(), settings(&name, base, &body)?),
+        SettingsView::Queue(base) => ask::put_queue(name.clone(), settings(&name, base, &body)?, force),
     };
     let file = change.file();
-    let mut view = shown(change.request(request).await?)?;
+    let mut view = change.ask(request).await?;
     file.place(&mut view.differs);
     Ok(shapes::defined(view.created, shapes::store(&view)))
 }
@@ -117,14 +102,10 @@ pub(super) async fn delete(
     Names(name): Names<String>,
     Params(DeleteParams { cascade, force, discard }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
-    let request = Request::DeleteStore { kind: stores.kind, name, cascade, force, discard };
-    let noun = stores.kind.noun();
     let change = stores.app.admin.change().await;
     let file = change.file();
-    match change.request(request).await? {
-        Response::Deleted { name } => Ok(Json(shapes::deleted(&name, file.line(noun, &name)))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let name = change.ask(ask::delete_store(stores.kind, name, cascade, force, discard)).await?;
+    Ok(Json(shapes::deleted(&name, file.line(stores.kind.noun(), &name))))
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -142,15 +123,12 @@ pub(super) async fn purge(
 ) -> ApiResult<Json<Value>> {
     let mut selection = events::selection(&name, &body)?;
     if dry_run {
-        let request = Request::ShowStore { kind: stores.kind, name: name.clone() };
-        let newest = shown(stores.app.admin.request(request).await?)?.last_event_id;
+        let newest = stores.app.admin.ask(ask::show_store(stores.kind, name.clone())).await?.last_event_id;
         let to = *selection.to.get_or_insert(newest);
         let (purged, more) = events::count(&stores.app, (stores.kind, &name), &selection).await?;
         return Ok(Json(json!({ "purged": purged, "more": more, "to": to })));
     }
-    events::purged(
-        &stores.app.admin.request(Request::PurgeStore { kind: stores.kind, name, selection }).await?,
-    )
+    events::purge(&stores.app, ask::purge_store(stores.kind, name, selection)).await
 }
 
 pub(super) async fn browse(
@@ -159,7 +137,7 @@ pub(super) async fn browse(
     Params(params): Params<BrowseParams>,
 ) -> ApiResult<Large> {
     let Stores { app, kind } = stores;
-    let request = |selection, page| Request::BrowseStore { kind, name: name.clone(), selection, page };
+    let request = |selection, page| ask::browse_store(kind, name.clone(), selection, page);
     params.show(&app, request).await
 }
 

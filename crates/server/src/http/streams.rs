@@ -3,13 +3,13 @@
 
 use super::App;
 use super::body::{NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::remote::look;
 use crate::handoff::admin::AdminHandle;
 use crate::stats::Statistics;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{NetworkRequest, Notice, Request, Response, Severity};
+use postroad_api::{Notice, Severity, ask};
 use postroad_model::definition::{Definition, Noun};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -39,11 +39,7 @@ pub(super) async fn conflicts(
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     let own = &app.info.name;
-    let Response::Network { brokers, .. } =
-        app.admin.request(Request::Network(NetworkRequest::Topology)).await?
-    else {
-        return Err(ApiError::odd_answer());
-    };
+    let (brokers, _) = app.admin.ask(ask::topology()).await?;
     let (mut streams, mut unreachable) = (own_streams(&app.admin, own).await?, Vec::new());
     let mut asked = vec![own.clone()];
     for broker in brokers.into_iter().map(|broker| broker.name).filter(|name| name != own) {
@@ -60,10 +56,7 @@ pub(super) async fn conflicts(
 }
 
 async fn own_streams(admin: &AdminHandle, own: &str) -> ApiResult<Vec<Stream>> {
-    let request = Request::ListDefinitions { noun: Noun::Stream, after: None, limit: STREAMS };
-    let Response::Definitions { items } = admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let items = admin.ask(ask::list_definitions(Noun::Stream, None, STREAMS)).await?;
     let stream = |name: String, definition| match definition {
         Definition::Stream(settings) => {
             Some(Stream { broker: own.to_owned(), stream: name, topic_string: settings.topic_string })

@@ -3,12 +3,12 @@
 use super::App;
 use super::answers::Large;
 use super::body::{Names, NoParams, Params};
-use super::errors::{ApiError, ApiResult};
+use super::errors::ApiResult;
 use super::events;
 use super::paging::PageParams;
 use axum::Json;
 use axum::extract::State;
-use postroad_api::{Request, Response, TopicRequest};
+use postroad_api::ask;
 use serde_json::{Value, json};
 
 /// What holds for a topic, or for those that a filter matches.
@@ -18,10 +18,7 @@ pub(super) async fn status(
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
     let limit = page.limit()?;
-    let request = Request::Topic(TopicRequest::Status { topic, after: page.after, limit });
-    let Response::Topics { items, next } = app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let (items, next) = app.admin.ask(ask::topic_status(topic, page.after, limit)).await?;
     let mut page = Large::default();
     items.iter().for_each(|item| page.push(&json!(item)));
     page.next = next;
@@ -34,11 +31,8 @@ pub(super) async fn matches(
     Names(topic): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Json<Value>> {
-    let request = Request::Topic(TopicRequest::Match { topic, limit: page.limit()? });
-    match app.admin.request(request).await? {
-        Response::Matches { items, total } => Ok(Json(json!({ "items": items, "total": total }))),
-        _ => Err(ApiError::odd_answer()),
-    }
+    let (items, total) = app.admin.ask(ask::match_topic(topic, page.limit()?)).await?;
+    Ok(Json(json!({ "items": items, "total": total })))
 }
 
 /// Deletes the retained publications.
@@ -47,5 +41,5 @@ pub(super) async fn clear(
     Names(topic): Names<String>,
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
-    events::purged(&app.admin.request(Request::Topic(TopicRequest::Clear { topic })).await?)
+    events::purge(&app, ask::clear_topic(topic)).await
 }

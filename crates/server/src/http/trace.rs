@@ -13,8 +13,7 @@ use crate::stats;
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{
-    ConsoleRequest, EventView, JoinView, NetworkRequest, Page, PublicationView, Request, Response,
-    ReturnView, SearchPlace, Selection, StoreKind,
+    EventView, JoinView, Page, PublicationView, ReturnView, SearchPlace, Selection, StoreKind, ask,
 };
 use postroad_model::id::EventId;
 use postroad_model::percent::percent_encoded;
@@ -68,11 +67,7 @@ pub(super) async fn message(
 
 /// Asks all brokers that links lead to, at once.
 async fn ask_others(app: &App, id: &str) -> ApiResult<JoinSet<Value>> {
-    let Response::Network { brokers, .. } =
-        app.admin.request(Request::Network(NetworkRequest::Topology)).await?
-    else {
-        return Err(ApiError::odd_answer());
-    };
+    let (brokers, _) = app.admin.ask(ask::topology()).await?;
     let mut asked = JoinSet::new();
     for broker in brokers.into_iter().filter(|broker| broker.via.is_some()) {
         let (admin, own, name) = (app.admin.clone(), app.info.name.clone(), broker.name.clone());
@@ -110,7 +105,7 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
     let name = &app.info.name;
     let (history, wanted) = (app.info.statistics.history.clone(), id.to_owned());
     let Past { since, mut passages, omitted } =
-        tokio::task::spawn_blocking(move || history.of(&wanted)).await.map_err(|_| ApiError::odd_answer())?;
+        tokio::task::spawn_blocking(move || history.of(&wanted)).await?;
     // The engine knows more about the clients that hold or returned a stored message.
     let is_stored = found.iter().any(|item| item.get("topic").is_none());
     passages
@@ -201,10 +196,7 @@ fn selector(id: &str) -> String {
 async fn publications(app: &App, id: &str, until: Instant) -> ApiResult<(Vec<Value>, bool)> {
     let (mut found, mut place) = (Vec::new(), Some(SearchPlace::default()));
     while let Some(from) = place.take_if(|_| found.len() < SUBSCRIPTIONS && Instant::now() <= until) {
-        let request = Request::Console(ConsoleRequest::Publications { filter: selector(id), from });
-        let Response::Publications { items, next } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let (items, next) = app.admin.ask(ask::publications(selector(id), from)).await?;
         found.extend(items.into_iter().map(|PublicationView { holder, topic, event }| {
             let state = state(&event, false);
             json!({
@@ -233,10 +225,7 @@ async fn search(
         }
         let selection = Selection { filter: filter.clone(), ..Selection::default() };
         let page = Page { after, limit: FOUND };
-        let request = Request::BrowseStore { kind: *kind, name: name.clone(), selection, page };
-        let Response::Events { items, next } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let (items, next) = app.admin.ask(ask::browse_store(*kind, name.clone(), selection, page)).await?;
         found.extend(items);
         after = next;
         if after.is_none() {
@@ -248,10 +237,7 @@ async fn search(
 
 /// One place where the message is, in words and for programs.
 async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiResult<Value> {
-    let request = ConsoleRequest::Custody { kind: *kind, name: name.clone(), event: event.id };
-    let Response::Custody(custody) = app.admin.request(Request::Console(request)).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let custody = app.admin.ask(ask::custody(*kind, name.clone(), event.id)).await?;
     let mut text = vec![format!(
         "{} '{name}' has it as event {}: {}",
         kind.noun().as_str(),
@@ -268,10 +254,7 @@ async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiRes
     text.extend(custody.held_by.iter().map(|client| format!("  {client} holds it now")));
     let mut joins = Vec::new();
     if *kind == StoreKind::Channel {
-        let request = Request::ListJoins { store: Some(name.clone()) };
-        let Response::Joins { items } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let items = app.admin.ask(ask::list_joins(Some(name.clone()))).await?;
         for join in items.iter().filter(|join| join.settings.source == *name) {
             let (taken, why) = if custody.later_joins.contains(&join.name) {
                 (Some(false), "not taken, because the join was made or undeleted later".to_owned())
@@ -319,11 +302,8 @@ async fn fate(
     for part in parts.iter().flat_map(Selector::parts) {
         let selection = Selection { from: Some(event), to: Some(event), filter: Some(part.to_owned()) };
         let page = Page { after: None, limit: 1 };
-        let request =
-            Request::BrowseStore { kind: StoreKind::Channel, name: channel.to_owned(), selection, page };
-        let Response::Events { items, .. } = app.admin.request(request).await? else {
-            return Err(ApiError::odd_answer());
-        };
+        let (items, _) =
+            app.admin.ask(ask::browse_store(StoreKind::Channel, channel.to_owned(), selection, page)).await?;
         if items.is_empty() {
             return Ok((Some(false), format!("not taken, because its filter asks for {part}")));
         }

@@ -4,7 +4,6 @@
 use super::App;
 use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
-use super::definitions::shown;
 use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, add};
 use super::settings::{drop_name, settings};
@@ -16,7 +15,7 @@ use crate::startup::define::{USERS, user};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::{Request, Response};
+use postroad_api::ask;
 use postroad_model::definition::{Noun, Plain, UserSettings};
 use postroad_model::fields::Members;
 use postroad_model::refusal::Code;
@@ -30,10 +29,7 @@ fn in_file((name, groups, brokers): &Listed) -> Value {
 pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
     let first = if page.after.is_none() { app.info.logins.in_file() } else { Vec::new() };
-    let request = Request::ListDefinitions { noun: Noun::User, after: page.after, limit: limit + 1 };
-    let Response::Definitions { mut items } = app.admin.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let mut items = app.admin.ask(ask::list_definitions(Noun::User, page.after, limit + 1)).await?;
     let next = items.get(limit - 1).filter(|_| items.len() > limit).map(|item| item.name.clone());
     items.truncate(limit);
     items.retain(|item| first.iter().all(|(name, ..)| *name != item.name));
@@ -52,7 +48,7 @@ pub(super) async fn show(
     if let Some(user) = app.info.logins.in_file().iter().find(|(known, ..)| *known == name) {
         return Ok(Json(in_file(user)));
     }
-    let view = shown(app.admin.request(Request::ShowDefinition { noun: Noun::User, name }).await?)?;
+    let view = app.admin.ask(ask::show_definition(Noun::User, name)).await?;
     Ok(Json(shapes::definition(&view)))
 }
 
@@ -78,10 +74,8 @@ pub(super) async fn alter(
 ) -> ApiResult<HttpResponse> {
     check_not_in_file(&app.info.logins, &name)?;
     let change = app.admin.change().await;
-    let request = Request::ShowDefinition { noun: Noun::User, name: name.clone() };
-    let view = shown(change.read(request).await?)?;
-    let held = UserSettings::unwrap(&view.definition).ok_or_else(ApiError::odd_answer)?;
-    define(&app, change, &name, held, body).await
+    let held = change.read(ask::settings(name.clone())).await?;
+    define(&app, change, &name, &held, body).await
 }
 
 pub(super) async fn delete(
@@ -90,10 +84,7 @@ pub(super) async fn delete(
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     check_not_in_file(&app.info.logins, &name)?;
-    let request = Request::DeleteDefinition { noun: Noun::User, name };
-    let Response::Deleted { name } = app.admin.change().await.request(request).await? else {
-        return Err(ApiError::odd_answer());
-    };
+    let name = app.admin.change().await.ask(ask::delete_definition(Noun::User, name)).await?;
     follow_one(&app, &name).await?;
     Ok(Json(shapes::deleted(&name, None)))
 }
@@ -124,15 +115,14 @@ async fn define(
                 told = Some(made);
                 kept.into()
             }
-            Value::String(text) if !text.is_empty() => tokio::task::spawn_blocking(move || keep(&text))
-                .await
-                .map_err(|_| ApiError::odd_answer())?
-                .into(),
+            Value::String(text) if !text.is_empty() => {
+                tokio::task::spawn_blocking(move || keep(&text)).await?.into()
+            }
             _ => return Err(ApiError::bad_value(name, "password", "a password is a text that is not empty")),
         };
     }
     let definition = settings(name, held, &body)?.wrap();
-    let view = shown(change.request(Request::PutDefinition { name: name.to_owned(), definition }).await?)?;
+    let view = change.ask(ask::put_definition(name.to_owned(), definition)).await?;
     follow_one(app, name).await?;
     let mut answer = shapes::definition(&view);
     if let Some(password) = told {
@@ -145,11 +135,8 @@ async fn define(
 async fn follow_one(app: &App, name: &str) -> ApiResult<()> {
     // Nobody changes it meanwhile: else older settings could come last.
     let change = app.admin.change().await;
-    let settings = match change
-        .read(Request::ShowDefinition { noun: Noun::User, name: name.to_owned() })
-        .await
-    {
-        Ok(answer) => UserSettings::unwrap(&shown(answer)?.definition).cloned(),
+    let settings = match change.read(ask::settings(name.to_owned())).await {
+        Ok(settings) => Some(settings),
         Err(AdminError::Refused(_)) => None,
         Err(error) => {
             // The old password must not go on.
@@ -168,10 +155,7 @@ pub(super) async fn follow(admin: &AdminHandle, logins: &Logins) -> Result<(), A
     let change = admin.change().await;
     let (mut users, mut after) = (Vec::new(), None);
     loop {
-        let request = Request::ListDefinitions { noun: Noun::User, after: after.take(), limit: USERS };
-        let Response::Definitions { items } = change.read(request).await? else {
-            return Err(AdminError::OddAnswer);
-        };
+        let items = change.read(ask::list_definitions(Noun::User, after.take(), USERS)).await?;
         after = items.last().filter(|_| items.len() == USERS).map(|item| item.name.clone());
         users.extend(items.into_iter().filter_map(user));
         if after.is_none() {
@@ -194,14 +178,10 @@ pub(crate) async fn keep_accepted(admin: AdminHandle, logins: Logins) {
 
 async fn accept(admin: &AdminHandle, logins: &Logins, name: &str) -> Result<(), AdminError> {
     let change = admin.change().await;
-    let request = Request::ShowDefinition { noun: Noun::User, name: name.to_owned() };
-    if let Response::Definition(view) = change.read(request).await?
-        && let Some(settings) = UserSettings::unwrap(&view.definition)
-    {
-        let definition = UserSettings { invited_until: 0, ..settings.clone() }.wrap();
-        change.request(Request::PutDefinition { name: name.to_owned(), definition }).await?;
-        tracing::info!(user = name, "the invitation was accepted");
-        follow(admin, logins).await?;
-    }
-    Ok(())
+    let settings = change.read(ask::settings(name.to_owned())).await?;
+    change
+        .ask(ask::put_definition(name.to_owned(), UserSettings { invited_until: 0, ..settings }.wrap()))
+        .await?;
+    tracing::info!(user = name, "the invitation was accepted");
+    follow(admin, logins).await
 }

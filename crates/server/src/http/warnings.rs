@@ -36,7 +36,7 @@ pub(super) async fn add(request: Request, next: Next) -> Response {
         log(warning);
     }
     let (mut parts, body) = response.into_parts();
-    let Ok(bytes) = to_bytes(body, usize::MAX).await else { return ApiError::odd_answer().into_response() };
+    let Ok(bytes) = to_bytes(body, usize::MAX).await else { return ApiError::internal().into_response() };
     let Ok(Value::Object(mut answer)) = serde_json::from_slice(&bytes) else {
         return Response::from_parts(parts, Body::from(bytes));
     };

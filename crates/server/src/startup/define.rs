@@ -3,112 +3,128 @@
 use crate::ServeError;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
-use crate::handoff::admin::{AdminError, AdminHandle};
+use crate::handoff::admin::{AdminError, AdminHandle, typed};
 use crate::handoff::mailbox::EffectSender;
-use postroad_api::{Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing};
+use futures_util::FutureExt;
+use postroad_api::ask::{self, Ask};
+use postroad_api::{
+    Change, Changed, DefinitionView, Difference, Refused, Reload, Request, Response, Thing, Written,
+};
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;
 use postroad_engine::Now;
 use postroad_model::definition::{LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::refusal::Refusal;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Users that the engine lists at a time.
 pub(crate) const USERS: usize = 500;
 
+/// The engine's response or refusal; `None` if it has not answered yet.
+type Reply<T = Response> = Option<Result<T, Refusal>>;
+
 /// A file that is being applied: requests to the engine one after the other, and what came of them.
-struct Application<'c> {
+struct Application<'c, F> {
     config: &'c Config,
-    waiting: VecDeque<Request>,
-    /// The thing that the last request was about.
-    at: Option<Thing>,
+    engine: F,
     outcome: Reload,
 }
 
-impl<'c> Application<'c> {
-    /// Without a file nothing was said, so nothing is to be applied.
-    fn new(config: &'c Config) -> Self {
-        let waiting = if config.development {
-            VecDeque::new()
-        } else {
-            let broker = Box::new(config.broker.clone());
-            [Request::Applying(true), Request::SetBroker(broker), Request::ListConfigured].into()
-        };
-        Self { config, waiting, at: None, outcome: Reload::default() }
+/// Applies a file. Without one nothing was said, so nothing is to be applied.
+async fn apply<E>(
+    config: &Config,
+    engine: impl AsyncFnMut(Request) -> Result<Reply, E>,
+) -> Result<Reload, E> {
+    let mut application = Application { config, engine, outcome: Reload::default() };
+    if !config.development {
+        application.run().await?;
     }
-
-    /// The next request; its answer goes to [`Self::answered`].
-    fn next(&mut self) -> Option<Request> {
-        let request = self.waiting.pop_front()?;
-        self.at = match &request {
-            Request::Configure(written) => Some(Thing { noun: written.noun, name: written.name.clone() }),
-            Request::Unconfigure { noun, name } => Some(Thing { noun: *noun, name: name.clone() }),
-            _ => None,
-        };
-        Some(request)
+    if let settings @ 1.. = application.outcome.differences {
+        tracing::warn!(settings, "settings run differently from the file: 'postroad config diff' shows them");
     }
+    Ok(application.outcome)
+}
 
-    fn answered(&mut self, answer: Result<Response, Refusal>) {
-        match (answer, self.at.take()) {
-            (Ok(Response::ConfiguredThings { items }), _) => self.plan(items),
-            (Ok(Response::Configured { created, changes }), Some(thing)) => {
-                if created {
-                    tracing::debug!(
-                        noun = thing.noun.as_str(),
-                        name = thing.name,
-                        "created, as the configuration file defines it"
-                    );
-                    self.outcome.created.push(thing.clone());
-                }
-                self.outcome.changed.extend(changes.into_iter().map(|change| changed(&thing, change)));
+impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
+    /// Applies the things that the file defines, and then those that it defined before and does not any more.
+    async fn run(&mut self) -> Result<(), E> {
+        let config = self.config;
+        self.ask(ask::applying(true), None).await?;
+        self.ask(ask::set_broker(config.broker.clone()), None).await?;
+        let Some(known) = self.ask(ask::list_configured(), None).await? else { return Ok(()) };
+        let written = config.definitions.iter().map(|defined| &defined.written);
+        for written in written.clone() {
+            self.configure(written).await?;
+        }
+        // Behind the new authority entries and before the old ones go: who moves to another group keeps his rights all the time.
+        self.ask(ask::set_users(people(config)), None).await?;
+        let defined: BTreeSet<_> = written.map(|written| (written.noun, written.name.as_str())).collect();
+        for (noun, name) in known.into_iter().filter(|(noun, name)| !defined.contains(&(*noun, name))) {
+            self.unconfigure(Thing { noun, name }).await?;
+        }
+        self.ask(ask::applying(false), None).await?;
+        let mut after = None;
+        loop {
+            let (items, next) = self.ask(ask::list_differences(after), None).await?.unwrap_or_default();
+            self.outcome.differences += items.len();
+            after = next;
+            if after.is_none() {
+                return Ok(());
             }
-            (Ok(Response::Unconfigured { deleted, stays, not_forwarded }), Some(thing)) => {
-                let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
-                if deleted {
-                    tracing::warn!(
-                        noun,
-                        name,
-                        not_forwarded,
-                        "deleted, because the configuration file does not define it any more"
-                    );
-                    self.outcome.deleted.push(thing);
-                } else if stays {
-                    tracing::warn!(
-                        noun,
-                        name,
-                        "the configuration file does not define it any more. It stays, because it has messages: delete it by hand"
-                    );
-                    self.outcome.kept.push(thing);
-                }
-            }
-            (Ok(Response::Differences { items, next }), _) => {
-                self.outcome.differences += items.len();
-                self.waiting.extend(next.map(|next| Request::ListDifferences { after: Some(next) }));
-            }
-            (Err(refusal), Some(thing)) => self.refused(thing, refusal),
-            (Err(refusal), None) => {
-                tracing::warn!(error = %refusal, "the file can't be compared with the broker");
-            }
-            (Ok(_), _) => {}
         }
     }
 
-    /// Plans the things that the file defines, and then those that it defined before and does not any more.
-    fn plan(&mut self, known: Vec<(Noun, String)>) {
-        let definitions = &self.config.definitions;
-        let written = definitions.iter().map(|defined| Box::new(defined.written.clone()));
-        self.waiting.extend(written.map(Request::Configure));
-        // Behind the new authority entries and before the old ones go: who moves to another group keeps his rights all the time.
-        self.waiting.push_back(Request::SetUsers(people(self.config)));
-        let defined: BTreeMap<(Noun, &str), ()> = definitions
-            .iter()
-            .map(|defined| ((defined.written.noun, defined.written.name.as_str()), ()))
-            .collect();
-        let gone = known.into_iter().filter(|(noun, name)| !defined.contains_key(&(*noun, name.as_str())));
-        self.waiting.extend(gone.map(|(noun, name)| Request::Unconfigure { noun, name }));
-        self.waiting.extend([Request::Applying(false), Request::ListDifferences { after: None }]);
+    /// The answer, if there is one. A refusal is noted for the thing that the request is about.
+    async fn ask<T>(
+        &mut self,
+        Ask { name, request, read, .. }: Ask<T>,
+        about: Option<&Thing>,
+    ) -> Result<Option<T>, E> {
+        match ((self.engine)(request).await?, about) {
+            (Some(Ok(response)), _) => return Ok(typed(name, read, response).ok()),
+            (Some(Err(refusal)), Some(thing)) => self.refused(thing.clone(), refusal),
+            (Some(Err(error)), None) => tracing::warn!(%error, "the file can't be compared with the broker"),
+            (None, _) => {}
+        }
+        Ok(None)
+    }
+
+    async fn configure(&mut self, written: &Written) -> Result<(), E> {
+        let thing = Thing { noun: written.noun, name: written.name.clone() };
+        let (created, changes) =
+            self.ask(ask::configure(written.clone()), Some(&thing)).await?.unwrap_or_default();
+        self.outcome.changed.extend(changes.into_iter().map(|change| changed(&thing, change)));
+        if created {
+            let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
+            tracing::debug!(noun, name, "created, as the configuration file defines it");
+            self.outcome.created.push(thing);
+        }
+        Ok(())
+    }
+
+    async fn unconfigure(&mut self, thing: Thing) -> Result<(), E> {
+        let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
+        let answer = self.ask(ask::unconfigure(thing.noun, thing.name.clone()), Some(&thing)).await?;
+        let (deleted, stays, not_forwarded) = answer.unwrap_or_default();
+        if deleted {
+            tracing::warn!(
+                noun,
+                name,
+                not_forwarded,
+                "deleted, because the configuration file does not define it any more"
+            );
+            self.outcome.deleted.push(thing);
+        } else if stays {
+            tracing::warn!(
+                noun,
+                name,
+                "the configuration file does not define it any more. It stays, because it has messages: delete it by hand"
+            );
+            self.outcome.kept.push(thing);
+        }
+        Ok(())
     }
 
     fn refused(&mut self, thing: Thing, refusal: Refusal) {
@@ -156,16 +172,28 @@ pub(crate) fn define(
     config: &Config,
     now: Now,
 ) -> Result<Reload, ServeError> {
-    let mut application = Application::new(config);
-    while let Some(request) = application.next() {
-        let number = engine.ask(now, Box::new(request));
-        engine.flush()?;
-        if let Some(answer) = engine.take_reply_early(number) {
-            application.answered(answer);
-        }
-    }
-    tell_differences(&application.outcome);
-    Ok(application.outcome)
+    let applied = apply(config, async |request| reply_early(engine, now, request));
+    applied.now_or_never().unwrap_or_else(|| unreachable!("the engine answers without waiting"))
+}
+
+fn reply_early(
+    engine: &mut DurableEngine<EffectSender>,
+    now: Now,
+    request: Request,
+) -> Result<Reply, ServeError> {
+    let number = engine.ask(now, Box::new(request));
+    engine.flush()?;
+    Ok(engine.take_reply_early(number))
+}
+
+/// Asks an engine that serves nobody yet.
+pub(super) fn ask_early<T>(
+    engine: &mut DurableEngine<EffectSender>,
+    now: Now,
+    Ask { name, request, read, .. }: Ask<T>,
+) -> Result<Reply<T>, ServeError> {
+    let reply = reply_early(engine, now, request)?;
+    Ok(reply.and_then(|reply| reply.map(|response| typed(name, read, response).ok()).transpose()))
 }
 
 /// Tells the engine whose rights it must check, and gives the users that operators made. No record holds the former, so every start
@@ -178,15 +206,11 @@ pub(crate) fn exchange_users(
     config: &Config,
     now: Now,
 ) -> Result<Users, ServeError> {
-    engine.ask(now, Box::new(Request::SetUsers(people(config))));
+    engine.ask(now, Box::new(ask::set_users(people(config)).request));
     let (mut users, mut after) = (Vec::new(), None);
     loop {
-        let request = Request::ListDefinitions { noun: Noun::User, after: after.take(), limit: USERS };
-        let number = engine.ask(now, Box::new(request));
-        engine.flush()?;
-        let Some(Ok(Response::Definitions { items })) = engine.take_reply_early(number) else {
-            return Ok(Users::made(users));
-        };
+        let listed = ask_early(engine, now, ask::list_definitions(Noun::User, after.take(), USERS))?;
+        let items = listed.and_then(Result::ok).unwrap_or_default();
         after = items.last().filter(|_| items.len() == USERS).map(|item| item.name.clone());
         users.extend(items.into_iter().filter_map(user));
         if after.is_none() {
@@ -204,27 +228,20 @@ pub(crate) fn localise_links(
     config: &Config,
     now: Now,
 ) -> Result<(), ServeError> {
-    let number = engine
-        .ask(now, Box::new(Request::ListDefinitions { noun: Noun::Link, after: None, limit: usize::MAX }));
-    engine.flush()?;
-    let Some(Ok(Response::Definitions { items })) = engine.take_reply_early(number) else { return Ok(()) };
+    let listed = ask_early(engine, now, ask::list_definitions(Noun::Link, None, usize::MAX))?;
+    let Some(Ok(items)) = listed else { return Ok(()) };
     let files = LinkFiles::of(config);
     for DefinitionView { name, definition, made_by, .. } in items {
         let Some(held) = LinkSettings::unwrap(&definition).filter(|_| made_by == "operator") else {
             continue;
         };
         let here = files.localise(held.clone());
-        if here != *held {
-            let number = engine
-                .ask(now, Box::new(Request::PutDefinition { name: name.clone(), definition: here.wrap() }));
-            engine.flush()?;
-            if let Some(Err(refusal)) = engine.take_reply_early(number) {
-                tracing::warn!(
-                    link = name,
-                    reason = refusal.message,
-                    "a link still names the secrets of another data folder"
-                );
-            }
+        if here != *held
+            && let Some(Err(refusal)) =
+                ask_early(engine, now, ask::put_definition(name.clone(), here.wrap()))?
+        {
+            let reason = refusal.message;
+            tracing::warn!(link = name, reason, "a link still names the secrets of another data folder");
         }
     }
     Ok(())
@@ -243,32 +260,22 @@ pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Re
     let (before, mut running) = (handle.file(), config.clone());
     // Logins keep their mode until the broker stops, and rights must go with them.
     running.security.mode = before.started.as_deref().unwrap_or(config).security.mode;
-    let mut application = Application::new(&running);
-    while let Some(request) = application.next() {
+    let engine = async |request| {
         let mut change = handle.change().await;
         if let Request::Configure(written) = &request
             && before.switches(written)
         {
             change.end_drain(&written.name);
         }
-        let answer = match change.request(request).await {
-            Ok(response) => Ok(response),
-            Err(AdminError::Refused(refusal)) => Err(refusal),
-            Err(error) => return Err(error),
-        };
-        application.answered(answer);
-    }
-    application.outcome.needs_restart = before.needs_restart(config);
-    tell_differences(&application.outcome);
-    handle.read_file(config, &application.outcome);
-    Ok(application.outcome)
-}
-
-fn tell_differences(outcome: &Reload) {
-    if outcome.differences > 0 {
-        let settings = outcome.differences;
-        tracing::warn!(settings, "settings run differently from the file: 'postroad config diff' shows them");
-    }
+        match change.request(request).await {
+            Err(AdminError::Refused(refusal)) => Ok(Some(Err(refusal))),
+            other => other.map(|response| Some(Ok(response))),
+        }
+    };
+    let mut outcome = apply(&running, engine).await?;
+    outcome.needs_restart = before.needs_restart(config);
+    handle.read_file(config, &outcome);
+    Ok(outcome)
 }
 
 /// The configuration file as it was read last.
@@ -321,7 +328,7 @@ impl ReadFile {
     }
 
     /// Whether a join is now told otherwise whether it is to run.
-    fn switches(&self, written: &postroad_api::Written) -> bool {
+    fn switches(&self, written: &Written) -> bool {
         let before = self.things.get(&(written.noun, written.name.clone()));
         let before = before.and_then(|defined| defined.written.settings.get("enabled"));
         written.noun == Noun::Join && written.settings.get("enabled") != before
@@ -364,9 +371,9 @@ mod tests {
 
     /// Answers as a broker that has what is listed, and does what it is asked.
     fn apply(config: &Config, known: &[(Noun, &str)]) -> (Vec<String>, Reload) {
-        let (mut application, mut asked) = (Application::new(config), Vec::new());
-        while let Some(request) = application.next() {
-            application.answered(Ok(match request {
+        let mut asked = Vec::new();
+        let engine = async |request| {
+            Ok::<_, ()>(Some(Ok(match request {
                 Request::ListConfigured => {
                     let items = known.iter().map(|(noun, name)| (*noun, (*name).to_owned())).collect();
                     Response::ConfiguredThings { items }
@@ -381,9 +388,10 @@ mod tests {
                     Response::Unconfigured { deleted, stays: !deleted, not_forwarded: 0 }
                 }
                 _ => Response::Differences { items: Vec::new(), next: None },
-            }));
-        }
-        (asked, application.outcome)
+            })))
+        };
+        let outcome = super::apply(config, engine).now_or_never().unwrap().unwrap();
+        (asked, outcome)
     }
 
     const FILE: &str = r#"

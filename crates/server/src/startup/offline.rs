@@ -4,7 +4,7 @@ use crate::ServeError;
 use crate::clock::Clock;
 use crate::startup::broker::setup;
 use crate::startup::storage::{Storage, StorageError, refused};
-use postroad_api::{Request, Response, StatusView};
+use postroad_api::{StatusView, ask};
 use postroad_config::Config;
 use postroad_durable::StopMark;
 use postroad_journal::FileDisk;
@@ -23,16 +23,14 @@ pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>),
         folder,
         events,
     )?;
-    let number = engine.ask(Clock::new().now(), Box::new(Request::Separate));
-    engine.flush()?;
-    let answer = engine.take_reply_early(number);
+    let answer = super::define::ask_early(&mut engine, Clock::new().now(), ask::separate())?;
     let stopped = engine.stop(|_| ())?;
     if let Some(batch) = engine.take_batch() {
         writer.submit(batch).map_err(|error| ServeError::Engine(error.into()))?;
     }
     writer.stop().map_err(|error| ServeError::Engine(error.into()))?;
     match (answer, stopped) {
-        (Some(Ok(Response::Separated { links, joins })), StopMark::Clean) => Ok((links, joins)),
+        (Some(Ok(stopped)), StopMark::Clean) => Ok(stopped),
         _ => Err(StorageError::Unfinished { folder: folder.to_owned() }.into()),
     }
 }

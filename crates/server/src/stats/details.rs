@@ -3,9 +3,7 @@
 
 use super::{AT_ONCE, Statistics};
 use crate::handoff::admin::{AdminError, AdminHandle};
-use postroad_api::{
-    ConsoleRequest, CountRequest, Counts, InterestRequest, InterestedView, ObjectView, Request, Response,
-};
+use postroad_api::{InterestedView, ObjectView, ask};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,17 +32,10 @@ impl Statistics {
         };
         let mut stranded = BTreeMap::new();
         for names in queues.chunks(AT_ONCE) {
-            let request = Request::Console(ConsoleRequest::Count(CountRequest::Stranded(names.to_vec())));
-            let Response::Counted(Counts::Stranded(counts)) = admin.request(request).await? else {
-                return Err(AdminError::OddAnswer);
-            };
+            let counts = admin.ask(ask::count_stranded(names.to_vec())).await?;
             stranded.extend(names.iter().cloned().zip(counts));
         }
-        let Response::Objects { items: objects } =
-            admin.request(Request::ListObjects { channel: None }).await?
-        else {
-            return Err(AdminError::OddAnswer);
-        };
+        let objects = admin.ask(ask::list_objects(None)).await?;
         let details = Arc::new(Details { objects, interest: all_interest(admin).await?, stranded });
         self.table().details = Some(Arc::clone(&details));
         Ok(details)
@@ -55,10 +46,7 @@ impl Statistics {
 async fn all_interest(admin: &AdminHandle) -> Result<Vec<(String, InterestedView)>, AdminError> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let request = Request::Interest(InterestRequest::List { after, limit: AT_ONCE });
-        let Response::Interest { items, .. } = admin.request(request).await? else {
-            return Err(AdminError::OddAnswer);
-        };
+        let items = admin.ask(ask::list_interest(after, AT_ONCE)).await?;
         let is_last = items.len() < AT_ONCE;
         after = items.last().map(|view| view.channel.clone());
         for view in items {

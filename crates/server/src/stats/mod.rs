@@ -24,10 +24,8 @@ use crate::auth::certificates::Certificates;
 use crate::clock::Clock;
 use crate::handoff::admin::{AdminError, AdminHandle};
 use crate::http::compare_streams;
-use postroad_api::{
-    ConsoleRequest, CountRequest, Counts, LinkState, Request, Response, StatusView, StoreCount, StoreKind,
-};
-use postroad_api::{DefinitionView, JoinView};
+use postroad_api::{DefinitionView, JoinView, LinkState, StatusView, StoreCount, StoreKind, ask};
+
 use postroad_model::definition::Noun;
 use postroad_model::id::WallMs;
 use std::collections::BTreeSet;
@@ -131,31 +129,20 @@ pub(crate) async fn look(
     statistics: &Statistics,
     at: WallMs,
 ) -> Result<Round, AdminError> {
-    let Response::Status(status) = admin.request(Request::Status).await? else {
-        return Err(AdminError::OddAnswer);
-    };
+    let status = admin.ask(ask::status()).await?;
     let mut stores = stores(admin, StoreKind::Queue).await?;
     stores.extend(self::stores(admin, StoreKind::Channel).await?);
     take_clients(admin, statistics, at).await?;
-    let Response::Joins { items: joins } = admin.request(Request::ListJoins { store: None }).await? else {
-        return Err(AdminError::OddAnswer);
-    };
-    let request = Request::ListDefinitions { noun: Noun::Link, after: None, limit: usize::MAX };
-    let Response::Definitions { items: links } = admin.request(request).await? else {
-        return Err(AdminError::OddAnswer);
-    };
-    Ok(Round { at, status: *status, stores, joins, links })
+    let joins = admin.ask(ask::list_joins(None)).await?;
+    let links = admin.ask(ask::list_definitions(Noun::Link, None, usize::MAX)).await?;
+    Ok(Round { at, status, stores, joins, links })
 }
 
 pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
     let mut all: Vec<StoreCount> = Vec::new();
     loop {
         let after = all.last().map(|store| Arc::clone(&store.name));
-        let request =
-            Request::Console(ConsoleRequest::Count(CountRequest::Stores { kind, after, limit: AT_ONCE }));
-        let Response::Counted(Counts::Stores(mut page)) = admin.request(request).await? else {
-            return Err(AdminError::OddAnswer);
-        };
+        let mut page = admin.ask(ask::count_stores(kind, after, AT_ONCE)).await?;
         let is_last = page.len() < AT_ONCE;
         all.append(&mut page);
         if is_last {
@@ -167,11 +154,7 @@ pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<S
 async fn take_clients(admin: &AdminHandle, statistics: &Statistics, at: WallMs) -> Result<(), AdminError> {
     let mut after = None;
     loop {
-        let request =
-            Request::Console(ConsoleRequest::Count(CountRequest::Clients { after, limit: AT_ONCE }));
-        let Response::Counted(Counts::Clients(page)) = admin.request(request).await? else {
-            return Err(AdminError::OddAnswer);
-        };
+        let page = admin.ask(ask::count_clients(after, AT_ONCE)).await?;
         let up_to = page.get(AT_ONCE - 1).map(|client| client.number);
         statistics.table().take_clients(page, (after, up_to), at);
         if up_to.is_none() {

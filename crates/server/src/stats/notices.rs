@@ -6,7 +6,7 @@ use super::Statistics;
 use crate::handoff::admin::AdminHandle;
 use postroad_amqp_codec::message::{Body, Header, Message};
 use postroad_amqp_codec::{Encode, Map, Value};
-use postroad_api::{ConsoleRequest, Notice, Request};
+use postroad_api::{Notice, ask};
 use postroad_config::Config;
 use serde_json::json;
 use std::fs::{self, File};
@@ -106,12 +106,8 @@ impl Notices {
         let (Some(address), mut seen) = (&self.address, self.loaded) else { return };
         while let Some(notices) = self.next(&mut seen, &mut stop).await {
             for notice in notices {
-                let send = ConsoleRequest::Send {
-                    address: address.clone(),
-                    message: message(&notice).into(),
-                    user: None,
-                };
-                if let Err(error) = admin.request(Request::Console(send)).await {
+                if let Err(error) = admin.ask(ask::send(address.clone(), message(&notice).into(), None)).await
+                {
                     tracing::warn!(%error, address, "a notice can't be sent to the address of [log] notices");
                 }
             }

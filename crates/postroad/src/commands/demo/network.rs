@@ -2,7 +2,7 @@
 
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{Body, Header, Message};
-use postroad_api::{LinkView, Request, Response};
+use postroad_api::{LinkView, ask};
 use postroad_client::{Client, ConnectOptions, Delivery};
 use postroad_config::{Config, Definition, Listener, Protocol};
 use postroad_model::definition::{Backoff, Initiate, LinkSettings, Noun};
@@ -73,18 +73,9 @@ impl Network {
 
     /// The links of a broker, as its operators see them.
     pub(super) async fn links(&self, name: &str) -> Result<Vec<LinkView>, Box<dyn Error>> {
-        match self
-            .broker(name)?
-            .broker
-            .admin()
-            .request(Request::ListDefinitions { noun: Noun::Link, after: None, limit: 1_000 })
-            .await?
-        {
-            Response::Definitions { items } => {
-                Ok(items.into_iter().filter_map(|item| item.link).map(|link| *link).collect())
-            }
-            other => Err(format!("broker {name} answered {other:?}").into()),
-        }
+        let links =
+            self.broker(name)?.broker.admin().ask(ask::list_definitions(Noun::Link, None, 1_000)).await?;
+        Ok(links.into_iter().filter_map(|item| item.link).map(|link| *link).collect())
     }
 
     /// Stops all brokers and removes their data.

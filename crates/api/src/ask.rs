@@ -1,0 +1,234 @@
+//! Each request with the type of its answer: `admin.ask(ask::show_join(name))` gives a [`JoinView`].
+//!
+//! A new request is a row of the table below, under its answer.
+
+use crate::{
+    Change, ClientCount, ConsoleRequest, CountRequest, Counts, Custody, DefinitionView, DeletedRequest,
+    DeletedView, DemandView, Difference, EventView, ExplainedInterest, InterestRequest, InterestView,
+    JoinView, LinkOrder, MatchView, NetworkBrokerView, NetworkLinkView, NetworkRequest, ObjectChange,
+    ObjectView, Page, PublicationView, Request, Response, RestingView, Retirement, RetirementView, RightOn,
+    RightView, RouteView, ScheduledView, SearchPlace, Selection, SettingsView, StatusView, StoreCount,
+    StoreKind, StoreView, Stuck, TopicRequest, TopicView, Written,
+};
+use bytes::Bytes;
+use postroad_model::definition::{Definition, Noun, Plain, Right};
+use postroad_model::id::EventId;
+use postroad_model::settings::{
+    BrokerSettings, ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings,
+};
+use postroad_resolver::{Explanation, Intent};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A request whose answer is a `T`. Only the table makes one.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Ask<T> {
+    /// Its row in the table.
+    pub name: &'static str,
+    /// What the engine gets.
+    pub request: Request,
+    /// Takes the answer out of the engine's response. `None`: the engine and the table disagree.
+    pub read: fn(Response) -> Option<T>,
+}
+
+/// Items, and where the next page begins if there may be more.
+pub type Paged<T, Cursor = String> = (Vec<T>, Option<Cursor>);
+
+macro_rules! table {
+    ($($answer:ty = $response:pat => $value:expr, {
+        $($name:ident $(<$kind:ident>)? ($($argument:ident: $type:ty),*) => $request:expr;)+
+    })+) => {
+        /// The names of all rows.
+        pub const ALL: &[&str] = &[$($(stringify!($name)),+),+];
+        $($(
+            #[doc = concat!("Asks `", stringify!($request), "`.")]
+            pub fn $name $(<$kind: Plain>)? ($($argument: $type),*) -> Ask<$answer> {
+                use Request::*;
+                let read = |response| if let $response = response { Some($value) } else { None };
+                Ask { name: stringify!($name), request: $request, read }
+            }
+        )+)+
+    };
+}
+
+table! {
+    StoreView = Response::Store(view) => *view, {
+        put_channel(name: String, settings: ChannelSettings) => PutChannel { name, settings };
+        put_queue(name: String, settings: QueueSettings, force: bool) => PutQueue { name, settings, force };
+        show_store(kind: StoreKind, name: String) => ShowStore { kind, name };
+        undelete(number: u64, name: Option<String>) =>
+            Console(ConsoleRequest::Deleted(DeletedRequest::Undelete { number, name }));
+    }
+    (String, ChannelSettings) = Response::Store(view) => match view.settings {
+        SettingsView::Channel(settings) => (view.name, settings),
+        SettingsView::Queue(_) => return None,
+    }, {
+        channel_settings(name: String) => ShowStore { kind: StoreKind::Channel, name };
+    }
+    Vec<StoreView> = Response::Stores { items } => items, {
+        list_stores(kind: StoreKind, after: Option<String>, limit: usize) => ListStores { kind, after, limit };
+    }
+    String = Response::Deleted { name } => name, {
+        delete_store(kind: StoreKind, name: String, cascade: bool, force: bool, discard: bool) =>
+            DeleteStore { kind, name, cascade, force, discard };
+        delete_object(channel: String, owner: Option<String>, name: String, force: bool) =>
+            DeleteObject { channel, owner, name, force };
+        delete_definition(noun: Noun, name: String) => DeleteDefinition { noun, name };
+        forget_deleted(number: u64) => Console(ConsoleRequest::Deleted(DeletedRequest::Forget { number }));
+    }
+    Vec<DeletedView> = Response::Kept { items } => items, {
+        list_deleted() => Console(ConsoleRequest::Deleted(DeletedRequest::List));
+    }
+    u64 = Response::Purged { purged } => purged, {
+        purge_store(kind: StoreKind, name: String, selection: Selection) => PurgeStore { kind, name, selection };
+        purge_object(channel: String, owner: Option<String>, name: String, selection: Selection) =>
+            PurgeObject { channel, owner, name, selection };
+        clear_topic(topic: String) => Topic(TopicRequest::Clear { topic });
+    }
+    Paged<EventView> = Response::Events { items, next } => (items, next), {
+        browse_store(kind: StoreKind, name: String, selection: Selection, page: Page) =>
+            BrowseStore { kind, name, selection, page };
+        browse_object(channel: String, owner: Option<String>, name: String, selection: Selection, page: Page) =>
+            BrowseObject { channel, owner, name, selection, page };
+    }
+    (u64, Paged<Stuck, EventId>, EventId) = Response::Resent { resent, stuck, next, last } =>
+        (resent, (stuck, next), last), {
+        resend(queue: String, selection: Selection, to: crate::Resend) => Resend { queue, selection, to };
+    }
+    Paged<ScheduledView> = Response::Scheduled { items, next } => (items, next), {
+        list_scheduled(kind: StoreKind, name: String, page: Page) => ListScheduled { kind, name, page };
+    }
+    u64 = Response::Cancelled { number } => number, {
+        cancel_scheduled(kind: StoreKind, name: String, number: u64) => CancelScheduled { kind, name, number };
+    }
+    ObjectView = Response::Object(view) => *view, {
+        create_object(channel: String, name: String, settings: NamedObjectSettings) =>
+            CreateObject { channel, name, settings };
+        show_object(channel: String, owner: Option<String>, name: String) => ShowObject { channel, owner, name };
+        change_object(channel: String, owner: Option<String>, name: String, change: ObjectChange) =>
+            ChangeObject { channel, owner, name, change };
+    }
+    Vec<ObjectView> = Response::Objects { items } => items, {
+        list_objects(channel: Option<String>) => ListObjects { channel };
+    }
+    JoinView = Response::Join(view) => *view, {
+        create_join(name: Option<String>, settings: JoinSettings) => CreateJoin { name, settings };
+        alter_join(name: String, settings: JoinSettings) => AlterJoin { name, settings };
+        show_join(name: String) => ShowJoin { name };
+        enable_join(name: String, enabled: bool) => EnableJoin { name, enabled };
+    }
+    Vec<JoinView> = Response::Joins { items } => items, {
+        list_joins(store: Option<String>) => ListJoins { store };
+    }
+    (String, u64) = Response::JoinDeleted { name, not_forwarded } => (name, not_forwarded), {
+        delete_join(name: String, drain: bool) => DeleteJoin { name, drain };
+    }
+    DefinitionView = Response::Definition(view) => *view, {
+        put_definition(name: String, definition: Definition) => PutDefinition { name, definition };
+        show_definition(noun: Noun, name: String) => ShowDefinition { noun, name };
+        order_link(name: String, order: LinkOrder) => Link { name, order };
+    }
+    S = Response::Definition(view) => S::unwrap(&view.definition)?.clone(), {
+        settings<S>(name: String) => ShowDefinition { noun: S::NOUN, name };
+    }
+    Vec<DefinitionView> = Response::Definitions { items } => items, {
+        list_definitions(noun: Noun, after: Option<String>, limit: usize) => ListDefinitions { noun, after, limit };
+    }
+    InterestView = Response::Interest { items, .. } => items.into_iter().next()?, {
+        show_interest(channel: String) => Interest(InterestRequest::Show { channel });
+    }
+    Vec<InterestView> = Response::Interest { items, .. } => items, {
+        list_interest(after: Option<String>, limit: usize) => Interest(InterestRequest::List { after, limit });
+    }
+    u64 = Response::Interest { changes, .. } => changes, {
+        interest_changes() => Interest(InterestRequest::List { after: None, limit: 0 });
+    }
+    ExplainedInterest = Response::ExplainedInterest(explained) => *explained, {
+        explain_interest(channel: String, from: Option<String>, to: String) =>
+            Interest(InterestRequest::Explain { channel, from, to });
+    }
+    Explanation = Response::Explained(explanation) => *explanation, {
+        explain(address: String, intent: Intent) => Explain { address, intent };
+    }
+    (Value, Vec<Value>) = Response::Traced { mut stations } => (stations.first_mut()?.take(), stations.split_off(1)), {
+        trace(address: String, verbose: bool) => Trace { address, verbose };
+    }
+    RightView = Response::Right(view) => *view, {
+        explain_right(user: String, right: Right, on: RightOn) => ExplainRight { user, right, on };
+    }
+    Paged<TopicView> = Response::Topics { items, next } => (items, next), {
+        topic_status(topic: String, after: Option<String>, limit: usize) =>
+            Topic(TopicRequest::Status { topic, after, limit });
+    }
+    (Vec<MatchView>, usize) = Response::Matches { items, total } => (items, total), {
+        match_topic(topic: String, limit: usize) => Topic(TopicRequest::Match { topic, limit });
+    }
+    (Vec<NetworkBrokerView>, Vec<NetworkLinkView>) = Response::Network { brokers, links } => (brokers, links), {
+        topology() => Network(NetworkRequest::Topology);
+    }
+    Vec<DemandView> = Response::Demand { items } => items, {
+        demand() => Network(NetworkRequest::Demand);
+    }
+    Vec<RouteView> = Response::Routes { items } => items, {
+        routes(queue: String, passed: Vec<String>) => Network(NetworkRequest::Routes { queue, passed });
+    }
+    Vec<RestingView> = Response::Resting { items } => items, {
+        resting() => Network(NetworkRequest::Resting);
+    }
+    RetirementView = Response::Retirement(view) => *view, {
+        retire(order: Retirement) => Network(NetworkRequest::Retire(Box::new(order)));
+    }
+    (bool, Vec<Change>) = Response::Configured { created, changes } => (created, changes), {
+        configure(written: Written) => Configure(Box::new(written));
+        set_users(users: Option<BTreeMap<String, Vec<String>>>) => SetUsers(users);
+        set_broker(settings: BrokerSettings) => SetBroker(Box::new(settings));
+    }
+    (bool, bool, u64) = Response::Unconfigured { deleted, stays, not_forwarded } => (deleted, stays, not_forwarded), {
+        unconfigure(noun: Noun, name: String) => Unconfigure { noun, name };
+    }
+    Vec<(Noun, String)> = Response::ConfiguredThings { items } => items, {
+        list_configured() => ListConfigured;
+    }
+    Paged<Difference, (Noun, String)> = Response::Differences { items, next } => (items, next), {
+        list_differences(after: Option<(Noun, String)>) => ListDifferences { after };
+    }
+    (Vec<String>, Vec<String>) = Response::Separated { links, joins } => (links, joins), {
+        separate() => Separate;
+    }
+    StatusView = Response::Status(view) => *view, {
+        status() => Status;
+        claimed(trusted: bool) => Claimed { trusted };
+    }
+    Vec<StoreCount> = Response::Counted(Counts::Stores(counts)) => counts, {
+        count_stores(kind: StoreKind, after: Option<Arc<str>>, limit: usize) =>
+            Console(ConsoleRequest::Count(CountRequest::Stores { kind, after, limit }));
+    }
+    Vec<u64> = Response::Counted(Counts::Stranded(counts)) => counts, {
+        count_stranded(queues: Vec<Arc<str>>) => Console(ConsoleRequest::Count(CountRequest::Stranded(queues)));
+    }
+    Vec<ClientCount> = Response::Counted(Counts::Clients(counts)) => counts, {
+        count_clients(after: Option<u64>, limit: usize) =>
+            Console(ConsoleRequest::Count(CountRequest::Clients { after, limit }));
+    }
+    Custody = Response::Custody(custody) => custody, {
+        custody(kind: StoreKind, name: String, event: EventId) => Console(ConsoleRequest::Custody { kind, name, event });
+    }
+    Paged<PublicationView, SearchPlace> = Response::Publications { items, next } => (items, next), {
+        publications(filter: String, from: SearchPlace) => Console(ConsoleRequest::Publications { filter, from });
+    }
+    String = Response::Answered { text } => text, {
+        ask_broker(broker: String, text: String) => Console(ConsoleRequest::AskBroker { broker, text });
+    }
+    () = Response::Done => (), {
+        applying(begins: bool) => Applying(begins);
+        check_join(name: Option<String>, settings: JoinSettings) => Console(ConsoleRequest::CheckJoin { name, settings });
+        disk_low(is_low: bool) => DiskLow(is_low);
+        admit_company_user(user: String, groups: Vec<String>) => AdmitCompanyUser { user, groups };
+        send(address: String, message: Bytes, user: Option<String>) =>
+            Console(ConsoleRequest::Send { address, message, user });
+        close_client(number: u64, by: String) => Console(ConsoleRequest::CloseClient { number, by });
+        answer_broker(number: u64, text: String) => Console(ConsoleRequest::AnswerBroker { number, text });
+    }
+}
