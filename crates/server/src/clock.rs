@@ -63,3 +63,32 @@ fn since_boot() -> Duration {
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    #[test]
+    fn the_clock_is_that_of_the_uptime() {
+        let uptime = std::fs::read_to_string("/proc/uptime").unwrap();
+        let uptime = Duration::from_secs_f64(uptime.split(' ').next().unwrap().parse().unwrap());
+        assert!(since_boot().abs_diff(uptime) < Duration::from_secs(60));
+    }
+
+    /// A time namespace looks like a machine that was suspended for a day. Where there are none, only the test above runs.
+    #[test]
+    fn the_clock_counts_the_time_in_which_the_machine_was_suspended() {
+        let suspended = || {
+            let mut command = Command::new("unshare");
+            command.args(["--map-root-user", "--time", "--boottime", "86400", "--fork"]);
+            command
+        };
+        if !suspended().arg("true").output().is_ok_and(|output| output.status.success()) {
+            return eprintln!("skipped: this machine makes no time namespace");
+        }
+        let test = std::env::current_exe().unwrap();
+        let output = suspended().arg(test).arg("the_clock_is_that_of_the_uptime").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    }
+}

@@ -2,12 +2,13 @@
 
 use super::{Broker, words};
 use crate::{OpenError, StopMark, Use};
+use postroad_engine::{Effect, Publication};
 use postroad_journal::{Disk, JournalId, Label, MemDisk, Options, Recovery, Stop};
 use postroad_record::Record;
 use std::sync::Arc;
 
 /// A broker whose queue holds `count` messages of `size` bytes, all durable.
-fn with_messages(disk: &MemDisk, checkpoint_every: u64, count: u64, size: usize) -> Broker {
+pub(super) fn with_messages(disk: &MemDisk, checkpoint_every: u64, count: u64, size: usize) -> Broker {
     let mut broker = Broker::start(disk, checkpoint_every);
     broker.make_queue("q");
     let (_, producer) = broker.producer(1, "q");
@@ -332,6 +333,41 @@ fn a_full_disk_tries_a_checkpoint_again_when_its_backlog_is_gone() {
     let begun = broker.engine.checkpoints();
     assert!(begun > 0 && broker.consume("q") >= 150);
     assert!(broker.engine.checkpoints() > begun);
+}
+
+#[test]
+fn a_write_that_finds_no_room_refuses_publishers_until_it_is_done_again() {
+    let disk = MemDisk::new();
+    let mut broker = with_messages(&disk, u64::MAX, 1, 100);
+    let [first, second] = [2, 3].map(|route| broker.producer(route, "q").1);
+    broker.take_sent();
+    // The segment has room, and the file system has none for its new blocks.
+    disk.copy_on_write();
+    disk.set_capacity(Some(0));
+    broker.publish(first, 0, 100);
+    broker.turn();
+    assert!(matches!(broker.writer.write(&broker.batches), Err(postroad_journal::Error::NoSpace { .. })));
+    while broker.keep() {}
+    broker.publish(second, 0, 100);
+    broker.engine.flush().unwrap();
+    let mut outcomes = Vec::new();
+    broker.engine.send_ready(|_, route, effects| {
+        outcomes.extend(effects.into_iter().filter_map(|effect| match effect {
+            Effect::Published { outcome, .. } => Some((*route, outcome)),
+            _ => None,
+        }));
+    });
+    let [(3, Publication::Refused(refusal))] = &outcomes[..] else { panic!("{outcomes:?}") };
+    assert_eq!(refusal.code.as_str(), "DISK_FULL");
+    disk.set_capacity(None);
+    broker.settle();
+    broker.publish(second, 1, 100);
+    broker.turn();
+    broker.settle();
+    let sent: Vec<String> = broker.take_sent().into_iter().flat_map(|(_, words)| words).collect();
+    assert!(words(&["accepted 0", "accepted 1"]).iter().all(|word| sent.contains(word)), "{sent:?}");
+    drop(broker);
+    assert_eq!(Broker::start(&disk.crash(1), u64::MAX).depth(), 3);
 }
 
 #[test]

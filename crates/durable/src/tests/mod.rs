@@ -4,6 +4,7 @@ mod backups;
 mod cluster;
 mod effects;
 mod logs;
+mod salvage;
 
 use crate::{ConnIds, DurableEngine, OpenError, Opened, Setup, Use, open, read_messages};
 use postroad_engine::admin::{Page, Request, Response, Selection, StoreKind};

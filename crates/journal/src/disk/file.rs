@@ -42,17 +42,7 @@ impl FileDisk {
     /// What the system says about making it.
     pub fn new(folder: impl Into<PathBuf>) -> io::Result<Self> {
         let folder = folder.into();
-        let whole = std::path::absolute(&folder)?;
-        let new = whole.ancestors().take_while(|path| !path.exists()).count();
-        if let Some(parent) = folder.parent() {
-            std::fs::create_dir_all(parent)?;
-        }
-        match DirBuilder::new().mode(0o700).create(&folder) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => {}
-            made => made?,
-        }
-        // The name of a new folder outlives a power cut only when its parent is synced.
-        whole.ancestors().skip(1).take(new).try_for_each(sync_parent)?;
+        make_folder(&folder, sync_parent)?;
         Ok(Self { folder, direct: Arc::new(DirectWriter::new()), may_write: true })
     }
 
@@ -100,6 +90,20 @@ impl FileDisk {
     fn direct_for(&self, name: &str) -> Option<Arc<DirectWriter>> {
         (self.may_write && name != WITNESS).then(|| Arc::clone(&self.direct))
     }
+}
+
+/// Makes a folder with its parents. The name of a new one outlives a power cut only when its parent is synced.
+fn make_folder(folder: &Path, sync: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
+    let whole = std::path::absolute(folder)?;
+    let new = whole.ancestors().take_while(|path| !path.exists()).count();
+    if let Some(parent) = folder.parent() {
+        std::fs::create_dir_all(parent)?;
+    }
+    match DirBuilder::new().mode(0o700).create(folder) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => {}
+        made => made?,
+    }
+    whole.ancestors().skip(1).take(new).try_for_each(sync)
 }
 
 /// Syncs a folder in which another one was made. One that this user may write but not read can't be opened for that.
@@ -337,5 +341,26 @@ impl DiskFile for OpenFile {
 
     fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_folder_that_gets_a_new_name_is_synced_when_all_are_made() {
+        let top = tempfile::tempdir().unwrap();
+        let folder = top.path().join("site/data");
+        for parents in [vec![top.path().join("site"), top.path().to_owned()], Vec::new()] {
+            let mut synced = Vec::new();
+            let sync = |parent: &Path| {
+                assert!(folder.is_dir());
+                synced.push(parent.to_owned());
+                sync_parent(parent)
+            };
+            make_folder(&folder, sync).unwrap();
+            assert_eq!(synced, parents);
+        }
     }
 }

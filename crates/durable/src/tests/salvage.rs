@@ -1,0 +1,76 @@
+//! Salvage of journals whose last checkpoint is damaged.
+
+use super::logs::with_messages;
+use super::{Broker, setup};
+use crate::{Findings, Salvage, Use, look, open};
+use postroad_journal::{Disk, MemDisk, Options};
+use std::sync::Arc;
+
+/// Ends a broker, and makes zeros of bytes in the checkpoint at which the next start would begin.
+fn damage_checkpoint(broker: Broker, disk: &MemDisk) {
+    drop(broker);
+    let mut pieces = Vec::new();
+    let see = |frame: crate::Frame<'_>| {
+        pieces.extend((frame.used == Use::Checkpoint).then(|| frame.payload.to_vec()))
+    };
+    open::<()>(Arc::new(disk.copy()), setup(u64::MAX, Options::small().segment_size), see).unwrap();
+    let piece = pieces.pop().unwrap();
+    let find = |name: String| {
+        let content = disk.content(&name)?;
+        let at = content.windows(piece.len()).rposition(|bytes| bytes == piece)?;
+        Some((name, content, at))
+    };
+    let (name, mut content, at) = disk.list().unwrap().into_iter().find_map(find).unwrap();
+    content[at..at + piece.len()].fill(0);
+    disk.put(&name, content);
+}
+
+/// The findings, and the number of messages with which a broker starts afterwards.
+fn salvaged(disk: &MemDisk) -> (Findings, Broker) {
+    let setup = setup(u64::MAX, Options::small().segment_size);
+    assert!(look(Arc::new(disk.copy()), &setup).is_err(), "the damage is noticed");
+    let (mut salvage, sound) = (Salvage::read(disk, setup).unwrap(), MemDisk::new());
+    salvage.write(Arc::new(sound.clone())).unwrap();
+    (salvage.findings, Broker::start(&sound, u64::MAX))
+}
+
+/// Makes a checkpoint, and stores so many messages behind it.
+fn checkpoint_and_publish(broker: &mut Broker, count: u64) {
+    broker.engine.checkpoint_at_end().unwrap();
+    broker.pass_on();
+    broker.settle();
+    let (_, producer) = broker.producer(5, "q");
+    for tag in 0..count {
+        broker.publish(producer, tag, 1_000);
+        broker.turn();
+        broker.settle();
+    }
+}
+
+#[test]
+fn the_steps_before_a_damaged_checkpoint_stand_in_for_it() {
+    let disk = MemDisk::new();
+    let mut broker = with_messages(&disk, 200_000, 20, 1_000);
+    checkpoint_and_publish(&mut broker, 3);
+    damage_checkpoint(broker, &disk);
+    let (findings, mut broker) = salvaged(&disk);
+    assert!(!findings.lost_state && !findings.lost_tail && findings.lost.is_empty(), "{findings:?}");
+    assert_eq!(broker.depth(), 23);
+}
+
+#[test]
+fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
+    let disk = MemDisk::new();
+    let mut broker = with_messages(&disk, 200_000, 60, 1_000);
+    assert_eq!(broker.consume("q"), 60);
+    drop(broker);
+    let mut broker = with_messages(&disk, 200_000, 20, 1_000);
+    checkpoint_and_publish(&mut broker, 3);
+    damage_checkpoint(broker, &disk);
+    let (findings, mut broker) = salvaged(&disk);
+    assert!(findings.lost_state, "{findings:?}");
+    let holding: Vec<_> = findings.stores.iter().filter(|store| store.saved > 0).collect();
+    let [store] = holding[..] else { panic!("{findings:?}") };
+    let name = store.what.split('\'').nth(1).unwrap();
+    assert_eq!((store.saved, broker.consume(name)), (23, 23), "{findings:?}");
+}
