@@ -447,6 +447,9 @@ impl Broker {
         self.pass_on();
         self.write(u64::MAX)?;
         self.sync()?;
+        if self.sabotage != Sabotage::NoWitness {
+            self.writer.witness(true);
+        }
         // A checkpoint that is completed behind the mark would make it void.
         Ok(matches!(mark, StopMark::Clean) && !self.engine.is_checkpointing())
     }

@@ -21,7 +21,8 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [
   --keep-going     go on after a violation
   --trace N        lines of the trace to show for a violation (default 60)
   --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends; with --links
-                   early, freed, line, blocks; with --shares route; with --operators receipts; with --topics early, copies, rights; with --cluster leader, disk,
+                   early, freed, line, blocks; with --shares route; with --operators receipts, hearsay, clone, letters, witness;
+                   with --topics early, copies, rights; with --cluster leader, disk,
                    checkpoint, lease, forgetful, hasty, swept
 ";
 
@@ -148,6 +149,10 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                     Some("freed") => Sabotage::FreedAtCut,
                     Some("line") => Sabotage::OldLineKept,
                     Some("receipts") => Sabotage::NoReceipts,
+                    Some("hearsay") => Sabotage::NoHearsay,
+                    Some("clone") => Sabotage::CopyAccepted,
+                    Some("letters") => Sabotage::NoDeadLetters,
+                    Some("witness") => Sabotage::NoWitness,
                     Some("route") => Sabotage::NeglectedRoute,
                     Some("blocks") => Sabotage::NumbersInBlocks,
                     Some("leader") => Sabotage::EarlyLeader,

@@ -2,6 +2,7 @@
 
 use postroad_engine::{Command, Settlement};
 use postroad_model::definition::Definition;
+use postroad_model::refusal::Code;
 use postroad_record::{Record, Removal};
 
 /// Bugs that can be put back on purpose, to see that they are found.
@@ -22,6 +23,14 @@ pub enum Sabotage {
     NumbersInBlocks,
     /// Brokers give no receipts for publications, so none is repeated that the ways have lost.
     NoReceipts,
+    /// A broker that was set up anew hears nothing of absent ones, and so nothing of its predecessor.
+    NoHearsay,
+    /// A broker on a copy of a running broker's folder is taken for that one.
+    CopyAccepted,
+    /// What waits for a retired broker is removed, and its dead letters are left out of the journal.
+    NoDeadLetters,
+    /// Nothing notes how far a journal was synced, so one that has lost its tail counts as sound.
+    NoWitness,
     /// One of several equal routes counts as longer.
     NeglectedRoute,
     /// What a commit takes from queues is recorded a step after what it puts there.
@@ -72,6 +81,7 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
             | Sabotage::ForgottenRights
             | Sabotage::NumbersInBlocks
             | Sabotage::NoSwept
+            | Sabotage::NoDeadLetters
     );
     if !is_of_records {
         return;
@@ -82,6 +92,11 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
         Sabotage::ForgottenRights => records
             .retain(|record| !matches!(record, Record::Defined { definition: Definition::Authority(_), .. })),
         Sabotage::NoSwept => records.retain(|record| !matches!(record, Record::Swept { .. })),
+        Sabotage::NoDeadLetters => records.retain(|record| {
+            !matches!(record, Record::Stored { event, .. } if event.extra.as_ref().is_some_and(|it| {
+                it.dead.as_ref().is_some_and(|dead| dead.reason == Code::BrokerRetired.as_str())
+            }))
+        }),
         Sabotage::NumbersInBlocks => {
             for record in &mut records {
                 if let Record::FlowMade { sent, .. } = record {

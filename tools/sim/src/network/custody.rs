@@ -8,10 +8,11 @@ use super::Network;
 use super::ledger::Ledger;
 use crate::broker::{Broker, Made, Start};
 use crate::check::Violation;
-use crate::check::recovery::{Checkpoints, check_start};
+use crate::check::recovery::{Checkpoints, check_start, hash};
 use crate::messages::Messages;
+use postroad_durable::Use;
 use postroad_model::id::{BodyId, EventId, FlowKey, StoreKey};
-use postroad_record::{Record, Removal, StoredEvent};
+use postroad_record::{PagedEvent, Record, Removal, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The steps in one data folder, and what they say of messages.
@@ -35,6 +36,28 @@ pub(super) struct Account {
 }
 
 impl Account {
+    /// The account of a folder that a salvage has written. Its checkpoint counts as one step that stores all its messages.
+    pub(super) fn salvaged(start: &Start, messages: &Messages) -> Result<Self, Violation> {
+        let unreadable = |error: &dyn std::fmt::Display| Violation::new("records", error.to_string());
+        let pieces = start.frames.iter().filter(|(used, _)| *used == Use::Checkpoint);
+        let checkpoint: Vec<u8> = pieces.flat_map(|(_, piece)| piece).copied().collect();
+        let mut step = Vec::new();
+        for record in postroad_record::decode_step(&checkpoint).map_err(|error| unreadable(&error))? {
+            let Record::EventPage { store, page } = record else {
+                postroad_record::append(&record, &mut step);
+                continue;
+            };
+            for PagedEvent { event, .. } in
+                postroad_record::take_events(&mut &*page).map_err(|error| unreadable(&error))?
+            {
+                postroad_record::append(&Record::Stored { store, event }, &mut step);
+            }
+        }
+        let mut account = Self { checkpoints: [(hash(&checkpoint), 1)].into(), ..Self::default() };
+        account.add(step)?.iter().for_each(|record| account.apply(record, messages));
+        Ok(account)
+    }
+
     /// Forgets the steps that a start did not find.
     pub(super) fn resume(&mut self, start: &Start, messages: &Messages) -> Result<(), Violation> {
         let found = check_start(&self.written, self.durable, &self.checkpoints, &start.frames)?;

@@ -1,7 +1,7 @@
 //! The ledger: a confirmed message is consumed once, becomes a dead letter, or is discarded by an operator who was told the number.
 //!
-//! Only a disk that is destroyed, restored or damaged excuses a loss, and only of the messages for which it was responsible. It excuses a
-//! repeat only at its own broker. Messages of these histories never expire.
+//! Only a disk that is destroyed, restored or salvaged excuses a loss, and only of the messages for which it was responsible and which
+//! are not on it any more. It excuses a repeat only at its own broker. Messages of these histories never expire.
 
 use super::custody::Account;
 use crate::check::Violation;
@@ -71,11 +71,17 @@ impl Ledger {
         ))
     }
 
-    /// A broker's disk is gone, or has lost its latest steps. A copy of a publication that only passes there excuses nothing.
-    pub(super) fn lose_disk(&mut self, at: usize, account: &Account) {
-        let (held, kept) = (account.numbers_in(|_| true), account.numbers_in(is_keeping));
+    /// Of a broker's disk only so much is `left`. A copy of a publication that only passes there excuses nothing.
+    pub(super) fn lose_disk(&mut self, at: usize, account: &Account, left: &Account) {
+        let lost = |is_meant: fn(&str) -> bool| &account.numbers_in(is_meant) - &left.numbers_in(is_meant);
+        let (held, kept) = (lost(|name| !is_keeping(name) && !name.starts_with("$join/")), lost(is_keeping));
+        let any = lost(|_| true);
         for (&(number, to), debt) in &mut self.owed {
-            let answers_for = if debt.kind == Kind::Message || to == at { &held } else { &kept };
+            let answers_for = match debt.kind {
+                Kind::Message => &any,
+                Kind::Publication if to == at => &held,
+                Kind::Publication => &kept,
+            };
             debt.is_excused |= answers_for.contains(&number);
         }
         let delivered = self.consumed.iter().filter(|(_, to)| *to == at);

@@ -4,7 +4,7 @@ use crate::broker::{Broker, Config, Input, Sabotage, Start};
 use crate::check::Violation;
 use crate::random::Random;
 use postroad_adapter_amqp::AdapterConfig;
-use postroad_durable::ConnIds;
+use postroad_durable::{ConnIds, Salvage};
 use postroad_journal::MemDisk;
 use postroad_model::settings::BrokerSettings;
 use std::sync::Arc;
@@ -64,6 +64,14 @@ impl Node {
             }
         }
         Err(Violation::new("recovery", "a broker never starts"))
+    }
+
+    /// A sound folder takes the place of the damaged one.
+    pub(crate) fn salvage(&mut self, random: &mut Random) -> Result<(), Violation> {
+        let failed = |error: &dyn std::fmt::Display| Violation::new("salvage", error.to_string());
+        let (damaged, setup) = (std::mem::take(&mut self.disk), self.config.setup(random.bits()));
+        let mut salvage = Salvage::read(&damaged, setup).map_err(|error| failed(&error))?;
+        salvage.write(Arc::new(self.disk.clone())).map_err(|error| failed(&error))
     }
 
     /// The process dies, with loss of power or without.

@@ -2,10 +2,11 @@
 //! retired, and journals lose their tails. Each broker has a durable subscriber and a queue. The `ledger` accounts for every message.
 
 use super::Network;
+use super::custody::Account;
 use super::history::{connect, queue, settle, wait};
 use super::ledger::{Kind, Ledger};
 use super::node::Node;
-use crate::broker::Input;
+use crate::broker::{Input, Sabotage};
 use crate::check::Violation;
 use crate::client::{Place, Wanted};
 use crate::run::Plan;
@@ -125,7 +126,7 @@ impl Operator<'_> {
                 Ok(())
             }
             91..=92 => self.restore(at),
-            93..=94 => self.damage_tail(at),
+            93..=94 if self.runs(at) => self.damage_tail(at),
             95 => self.copy_folder(at, other, plan),
             96 if self.retired.is_none() && at != other => self.retire(at, other),
             97..=99 => self.heal(8),
@@ -276,7 +277,7 @@ impl Operator<'_> {
     fn lose_disk(&mut self, at: usize) -> Result<(), Violation> {
         self.kill(at)?;
         let Network { ledger, accounts, .. } = &mut *self.network;
-        ledger.get_or_insert_default().lose_disk(at, &accounts[at]);
+        ledger.get_or_insert_default().lose_disk(at, &accounts[at], &Account::default());
         self.has_heard[at] = false;
         Ok(())
     }
@@ -289,8 +290,19 @@ impl Operator<'_> {
             (MemDisk::new(), Default::default(), None);
         self.has_join &= at != JOIN.0;
         self.was_replaced[at] = true;
-        self.start(at)?;
-        self.sites().into_iter().filter(|to| to.abs_diff(at) == 1).try_for_each(|to| self.link(at, to))
+        wait(self.network, 1)?;
+        self.network.start(at)?;
+        // Its programs come before its neighbours, or after them.
+        let is_late = self.network.random.one_in(2);
+        if !is_late {
+            self.attach(at)?;
+        }
+        self.sites().into_iter().filter(|to| to.abs_diff(at) == 1).try_for_each(|to| self.link(at, to))?;
+        if is_late {
+            wait(self.network, 6)?;
+            self.attach(at)?;
+        }
+        Ok(())
     }
 
     fn restore(&mut self, at: usize) -> Result<(), Violation> {
@@ -302,11 +314,18 @@ impl Operator<'_> {
         self.attach(at)
     }
 
-    /// The last bytes of a journal become zeros. The broker starts on what is left, or says that the folder is damaged and is replaced.
+    /// The last bytes of a journal become zeros, after an orderly stop or a crash. A folder that is found damaged is salvaged. After an
+    /// orderly stop, one that is not must have lost nothing.
     fn damage_tail(&mut self, at: usize) -> Result<(), Violation> {
-        self.lose_disk(at)?;
+        self.traffic()?;
+        let is_orderly = !self.network.random.one_in(3);
+        if let Some(broker) = self.network.nodes[at].broker.as_mut().filter(|_| is_orderly) {
+            broker.stop().map_err(|error| Violation::new("stop", error.to_string()))?;
+            self.network.after_turn(at)?;
+        }
+        self.kill(at)?;
         wait(self.network, 1)?;
-        let (disk, bytes) = (&self.network.nodes[at].disk, 1 + self.network.random.index(300));
+        let (disk, bytes) = (&self.network.nodes[at].disk, 1 + self.network.random.index(1_000));
         let mut files = disk.list().map_err(|error| Violation::new("damage", error.to_string()))?;
         files.sort_unstable();
         let written = |name: &String| {
@@ -318,21 +337,36 @@ impl Operator<'_> {
             content[end - bytes..=end].fill(0);
             disk.put(&name, content);
         }
-        self.network.accounts[at].doubt();
-        self.network.tally.damages += 1;
-        self.has_join &= at != JOIN.0;
-        match self.network.start(at) {
-            Ok(()) => self.attach(at),
-            Err(violation) if violation.text.starts_with(Node::NO_START) => self.replace(at),
-            Err(violation) => Err(violation),
+        let network = &mut *self.network;
+        let before = network.accounts[at].clone();
+        network.accounts[at].doubt();
+        network.tally.damages += 1;
+        let is_excused = match network.start(at) {
+            Ok(()) => !is_orderly,
+            Err(violation) if violation.text.starts_with(Node::NO_START) => {
+                network.nodes[at].salvage(&mut network.random)?;
+                let start = network.nodes[at].start(&mut network.random, network.now.wall)?;
+                network.accounts[at] = Account::salvaged(&start, &network.messages)?;
+                network.accounts[at].resume(&start, &network.messages)?;
+                network.after_turn(at)?;
+                true
+            }
+            Err(violation) => return Err(violation),
+        };
+        if is_excused {
+            network.ledger.get_or_insert_default().lose_disk(at, &before, &network.accounts[at]);
+            self.has_heard[at] = false;
+            self.has_join &= at != JOIN.0;
         }
+        self.attach(at)
     }
 
     /// A copy of a running broker's folder is started under another name, and calls a site.
     fn copy_folder(&mut self, at: usize, called: usize, plan: &Plan) -> Result<(), Violation> {
         self.heal(8)?;
         let network = &mut *self.network;
-        network.nodes[SPARE] = Node::new(NAMES[SPARE], plan.sabotage, &mut network.random);
+        let name = self.names[if plan.sabotage == Sabotage::CopyAccepted { at } else { SPARE }].last();
+        network.nodes[SPARE] = Node::new(name.map_or("", String::as_str), plan.sabotage, &mut network.random);
         (network.nodes[SPARE].disk, network.accounts[SPARE]) =
             (network.nodes[at].disk.copy(), network.accounts[at].clone());
         wait(network, 1)?;

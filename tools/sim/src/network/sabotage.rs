@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 /// How a control message about kept publications begins, and a message that every broker ignores.
 const KEEPING: &[u8] = &[0, 0x53, 6];
 const UNKNOWN: &[u8] = &[0, 0x53, 99, 0x45];
+/// How the text of one about an absent broker begins.
+const ROSTER: &[u8] = br#"{"roster""#;
 
 /// Distorts what the engines of two brokers hear.
 #[derive(Debug, Default)]
@@ -43,6 +45,11 @@ impl Distortion {
                     *producer = self.latest.get(&(node, name)).copied().unwrap_or(*producer);
                 }
                 (Sabotage::NoReceipts, Command::Hear { words, .. }) if words.starts_with(KEEPING) => {
+                    *words = Bytes::from_static(UNKNOWN);
+                }
+                (Sabotage::NoHearsay, Command::Hear { words, .. })
+                    if words.starts_with(KEEPING) && words.windows(ROSTER.len()).any(|it| it == ROSTER) =>
+                {
                     *words = Bytes::from_static(UNKNOWN);
                 }
                 _ => {}
