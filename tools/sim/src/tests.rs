@@ -175,6 +175,18 @@ fn the_ledger_finds_publications_that_the_ways_have_lost() {
 }
 
 #[test]
+fn the_ledger_finds_other_faults_of_operators_days() {
+    // Without a sabotage these histories are sound.
+    for (sabotage, seed) in
+        [(Sabotage::NoHearsay, 3), (Sabotage::CopyAccepted, 1), (Sabotage::NoDeadLetters, 1)]
+    {
+        let found =
+            network::run_operators(&Plan { seed, sabotage, operations: 40, trace: 0, ..PLAN }).violation;
+        assert_eq!(found.map(|(found, _)| found.rule), Some("ledger: kept"), "{sabotage:?}");
+    }
+}
+
+#[test]
 fn bugs_of_links_are_found() {
     let bugs = [
         (Sabotage::EarlyEffects, "numbers"),

@@ -25,7 +25,7 @@ fn damage_checkpoint(broker: Broker, disk: &MemDisk) {
     disk.put(&name, content);
 }
 
-/// The findings, and the number of messages with which a broker starts afterwards.
+/// The findings, and the broker that starts afterwards.
 fn salvaged(disk: &MemDisk) -> (Findings, Broker) {
     let setup = setup(u64::MAX, Options::small().segment_size);
     assert!(look(Arc::new(disk.copy()), &setup).is_err(), "the damage is noticed");
@@ -61,10 +61,10 @@ fn the_steps_before_a_damaged_checkpoint_stand_in_for_it() {
 #[test]
 fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
     let disk = MemDisk::new();
-    let mut broker = with_messages(&disk, 200_000, 60, 1_000);
+    let mut broker = with_messages(&disk, 1_000_000, 60, 1_000);
     assert_eq!(broker.consume("q"), 60);
     drop(broker);
-    let mut broker = with_messages(&disk, 200_000, 20, 1_000);
+    let mut broker = with_messages(&disk, 1_000_000, 20, 1_000);
     checkpoint_and_publish(&mut broker, 3);
     damage_checkpoint(broker, &disk);
     let (findings, mut broker) = salvaged(&disk);
@@ -72,5 +72,7 @@ fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
     let holding: Vec<_> = findings.stores.iter().filter(|store| store.saved > 0).collect();
     let [store] = holding[..] else { panic!("{findings:?}") };
     let name = store.what.split('\'').nth(1).unwrap();
-    assert_eq!((store.saved, broker.consume(name)), (23, 23), "{findings:?}");
+    // Some come back that were consumed: the steps that said so are gone.
+    assert!(store.saved >= 23 && store.last == 83 && store.missing.is_empty(), "{findings:?}");
+    assert_eq!(broker.consume(name), store.saved);
 }
