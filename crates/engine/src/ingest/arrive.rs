@@ -4,11 +4,13 @@
 //! A parcel that is stored gives up its extra facts; any other stays whole, so that it can become a dead letter.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use postroad_model::id::{EventId, Origin, StoreKey};
+use postroad_model::refusal::Code;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::LateCopies;
 use postroad_record::{Record, StoredEvent};
@@ -29,6 +31,12 @@ pub(crate) enum Arrival {
     Refused(Refusal),
     /// The store has no room now.
     NoRoom(Refusal),
+}
+
+impl From<Refusal> for Arrival {
+    fn from(refusal: Refusal) -> Self {
+        if refusal.code == Code::MsgTooBig { Self::Refused(refusal) } else { Self::NoRoom(refusal) }
+    }
 }
 
 /// Whether an event has come over a link. The claims of neighbours about origins must not stop one that has never left this broker.
@@ -77,16 +85,12 @@ impl Broker {
 
     /// Stores a parcel that an archive join recorded: also what the archive has already (ARC-4).
     pub(crate) fn arrive_in_archive(&mut self, target: StoreKey, parcel: &mut StoredEvent) -> Arrival {
-        let size = self.storage.state.bodies.size(parcel.body);
-        let store = &self.storage.state.stores[target];
-        if let Err(refusal) = self.storage.state.check_size(store, size) {
-            return Arrival::Refused(refusal);
-        }
-        let durable = store.keeps_on_disk(parcel.durable);
-        if let Err(refusal) = self.make_room(target, durable, &[]) {
-            return Arrival::NoRoom(refusal);
-        }
         let facts = Facts::of(parcel);
+        if let Err(refusal) =
+            self.admit(target, Source::Broker, &Candidate::new(Body::Held(parcel.body), &facts))
+        {
+            return refusal.into();
+        }
         Arrival::Stored(Some(self.store_event(target, parcel.body, &facts, parcel.extra.take())))
     }
 
@@ -96,37 +100,15 @@ impl Broker {
         parcel: &mut StoredEvent,
         origin: Option<Origin>,
     ) -> Arrival {
-        let size = self.storage.state.bodies.size(parcel.body);
+        let (facts, topic) =
+            (Facts::of(parcel), parcel.extra.as_ref().and_then(|extra| extra.topic.as_deref()));
+        let candidate = Candidate { topic, ..Candidate::new(Body::Held(parcel.body), &facts) };
+        if let Err(refusal) = self.admit(target, Source::Forwarded, &candidate) {
+            return refusal.into();
+        }
         let store = &self.storage.state.stores[target];
-        if let Err(refusal) = self.storage.state.check_size(store, size) {
-            return Arrival::Refused(refusal);
-        }
-        let durable = store.keeps_on_disk(parcel.durable);
-        let remembered = store.remembers_on_disk();
-        let facts = Facts::of(parcel);
-        let mut values = Vec::new();
-        if store.has_publish_keys() {
-            let state = &self.storage.state;
-            if let Some(message) = state.bodies.get(parcel.body)
-                && let Err(refusal) = state.check_keys(store, message, &facts)
-            {
-                return Arrival::NoRoom(refusal);
-            }
-            let copy = state.event(store.next_id, parcel.body, &facts, None);
-            values = state.values_for_room(store, state.bodies.get(parcel.body), &copy);
-        }
-        // One that waits holds up all behind it, so parcels are taken for as long as possible.
-        if self.storage.state.index_memory.is_full() {
-            let topic = parcel.extra.as_ref().and_then(|extra| extra.topic.as_deref());
-            if let Err(refusal) = self.storage.state.check_backlogs(store, topic) {
-                return Arrival::NoRoom(refusal);
-            }
-        }
-        if let Err(refusal) = self.make_room(target, durable, &values) {
-            return Arrival::NoRoom(refusal);
-        }
-        let needed =
-            self.storage.state.store(target).is_some_and(|store| self.storage.state.is_needed(store));
+        let (durable, remembered) = (store.keeps_on_disk(parcel.durable), store.remembers_on_disk());
+        let needed = self.storage.state.is_needed(store);
         if let (Some(origin), true) = (origin, remembered && !(durable && needed)) {
             // A parcel that is not stored on disk here must not be taken again all the same (DUP-5).
             let at = self.storage.state.now.wall;

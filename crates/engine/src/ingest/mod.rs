@@ -1,5 +1,185 @@
-//! The way of a message into a store.
+//! The one way into a store: [`Broker::admit`] may refuse a message, and then `store_event` makes an event of it.
+//!
+//! [`Source::checks`] says which checks each source gets. The files beside this one say what else happens to a message of a
+//! `client`, to one that joins and links bring (`arrive`), and to one that the broker sends itself (`post`).
+//!
+//! Some events need no admission, because their message had it and can't be refused any more: a scheduled message that is due,
+//! and the broker's own copies for filters, retention, reports and neighbours that are away.
 
-pub(crate) mod admit;
 pub(crate) mod arrive;
+mod checks;
+pub(crate) mod client;
+pub(crate) mod event;
 pub(crate) mod post;
+
+use crate::broker::Broker;
+use crate::command::ConnId;
+use checks::check_message_id;
+use event::Facts;
+use postroad_model::id::{BodyId, StoreKey};
+use postroad_model::message::Message;
+use postroad_model::refusal::Refusal;
+use postroad_model::settings::PublisherDedupe;
+
+/// Who brings a message to a store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Source {
+    /// A producer, or an operator who sends.
+    Client(ConnId),
+    /// A producer in a transaction. Older events make room at the commit.
+    Transaction(ConnId),
+    /// A join or a link. A message that waits holds up all behind it, so it is taken for as long as possible.
+    Forwarded,
+    /// A queued program publishes.
+    Command,
+    /// The broker sends a report, a dead letter that goes on, or a copy for an archive.
+    Broker,
+    /// A dead letter. Its size is no reason to refuse it: it would never fit, and would hold up all behind it (DLQ-1).
+    DeadLetter,
+    /// A neighbour repeats a publication for a broker further on.
+    Repeated,
+    /// A message takes another way to its broker. Its bytes are on the disk already, and only its leaving makes room.
+    Rerouted,
+}
+
+/// How much memory the indexes of events may take before a message is refused.
+#[derive(Clone, Copy)]
+enum Indexes {
+    UntilShort,
+    UntilFull,
+    UntilFullOfDead,
+    Any,
+}
+
+/// Which checks a message gets besides that for room in its store.
+struct Checks {
+    /// The connection whose user's limits count, with the broker's memory and the length of the message-id.
+    sender: Option<ConnId>,
+    size: bool,
+    /// The memory for message-ids and publish keys.
+    keys: bool,
+    indexes: Indexes,
+    disk: bool,
+    /// Older events make room for it now, if its store wants that.
+    evicts: bool,
+}
+
+impl Source {
+    #[rustfmt::skip]
+    const fn checks(self) -> Checks {
+        use Indexes::{Any, UntilFull, UntilFullOfDead, UntilShort};
+        let                            (sender,     size,  keys,  indexes,         disk,  evicts) = match self {
+            Self::Client(conn) =>      (Some(conn), true,  true,  UntilShort,      true,  true),
+            Self::Transaction(conn) => (Some(conn), true,  true,  UntilShort,      true,  false),
+            Self::Forwarded =>         (None,       true,  true,  UntilFull,       true,  true),
+            Self::Command =>           (None,       true,  true,  Any,             true,  true),
+            Self::Broker =>            (None,       true,  false, Any,             true,  true),
+            Self::DeadLetter =>        (None,       false, false, UntilFullOfDead, true,  true),
+            Self::Repeated =>          (None,       false, false, Any,             true,  true),
+            Self::Rerouted =>          (None,       false, false, Any,             false, true),
+        };
+        Checks { sender, size, keys, indexes, disk, evicts }
+    }
+}
+
+/// The bytes of a message that asks for admission.
+#[derive(Clone, Copy)]
+pub(crate) enum Body<'a> {
+    /// They have just come, and were so many.
+    New(&'a Message, usize),
+    /// They are among the bodies.
+    Held(BodyId),
+}
+
+/// What becomes of a message that is admitted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Stored,
+    /// It takes room now, and replaces other events only when it is due.
+    Scheduled,
+    /// It takes no room: it repeats an event, or nobody needs it.
+    Dropped,
+}
+
+/// A message that asks for admission.
+pub(crate) struct Candidate<'a> {
+    pub(crate) body: Body<'a>,
+    pub(crate) facts: &'a Facts,
+    pub(crate) fate: Fate,
+    /// Its topic, where the store is not that topic's channel.
+    pub(crate) topic: Option<&'a str>,
+    pub(crate) message_id: Option<&'a str>,
+    pub(crate) is_retained: bool,
+}
+
+impl<'a> Candidate<'a> {
+    /// A message that is to be stored now.
+    pub(crate) const fn new(body: Body<'a>, facts: &'a Facts) -> Self {
+        Self { body, facts, fate: Fate::Stored, topic: None, message_id: None, is_retained: false }
+    }
+}
+
+impl Broker {
+    /// Decides whether a store takes a message, and makes room for it.
+    ///
+    /// # Errors
+    /// The refusal of the first check that fails. Only `MSG_TOO_BIG` and `BAD_MESSAGE` hold for ever.
+    #[inline]
+    pub(crate) fn admit(
+        &mut self,
+        key: StoreKey,
+        source: Source,
+        candidate: &Candidate<'_>,
+    ) -> Result<(), Refusal> {
+        let (checks, state, facts) = (source.checks(), &self.storage.state, candidate.facts);
+        let store = &state.stores[key];
+        if checks.size {
+            let size = match candidate.body {
+                Body::New(_, size) => size as u64,
+                Body::Held(body) => state.bodies.size(body),
+            };
+            state.check_size(store, size)?;
+        }
+        if checks.sender.is_some() {
+            check_message_id(store, candidate.message_id)?;
+            state.check_memory(store)?;
+        }
+        if candidate.fate == Fate::Dropped {
+            return Ok(());
+        }
+        let knows_id =
+            candidate.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId;
+        let message = match candidate.body {
+            _ if !knows_id && !store.has_publish_keys() => None,
+            Body::New(message, _) => Some(message),
+            Body::Held(body) => state.bodies.get(body),
+        };
+        match message.filter(|_| checks.keys) {
+            Some(message) if knows_id => state.key_memory.check(store, message, state.settings.memory)?,
+            Some(message) => state.check_keys(store, message, facts)?,
+            None => {}
+        }
+        let indexes = &state.index_memory;
+        match checks.indexes {
+            Indexes::UntilShort if indexes.is_short() => state.check_backlogs(store, candidate.topic)?,
+            Indexes::UntilFull if indexes.is_full() => state.check_backlogs(store, candidate.topic)?,
+            Indexes::UntilFullOfDead if indexes.is_full_of_dead() => return Err(indexes.refusal(&store.name)),
+            _ => {}
+        }
+        let replaces = if candidate.fate == Fate::Scheduled {
+            state.check_schedule(store)?;
+            Vec::new()
+        } else {
+            message.map_or_else(Vec::new, |message| state.values_for_room(store, message, facts))
+        };
+        let durable = checks.disk && store.keeps_on_disk(facts.durable || facts.stays_on_disk);
+        if let Some(conn) = checks.sender {
+            self.check_kept_room(conn, durable || candidate.is_retained)?;
+        }
+        if checks.evicts {
+            self.make_room(key, durable, &replaces)
+        } else {
+            state.check_room(store, durable, &replaces).map(drop)
+        }
+    }
+}

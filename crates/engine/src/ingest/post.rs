@@ -3,9 +3,9 @@
 
 use crate::broker::Broker;
 use crate::client::place::Placed;
-use crate::client::publish::Facts;
-use crate::ingest::admit::Sent;
-use postroad_model::id::BodyId;
+use crate::ingest::client::Sent;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::Transit;
 use postroad_record::Extra;
@@ -46,19 +46,11 @@ impl Broker {
         let facts = &Facts { expires: state.capped(facts.expires, max_expiry), ..facts.clone() };
         // Of a topic without a channel the subscriptions are found by its name.
         extra.topic = topic.filter(|_| store.is_hidden).map(|topic| Arc::clone(&topic.name)).or(extra.topic);
-        let (body, message) = match &sent {
-            Sent::New(message) => (BodyId(0), Some(message)),
-            Sent::Held(body) => (*body, state.bodies.get(*body)),
+        let body = match &sent {
+            Sent::New(message) => Body::New(message, message.len()),
+            Sent::Held(body) => Body::Held(*body),
         };
-        let size = match &sent {
-            Sent::New(message) => message.len() as u64,
-            Sent::Held(body) => state.bodies.size(*body),
-        };
-        state.check_size(store, size)?;
-        let durable = store.keeps_on_disk(facts.durable);
-        let copy = state.event(store.next_id, body, facts, None);
-        let values = state.values_for_room(store, message, &copy);
-        self.make_room(target, durable, &values)?;
+        self.admit(target, Source::Broker, &Candidate::new(body, facts))?;
         self.storage.prove_identity(target);
         extra.transit = match envelope {
             Some(envelope) => Some(Arc::new(Transit { from, user, ..Transit::clone(&envelope) })),

@@ -13,8 +13,8 @@ pub(crate) use compose::address as reply_address;
 
 use crate::broker::Broker;
 use crate::channel::reader::{Pending, ReaderKey};
-use crate::client::publish::Facts;
-use crate::ingest::admit::Sent;
+use crate::ingest::client::Sent;
+use crate::ingest::event::Facts;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;

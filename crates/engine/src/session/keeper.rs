@@ -2,9 +2,9 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
-use crate::client::publish::Facts;
 use crate::command::{Client, ConnId};
 use crate::effect::Effect;
+use crate::ingest::event::Facts;
 use crate::scheduler::Task;
 use crate::session::Session;
 use crate::session::{OpenSession, SessionAsk, SessionEvent};

@@ -3,6 +3,7 @@
 use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
 use crate::collections::ranges::push_id;
+use crate::ingest::event::Facts;
 use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -11,10 +12,11 @@ use crate::store::Store;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
 use crate::view::View;
+use postroad_model::id::BodyId;
 use postroad_model::id::{EventId, StoreKey, WallMs};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::{IdRange, Record, Removal, StoredEvent};
+use postroad_record::{IdRange, Record, Removal};
 
 /// Events that one task of expiry or eviction removes at most.
 const EXPIRED_PER_TASK: usize = 256;
@@ -351,13 +353,13 @@ impl State {
     pub(crate) fn values_for_room(
         &self,
         store: &Store,
-        message: Option<&Message>,
-        event: &StoredEvent,
+        message: &Message,
+        facts: &Facts,
     ) -> Vec<(String, String)> {
-        match message {
-            Some(message) if is_full(store) => store.publish_key_values(&View { message, event }),
-            _ => Vec::new(),
+        if !is_full(store) {
+            return Vec::new();
         }
+        store.publish_key_values(&View { message, event: &self.event(store.next_id, BodyId(0), facts, None) })
     }
 
     /// The oldest event has to make room, and nothing can take it: rather than losing it the new one is refused.

@@ -2,8 +2,9 @@
 
 use crate::broker::Broker;
 use crate::channel::reader::{Pending, ReaderKey};
-use crate::client::publish::Facts;
 use crate::command::ConnId;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -167,20 +168,15 @@ impl Broker {
         // A dead letter does not expire: evidence must not vanish (DLQ-4).
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body);
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
-        let copy = self.storage.state.event(event.id, event.body, &facts, Some(Arc::new(extra)));
-        let target = &self.storage.state.stores[dead_store];
-        let durable = target.keeps_on_disk(event.durable || stays_on_disk);
-        let values =
-            self.storage.state.values_for_room(target, self.storage.state.bodies.get(event.body), &copy);
-        // Its size is no reason to refuse it: it would never fit, and would hold up all behind it (DLQ-1).
-        if self.storage.state.index_memory.is_full_of_dead()
-            || self.make_room(dead_store, durable, &values).is_err()
+        if self
+            .admit(dead_store, Source::DeadLetter, &Candidate::new(Body::Held(event.body), &facts))
+            .is_err()
         {
             return false;
         }
         // A neighbour gets the dead letter under its number here.
         self.storage.prove_identity(dead_store);
-        let copy = self.store_event(dead_store, event.body, &facts, copy.extra);
+        let copy = self.store_event(dead_store, event.body, &facts, Some(Arc::new(extra)));
         self.storage.note_dead_letter();
         self.storage.copy_outcome_annotations(
             (source, event.id),
@@ -319,10 +315,8 @@ impl Broker {
             (self.storage.dead_letter_queue(), &address[..address.floor_char_boundary(MAX_ADDRESS)]);
         let store = &self.storage.state.stores[dead_store];
         let mut facts = self.storage.state.facts(store, &Options::default(), message);
-        let durable = store.keeps_on_disk(facts.durable);
-        if self.storage.state.index_memory.is_full_of_dead()
-            || self.make_room(dead_store, durable, &[]).is_err()
-        {
+        let body = Body::New(&message.message, message.message.len());
+        if self.admit(dead_store, Source::DeadLetter, &Candidate::new(body, &facts)).is_err() {
             return false;
         }
         self.storage.prove_identity(dead_store);

@@ -1,7 +1,7 @@
 //! A limit for the message-ids and publish keys that stores remember. Publishers choose them, and they stay in memory when
 //! their messages lie on disk or are gone.
 
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
 use crate::scheduler::Now;
 use crate::state::State;
 use crate::store::Store;

@@ -4,9 +4,9 @@
 //! published then, in one step with the record that takes it out of those that wait: so no reader can be past it.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
 use crate::collections::ranges::push_id;
-use crate::ingest::admit::Sent;
+use crate::ingest::client::Sent;
+use crate::ingest::event::Facts;
 use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;

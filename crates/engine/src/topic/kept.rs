@@ -6,7 +6,7 @@
 //! broker as destination, and the neighbour puts them into its own `$kept/ID`. The last broker takes each origin once.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
 use crate::join::Join;
 use crate::state::State;
 use crate::storage::Storage;

@@ -2,9 +2,10 @@
 
 use crate::broker::Broker;
 use crate::client::place::Placed;
-use crate::client::publish::Facts;
 use crate::command::ConnId;
 use crate::ingest::arrive::has_travelled;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Fate, Source};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -64,19 +65,10 @@ impl Broker {
 
     /// Makes room in a channel for such a publication. Whether anybody needs it there.
     fn admit_to_channel(&mut self, key: StoreKey, body: BodyId, facts: &Facts) -> Result<bool, Refusal> {
-        let state = &self.storage.state;
-        let store = &state.stores[key];
-        state.check_size(store, state.bodies.size(body))?;
-        if !state.is_needed(store) {
-            return Ok(false);
-        }
-        if let Some(message) = state.bodies.get(body).filter(|_| store.has_publish_keys()) {
-            state.check_keys(store, message, facts)?;
-        }
-        let event = state.event(store.next_id, body, facts, None);
-        let values = state.values_for_room(store, state.bodies.get(body), &event);
-        self.make_room(key, store.keeps_on_disk(facts.durable), &values)?;
-        Ok(true)
+        let is_needed = self.storage.state.is_needed(&self.storage.state.stores[key]);
+        let fate = if is_needed { Fate::Stored } else { Fate::Dropped };
+        self.admit(key, Source::Command, &Candidate { fate, ..Candidate::new(Body::Held(body), facts) })?;
+        Ok(is_needed)
     }
 
     /// An event was stored in a channel: filters that match the channel's name get it, too (CH-3).

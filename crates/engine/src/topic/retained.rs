@@ -2,8 +2,8 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
-use crate::client::publish::Facts;
 use crate::command::ConnId;
+use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;

@@ -4,10 +4,13 @@ use crate::channel::reader::Pending;
 use crate::client::consumer::Source;
 use crate::client::place::Placed;
 use crate::client::redelivery::Return;
+use crate::command::Client;
 use crate::command::{ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
 use crate::effect::{Effect, Publication, Step};
 use crate::engine::Engine;
-use crate::ingest::admit::Sent;
+use crate::ingest;
+use crate::ingest::client::Sender;
+use crate::ingest::client::Sent;
 use crate::scheduler::Task;
 use crate::transaction::{Enlisted, Put, Taken, Transaction, rolled_back};
 use postroad_model::address::Options;
@@ -39,11 +42,9 @@ impl<'a> Coordinator<'a> {
 
     /// Begins a transaction.
     pub(crate) fn declare(&mut self, conn: ConnId, link: LinkNo, tag: u64) {
-        if !self.engine.broker.clients.conns.contains_key(&conn) {
-            return;
-        }
+        let Some(open) = self.engine.broker.clients.conns.get(&conn) else { return };
         let now = self.engine.state().now.mono;
-        match self.engine.transactions.begin(conn, link, now) {
+        match self.engine.transactions.begin((conn, link), &open.client, now) {
             Ok(txn) => {
                 self.watch_idle(now);
                 self.engine.storage().work.emit(Step(0), Effect::Declared { conn, link, tag, txn });
@@ -81,9 +82,8 @@ impl<'a> Coordinator<'a> {
 
     /// The producer's store was deleted while a message of a transaction was on its way (TX-3).
     fn sent_too_late(&mut self, key: ProducerKey, txn: TxnNo) {
-        let conns = &self.engine.broker.clients.conns;
-        let is_its = |(conn, open): &&(ConnId, TxnNo)| *open == txn && conns[conn].ended.contains(&key);
-        if let Some(&(conn, _)) = self.engine.transactions.open.keys().find(is_its) {
+        let conn = self.engine.transactions.open.get(&txn).map(|transaction| transaction.conn);
+        if let Some(conn) = conn.filter(|conn| self.engine.broker.clients.conns[conn].ended.contains(&key)) {
             let text = "a message of the transaction was sent to a queue or channel that had been deleted";
             self.spoil(conn, txn, Refusal::new(Code::TxnRolledBack, "transaction", text));
         }
@@ -123,7 +123,7 @@ impl<'a> Coordinator<'a> {
     }
 
     fn knows(&self, conn: ConnId, txn: TxnNo) -> bool {
-        self.engine.transactions.open.contains_key(&(conn, txn))
+        self.engine.transactions.open.get(&txn).is_some_and(|transaction| transaction.conn == conn)
     }
 
     /// A message that is refused keeps its transaction from being committed (TX-3).
@@ -151,7 +151,7 @@ impl<'a> Coordinator<'a> {
                 let searched = self.engine.state().search_cost(&put.admitted);
                 let transactions = &mut self.engine.transactions;
                 transactions.in_memory += put.in_memory;
-                if let Some(transaction) = transactions.open.get_mut(&(conn, txn)) {
+                if let Some(transaction) = transactions.open.get_mut(&txn) {
                     transactions.operations += 1;
                     transactions.cost += cost + looked_into;
                     transaction.operations += 1;
@@ -194,15 +194,7 @@ impl<'a> Coordinator<'a> {
         engine.broker.charge(conn, message.message.len())?;
         let key = placed.store;
         let checked =
-            engine.broker.storage.state.admit(placed, &options, &mut message).and_then(|admitted| {
-                let room = engine.broker.storage.state.room_for_admitted(&admitted, &message.message);
-                if let (Some((durable, values)), Some(store)) = (room, engine.broker.storage.state.store(key))
-                {
-                    engine.broker.check_kept_room(conn, durable)?;
-                    engine.broker.storage.state.check_room(store, durable, &values)?;
-                }
-                Ok(admitted)
-            });
+            engine.broker.admit_sent(ingest::Source::Transaction(conn), placed, &options, &mut message);
         let admitted =
             checked.inspect_err(|_| engine.broker.storage.state.count(key, |c| c.refused_total += 1))?;
         let Some(store) = engine.broker.storage.state.store(key) else { return Err(gone("")) };
@@ -273,7 +265,7 @@ impl<'a> Coordinator<'a> {
         if let Some(source) = taken.filter(|_| !closed.is_empty()) {
             let cost = self.cost_of(store, &closed, &outcome);
             if let Some(uid) = self.engine.state().store(store).map(|store| store.uid)
-                && let Some(transaction) = self.engine.transactions.open.get_mut(&(conn, txn))
+                && let Some(transaction) = self.engine.transactions.open.get_mut(&txn)
             {
                 self.engine.transactions.operations += closed.len();
                 self.engine.transactions.cost += cost;
@@ -348,7 +340,7 @@ impl<'a> Coordinator<'a> {
         }
         let mut earlier = Step(0);
         for put in transaction.puts {
-            earlier = earlier.max(self.let_in(transaction.conn, put));
+            earlier = earlier.max(self.let_in(&transaction.client, put));
         }
         self.engine.storage().work.end_whole_step();
         // As without a transaction: outcomes hold, and who adds annotations that can't be kept is told.
@@ -380,7 +372,7 @@ impl<'a> Coordinator<'a> {
         self.engine.broker.apply_outcome_at((store, source.into()), consumer, &closed, &outcome)
     }
 
-    fn let_in(&mut self, conn: ConnId, put: Put) -> Step {
+    fn let_in(&mut self, client: &Client, put: Put) -> Step {
         let Put { mut admitted, body, message, in_memory, has_room, .. } = put;
         let key = admitted.store;
         self.engine.transactions.in_memory -= in_memory;
@@ -392,7 +384,7 @@ impl<'a> Coordinator<'a> {
             self.engine.broker.storage.state.bodies.loaded(body, Some(message), false);
         }
         self.engine.state().admit_again(&mut admitted);
-        let earlier = self.engine.broker.let_in(conn, admitted, Sent::Held(body));
+        let earlier = self.engine.broker.let_in(Sender::Known(client), admitted, Sent::Held(body));
         self.engine.broker.storage.state.bodies.release(body, false);
         self.engine.broker.storage.state.note_arrival(key);
         // The oldest events make room in steps of their own.

@@ -10,12 +10,12 @@ mod undo;
 
 use crate::channel::reader::ReaderKey;
 use crate::client::consumer::Source;
-use crate::command::{ConnId, ConsumerKey, LinkNo, Settlement, TxnNo};
-use crate::ingest::admit::Admitted;
+use crate::command::{Client, ConnId, ConsumerKey, LinkNo, Settlement, TxnNo};
+use crate::ingest::client::Admitted;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Messages and outcomes that one transaction takes (TX-6).
@@ -34,8 +34,9 @@ const MAX_OPEN: usize = 1_000;
 /// All open transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// By connection, since clients begin one for each commit, and may be many.
-    open: BTreeMap<(ConnId, TxnNo), Transaction>,
+    open: BTreeMap<TxnNo, Transaction>,
+    /// The same by the connections that may use them.
+    by_conn: BTreeSet<(ConnId, TxnNo)>,
     /// The latest number given.
     last: u64,
     /// Bytes of messages that are in memory for transactions alone.
@@ -51,9 +52,11 @@ pub(crate) struct Transactions {
 /// An open transaction.
 #[derive(Debug)]
 struct Transaction {
+    /// The connection that may use it, and the link of its coordinator there.
     conn: ConnId,
-    /// The link of its coordinator.
     link: LinkNo,
+    /// The sender of its messages, so that a commit needs no connection.
+    client: Client,
     puts: Vec<Put>,
     outcomes: Vec<Enlisted>,
     /// Messages and outcomes so far.
@@ -117,7 +120,7 @@ impl From<Taken> for Source {
 
 impl Transactions {
     /// Begins one.
-    fn begin(&mut self, conn: ConnId, link: LinkNo, now: u64) -> Result<TxnNo, Refusal> {
+    fn begin(&mut self, (conn, link): (ConnId, LinkNo), client: &Client, now: u64) -> Result<TxnNo, Refusal> {
         if self.of(conn).count() >= MAX_OPEN {
             let text = format!("the connection has {MAX_OPEN} open transactions, the limit: end some first");
             return Err(Refusal::new(Code::LimitReached, "transaction", text));
@@ -126,6 +129,7 @@ impl Transactions {
         let transaction = Transaction {
             conn,
             link,
+            client: client.clone(),
             puts: Vec::new(),
             outcomes: Vec::new(),
             operations: 0,
@@ -135,20 +139,27 @@ impl Transactions {
             is_over: false,
             last_use: now,
         };
-        self.open.insert((conn, TxnNo(self.last)), transaction);
+        self.open.insert(TxnNo(self.last), transaction);
+        self.by_conn.insert((conn, TxnNo(self.last)));
         Ok(TxnNo(self.last))
     }
 
     /// A transaction of this connection that is being used.
     fn used(&mut self, conn: ConnId, txn: TxnNo, now: u64) -> Result<&mut Transaction, Refusal> {
-        let transaction = self.open.get_mut(&(conn, txn)).ok_or_else(|| unknown(txn))?;
+        let transaction =
+            self.open.get_mut(&txn).filter(|open| open.conn == conn).ok_or_else(|| unknown(txn))?;
         transaction.last_use = now;
         Ok(transaction)
     }
 
     /// Ends a transaction of this connection.
     fn take(&mut self, conn: ConnId, txn: TxnNo) -> Result<Transaction, Refusal> {
-        let transaction = self.open.remove(&(conn, txn)).ok_or_else(|| unknown(txn))?;
+        let transaction = self
+            .by_conn
+            .remove(&(conn, txn))
+            .then(|| self.open.remove(&txn))
+            .flatten()
+            .ok_or_else(|| unknown(txn))?;
         self.operations -= transaction.operations;
         self.cost -= transaction.cost;
         Ok(transaction)
@@ -169,7 +180,7 @@ impl Transactions {
     /// Those of a connection.
     fn of(&self, conn: ConnId) -> impl Iterator<Item = (TxnNo, &Transaction)> {
         let all = (conn, TxnNo(0))..=(conn, TxnNo(u64::MAX));
-        self.open.range(all).map(|(&(_, txn), transaction)| (txn, transaction))
+        self.by_conn.range(all).map(|(_, txn)| (*txn, &self.open[txn]))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::command::{ConnId, LinkNo, Settlement, TxnNo};
 use crate::effect::Effect;
 use crate::scheduler::Task;
 use crate::transaction::coordinator::Coordinator;
-use crate::transaction::{Enlisted, Put, Taken, Transaction};
+use crate::transaction::{Enlisted, Put, Taken, Transaction, Transactions};
 use postroad_model::refusal::{Code, Refusal};
 
 impl Coordinator<'_> {
@@ -135,23 +135,21 @@ impl Coordinator<'_> {
         let (now, timeout) = (self.engine.state().now.mono, self.engine.state().settings.transaction_timeout);
         self.engine.transactions.watched = false;
         let is_idle = |open: &Transaction| !open.is_over && open.last_use.saturating_add(timeout) <= now;
-        let open = self.engine.transactions.open.iter();
-        let idle: Vec<(ConnId, TxnNo)> =
-            open.filter(|(_, open)| is_idle(open)).map(|(&key, _)| key).collect();
-        for (conn, txn) in idle {
-            let Some(open) = self.engine.transactions.open.get_mut(&(conn, txn)) else { continue };
+        let Transactions { open, by_conn, .. } = &self.engine.transactions;
+        let idle: Vec<TxnNo> =
+            by_conn.iter().map(|&(_, txn)| txn).filter(|txn| is_idle(&open[txn])).collect();
+        for txn in idle {
+            let Some(open) = self.engine.transactions.open.get_mut(&txn) else { continue };
             let seconds = timeout / 1_000;
             let text = format!("the transaction was not used for {seconds} seconds, and was rolled back");
             open.failed = Some(Refusal::new(Code::TxnTimeout, txn.0.to_string(), text));
             open.is_over = true;
             let (operations, cost) = (std::mem::take(&mut open.operations), std::mem::take(&mut open.cost));
             let (puts, outcomes) = (std::mem::take(&mut open.puts), std::mem::take(&mut open.outcomes));
+            let (client, address) = (&open.client.id, &open.client.address);
+            tracing::warn!(%client, %address, operations, seconds, "a transaction that was not used was rolled back");
             self.engine.transactions.operations -= operations;
             self.engine.transactions.cost -= cost;
-            if let Some(conn) = self.engine.broker.clients.conns.get(&conn) {
-                let (client, address) = (&conn.client.id, &conn.client.address);
-                tracing::warn!(%client, %address, operations, seconds, "a transaction that was not used was rolled back");
-            }
             outcomes.into_iter().for_each(|enlisted| self.give_back(enlisted, Return::Failed));
             self.forget_puts(puts);
         }

@@ -7,6 +7,8 @@ use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
 use crate::effect::Step;
 use crate::engine::Engine;
 use crate::ingest::arrive::Arrival;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
 use crate::link::peer::connect::Concern;
 use crate::report::Reporter;
@@ -246,7 +248,11 @@ impl Intake<'_> {
         if let Some(extra) = &mut event.extra {
             Arc::make_mut(extra).topic = Some(topic.into());
         }
-        let room = self.broker.make_room(queue, event.durable, &[]);
+        let room = self.broker.admit(
+            queue,
+            Source::Repeated,
+            &Candidate::new(Body::Held(event.body), &Facts::of(&event)),
+        );
         if let (Ok(()), Some(broker)) = (&room, kept_for(&self.state().stores[queue].name)) {
             self.broker.copy_publication(&event, queue, None);
             let last = self.state().stores[queue].last_id();

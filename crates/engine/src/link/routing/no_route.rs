@@ -5,7 +5,8 @@
 //! message begins anew here, with an empty path. Ways that operators have set up in a circle still end in `ROUTE_LOOP`.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::storage::Storage;
@@ -55,8 +56,9 @@ impl<'a> DeadEnds<'a> {
         let entry = state.store(queue)?.log.from(0).find(|entry| matches!(entry.hold, Hold::Ready))?;
         let event = entry.event.clone();
         let (next, extra) = state.way_out(&event, to)?;
-        // A full disk does not hold it: its bytes are there already, and only its leaving makes room.
-        self.broker.make_room(next, false, &[]).ok()?;
+        self.broker
+            .admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(&event)))
+            .ok()?;
         self.broker.store_event(next, event.body, &Facts::of(&event), Some(extra));
         self.broker.take_out(queue, &[event.id], Removal::Forwarded);
         Some(())

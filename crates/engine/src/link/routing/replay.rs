@@ -2,8 +2,8 @@
 //! while they begin anew: with an empty path and an origin of their own, so that they may go back.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
 use crate::engine::Engine;
+use crate::ingest::event::Facts;
 use crate::queue::Queue;
 use crate::queue::routes::RemoteConsumers;
 use crate::scheduler::Task;

@@ -2,8 +2,9 @@
 //! as the network has a way to its broker.
 
 use crate::broker::Broker;
-use crate::client::publish::Facts;
 use crate::ingest::arrive::Arrival;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::id::{EventId, StoreKey};
@@ -118,8 +119,7 @@ impl Broker {
         extra.origin = Some(self.storage.state.stores[queue].origin_of(event));
         let extra = Some(Arc::new(extra));
         if self.storage.state.stores[next].is_transmission() {
-            // A full disk does not hold it: its bytes are there already.
-            self.make_room(next, false, &[])?;
+            self.admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(event)))?;
             self.store_event(next, event.body, &Facts::of(event), extra);
         } else {
             match self.arrive(next, &mut StoredEvent { extra, ..event.clone() }) {

@@ -2,7 +2,7 @@
 //! is not stored there. So a message with one subscriber is one record, not four.
 
 use crate::channel::reader::{Position, ReaderKey};
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
 use crate::storage::Storage;
 use crate::topic::fanout::bypass::FEW;
 use postroad_model::id::{BodyId, EventId, StoreKey};

@@ -3,7 +3,7 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
-use crate::client::publish::Facts;
+use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::topic::mq::options::Options;
 use crate::topic::settings::before_wildcards;

@@ -1,12 +1,14 @@
-//! The way of a message into its store: first everything that may refuse it, then what it becomes there (DUP-2, QU-9).
+//! A client's message: first everything that may refuse it, then what it becomes there (DUP-2, QU-9).
 //! A publish does both at once; a transaction does the second when it commits.
 
 use crate::broker::Broker;
 use crate::client::Clients;
 use crate::client::place::Placed;
-use crate::client::publish::{Facts, check_message_id};
+use crate::command::Client;
 use crate::command::ConnId;
 use crate::effect::Step;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Fate, Source};
 use crate::message::bodies::Bodies;
 use crate::state::State;
 use crate::storage::Storage;
@@ -41,6 +43,15 @@ pub(crate) struct Admitted {
     topic: Option<Arc<TopicPlace>>,
     /// True if the message stays for later subscribers.
     retain: bool,
+}
+
+/// Who sent a message.
+#[derive(Clone, Copy)]
+pub(crate) enum Sender<'a> {
+    /// The client of this connection.
+    Connected(ConnId),
+    /// The client who began a transaction. Its connection may be gone.
+    Known(&'a Client),
 }
 
 /// The bytes of a message that enters a store.
@@ -83,21 +94,46 @@ impl Broker {
         mut message: Incoming,
     ) -> Result<Option<Step>, Refusal> {
         self.storage.state.check_unclaimed("")?;
-        let admitted = match self.storage.state.admit(placed, options, &mut message) {
-            Ok(admitted) => admitted,
-            Err(refusal) => return self.keep_refused(conn, &message, refusal).map(|()| None),
-        };
-        if let Some((durable, values)) = self.storage.state.room_for_admitted(&admitted, &message.message) {
-            self.check_kept_room(conn, durable || admitted.retain)?;
-            if let Err(refusal) = self.make_room(admitted.store, durable, &values) {
-                return self.keep_refused(conn, &message, refusal).map(|()| None);
+        match self.admit_sent(Source::Client(conn), placed, options, &mut message) {
+            Ok(admitted) => {
+                Ok(Some(self.let_in(Sender::Connected(conn), admitted, Sent::New(message.message))))
             }
+            Err(refusal) => self.keep_refused(conn, &message, refusal).map(|()| None),
         }
-        Ok(Some(self.let_in(conn, admitted, Sent::New(message.message))))
+    }
+
+    /// Admits a client's message to its place.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub(crate) fn admit_sent(
+        &mut self,
+        source: Source,
+        placed: Placed,
+        options: &Options,
+        message: &mut Incoming,
+    ) -> Result<Admitted, Refusal> {
+        // A topic's label does not count.
+        let size = message.message.len();
+        let admitted = self.storage.state.prepare(placed, options, message)?;
+        let candidate = Candidate {
+            body: Body::New(&message.message, size),
+            facts: &admitted.facts,
+            fate: match (admitted.repeats, admitted.due) {
+                (Some(_), _) => Fate::Dropped,
+                (None, Some(_)) => Fate::Scheduled,
+                (None, None) => Fate::Stored,
+            },
+            topic: admitted.topic.as_ref().map(|topic| &*topic.name),
+            message_id: admitted.message_id.as_deref(),
+            is_retained: admitted.retain,
+        };
+        self.admit(admitted.store, source, &candidate)?;
+        Ok(admitted)
     }
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
-    pub(crate) fn let_in(&mut self, conn: ConnId, admitted: Admitted, sent: Sent) -> Step {
+    pub(crate) fn let_in(&mut self, sender: Sender<'_>, admitted: Admitted, sent: Sent) -> Step {
         let Admitted { store, envelope, facts, due, message_id, report, repeats, topic, retain } = admitted;
         let key = self.storage.latest_place(store, topic.as_ref().map(|topic| &*topic.name));
         if let Some(first) = repeats {
@@ -117,17 +153,42 @@ impl Broker {
         // message is due is not known yet.
         let named = store.channel().is_some_and(|channel| due.is_some() || channel.readers.no_local > 0)
             || (!store.is_queue() && self.storage.state.has_no_local_topics());
-        let own = self.clients.publish_extra(conn, store, message_id, named);
+        let knows_users = self.storage.state.knows_users();
+        let Clients { conns, latest_extra, .. } = &mut self.clients;
+        let client = match sender {
+            _ if !(named || takes_commands || knows_users) => None,
+            Sender::Connected(conn) => conns.get(&conn).map(|conn| &conn.client),
+            Sender::Known(client) => Some(client),
+        };
         // A command may do what its sender may do.
-        let user = takes_commands.then(|| self.user_of(conn).to_owned());
+        let user = takes_commands.then(|| client.map(|client| client.user.clone()).unwrap_or_default());
         let transit =
             user.map(|user| Arc::new(Transit { user: Some(user), ..Transit::default() })).or(envelope);
         // The step of a commit is large enough without copies.
         let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
         // A member of level 1 would take a sender beside a client id for another client id.
-        let names_sender = self.storage.state.knows_users() && (!named || self.storage.state.level >= 2);
+        let user = client
+            .filter(|_| knows_users && (!named || self.storage.state.level >= 2))
+            .map(|client| &*client.user);
+        let client_id = client.filter(|_| named).map(|client| &*client.id);
         let topic = store.is_hidden.then(|| name.clone());
-        let mut extra = self.clients.extra_with(own, names_sender.then_some(conn), transit, topic, report);
+        let message_id = message_id.filter(|_| store.publisher_dedupe() == PublisherDedupe::MessageId);
+        let mut extra = if user.is_none()
+            && client_id.is_none()
+            && message_id.is_none()
+            && transit.is_none()
+            && topic.is_none()
+            && report.is_empty()
+        {
+            None
+        } else {
+            Some(shared(
+                latest_extra,
+                Extra { message_id, transit, topic, report, ..Extra::default() },
+                user,
+                client_id,
+            ))
+        };
         if let Some(due) = due {
             self.storage.take_for_later(key, due, &facts, extra, sent);
             return Step(0);
@@ -144,35 +205,24 @@ impl Broker {
     }
 }
 
-impl Clients {
-    /// The extra facts of a message, of which `own` are its alone. Messages without such share them with the message before.
-    fn extra_with(
-        &mut self,
-        own: Option<Extra>,
-        sender: Option<ConnId>,
-        transit: Option<Arc<Transit>>,
-        topic: Option<Arc<str>>,
-        report: ReportOptions,
-    ) -> Option<Arc<Extra>> {
-        let sender = sender.and_then(|conn| Some(self.conns.get(&conn)?.client.user.as_str()));
-        if let Some(own) = own {
-            let publisher = Extra::publisher_of(sender, own.client_id());
-            return Some(Arc::new(Extra { transit, topic, report, publisher, ..own }));
-        }
-        if sender.is_none() && transit.is_none() && topic.is_none() && report.is_empty() {
-            return None;
-        }
-        let is_same = |latest: &Arc<Extra>| {
-            (&latest.transit, &latest.topic, latest.report) == (&transit, &topic, report)
-                && latest.sender() == sender
-        };
-        if !self.latest_extra.as_ref().is_some_and(is_same) {
-            let publisher = Extra::publisher_of(sender, None);
-            self.latest_extra =
-                Some(Arc::new(Extra { transit, topic, report, publisher, ..Extra::default() }));
-        }
-        self.latest_extra.clone()
+/// The extra facts of a message. Messages that have the same share them with the message before, which is `latest`.
+fn shared(
+    latest: &mut Option<Arc<Extra>>,
+    extra: Extra,
+    user: Option<&str>,
+    client_id: Option<&str>,
+) -> Arc<Extra> {
+    if extra.message_id.is_some() || client_id.is_some() {
+        return Arc::new(Extra { publisher: Extra::publisher_of(user, client_id), ..extra });
     }
+    let is_same = |latest: &Arc<Extra>| {
+        (&latest.transit, &latest.topic, latest.report) == (&extra.transit, &extra.topic, extra.report)
+            && latest.sender() == user
+    };
+    latest.take_if(|latest| !is_same(latest));
+    Arc::clone(
+        latest.get_or_insert_with(|| Arc::new(Extra { publisher: Extra::publisher_of(user, None), ..extra })),
+    )
 }
 
 impl Storage {
@@ -204,11 +254,19 @@ impl State {
         readers.len() as u64 + filters.take_steps()
     }
 
-    /// Asks everything that may refuse a message, but for room in its store.
+    /// The event that this message repeats, if the store recognises repeated message-ids (DUP-11).
+    pub(crate) fn repeats(&self, store: &Store, message_id: Option<&str>) -> Option<EventId> {
+        if store.publisher_dedupe() != PublisherDedupe::MessageId {
+            return None;
+        }
+        store.message_ids.find(message_id?, self.now.wall, store.publisher_dedupe_window())
+    }
+
+    /// What a message becomes at its place, if that admits it.
     ///
     /// # Errors
-    /// The refusal.
-    pub(crate) fn admit(
+    /// The refusal of what the sender asks for.
+    fn prepare(
         &self,
         Placed { store: key, envelope, defaults, topic }: Placed,
         options: &Options,
@@ -218,9 +276,6 @@ impl State {
             let text = "the queue or channel was deleted: attach again";
             return Err(Refusal::new(Code::Deleted, String::new(), text));
         };
-        self.check_size(store, message.message.len() as u64)?;
-        check_message_id(store, message.message_id.as_deref())?;
-        self.check_memory(store)?;
         if let Some(defaults) = defaults {
             defaults.apply(message);
         }
@@ -235,23 +290,10 @@ impl State {
             topic.label(&mut message.message);
         }
         let repeats = self.repeats(store, message.message_id.as_deref());
-        if repeats.is_none() {
-            if message.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId {
-                self.key_memory.check(store, &message.message, self.settings.memory)?;
-            } else if store.has_publish_keys() {
-                self.check_keys(store, &message.message, &facts)?;
-            }
-            if self.index_memory.is_short() {
-                self.check_backlogs(store, topic.as_ref().map(|topic| &*topic.name))?;
-            }
+        if repeats.is_some_and(|first| first > 0) {
+            self.check_repeated_arrival(store, facts.durable)?;
         }
         let due = self.due_later(message);
-        match repeats {
-            Some(0) => {}
-            Some(_) => self.check_repeated_arrival(store, facts.durable)?,
-            None if due.is_some() => self.check_schedule(store)?,
-            None => {}
-        }
         let message_id = message.message_id.take();
         let retain = message.retain;
         if retain && !store.is_queue() {
@@ -262,26 +304,6 @@ impl State {
             self.check_retained(topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
         }
         Ok(Admitted { store: key, envelope, facts, due, message_id, report, repeats, topic, retain })
-    }
-
-    /// Whether an admitted message needs room on disk, and the values of publish keys by which it may replace others; `None`
-    /// if it needs none at all.
-    pub(crate) fn room_for_admitted(
-        &self,
-        admitted: &Admitted,
-        message: &Message,
-    ) -> Option<(bool, Vec<(String, String)>)> {
-        let store = self.store(admitted.store).filter(|_| admitted.takes_room())?;
-        let values = match admitted.due {
-            // A scheduled message takes room now, and replaces others only when it is due.
-            Some(_) => Vec::new(),
-            None if !store.has_publish_keys() => Vec::new(),
-            None => {
-                let event = self.event(store.next_id, BodyId(0), &admitted.facts, None);
-                self.values_for_room(store, Some(message), &event)
-            }
-        };
-        Some((admitted.is_durable(store), values))
     }
 
     /// Brings up to date what time may have changed since a message was admitted.
