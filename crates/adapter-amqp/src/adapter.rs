@@ -21,8 +21,7 @@ use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine_api::{Client, Command, ConnId, Effect};
-use postroad_model::login::Farewell;
-use postroad_model::login::{self, ANONYMOUS, Login, LoginRequest};
+use postroad_model::login::{self, ANONYMOUS, Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
 use std::collections::BTreeMap;
@@ -177,7 +176,7 @@ impl Adapter {
             {
                 self.flow_opened(link, producer, answer, (credit, max_message_size), commands);
             }
-            Effect::Tell { conn, words } if conn == self.conn => self.tell(words, commands),
+            Effect::SendControl { conn, words } if conn == self.conn => self.tell(words, commands),
             _ => {}
         }
     }

@@ -151,7 +151,7 @@ impl Adapter {
                 if end == TxnEnd::Commit && self.links.has_half_sent(txn) {
                     let text = "the commit came before the last frame of one of its messages";
                     let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
-                    commands.push(Command::Spoil { conn, txn, refusal });
+                    commands.push(Command::MarkRollbackOnly { conn, txn, refusal });
                 }
                 commands.push(Command::Discharge { conn, link, tag, txn, end });
             }
@@ -209,14 +209,14 @@ impl Adapter {
         if let Some(txn) = txn {
             let text = "a message of the transaction was sent or acknowledged over a link that had ended";
             let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
-            commands.push(Command::Spoil { conn: self.conn, txn, refusal });
+            commands.push(Command::MarkRollbackOnly { conn: self.conn, txn, refusal });
         }
     }
 
     /// A message was refused that the engine will not see: its transaction can't be committed without it.
     pub(crate) fn spoil(&mut self, txn: Option<TxnNo>, error: &AmqpError, commands: &mut Vec<Command>) {
         if let Some(txn) = txn {
-            commands.push(Command::Spoil { conn: self.conn, txn, refusal: refusal_of(error) });
+            commands.push(Command::MarkRollbackOnly { conn: self.conn, txn, refusal: refusal_of(error) });
         }
     }
 

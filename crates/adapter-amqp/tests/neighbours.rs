@@ -323,7 +323,7 @@ fn control_messages_come_in_their_order_whatever_their_size() {
         let mut commands = Vec::new();
         let wire = &mut pair.brokers[from].wires[0];
         for words in said.clone() {
-            wire.adapter.effect(Effect::Tell { conn: ConnId(1_000), words }, &mut commands);
+            wire.adapter.effect(Effect::SendControl { conn: ConnId(1_000), words }, &mut commands);
         }
         assert!(commands.is_empty());
         pair.run();

@@ -8,10 +8,8 @@ use crate::publish::Publishing;
 use crate::subscribe::Subscribing;
 use bytes::BytesMut;
 use postroad_adapter::ProtocolAdapter;
-use postroad_engine_api::{Command, ConnId, Effect, LinkNo, SessionAsk, SessionEvent};
-use postroad_model::login::ANONYMOUS;
-use postroad_model::login::Login;
-use postroad_model::login::{Farewell, LoginRequest};
+use postroad_engine_api::{Command, ConnId, Effect, LinkNo, SessionEvent, SessionRequest};
+use postroad_model::login::{ANONYMOUS, Farewell, Login, LoginRequest};
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{
     Ack, AckKind, DecodeError, Dialect, Disconnect, Packet, Properties, Version, decode, reason,
@@ -96,7 +94,7 @@ impl Adapter {
             Packet::Publish(publish) => self.on_publish(publish, commands),
             Packet::Ack(Ack { kind: AckKind::PubRel, id, .. }) => {
                 self.publishing.release(id);
-                self.ask(SessionAsk::Release { id }, commands);
+                self.ask(SessionRequest::Release { id }, commands);
             }
             Packet::Ack(ack) => self.on_ack(&ack, commands),
             Packet::Subscribe(subscribe) => self.on_subscribe(subscribe, commands),
@@ -161,7 +159,7 @@ impl Adapter {
     }
 
     /// Asks something of the client's session, behind the messages that the client sent before.
-    pub(crate) fn ask(&mut self, ask: SessionAsk, commands: &mut Vec<Command>) {
+    pub(crate) fn ask(&mut self, ask: SessionRequest, commands: &mut Vec<Command>) {
         self.publishing.flush(self.conn, commands);
         commands.push(Command::Session { conn: self.conn, ask: Box::new(ask) });
     }

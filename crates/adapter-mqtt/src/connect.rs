@@ -6,7 +6,7 @@ use crate::publish::{Publishing, RECEIVE_MAXIMUM};
 use crate::refusal::reason_of;
 use bytes::Bytes;
 use postroad_adapter::Draft;
-use postroad_engine_api::{Client, Command, FilterOptions, OpenSession, SessionAsk, Will};
+use postroad_engine_api::{Client, Command, FilterOptions, OpenSession, SessionRequest, Will};
 use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{
@@ -119,7 +119,7 @@ impl Adapter {
         Publishing::open(self.conn, commands);
         let open =
             OpenSession { clean: connect.clean, expiry, will, stops_when_full: self.version == Version::V3 };
-        self.ask(SessionAsk::Open(Box::new(open)), commands);
+        self.ask(SessionRequest::Open(Box::new(open)), commands);
         self.stage = Stage::Opening { is_nameless, expiry: (expiry < wanted).then_some(expiry) };
     }
 
@@ -207,7 +207,7 @@ impl Adapter {
         let expiry = expiry.map(|expiry| expiry.min(self.config.max_session_expiry));
         let with_will = disconnect.reason != reason::SUCCESS;
         self.delivering.close_shared(commands);
-        self.ask(SessionAsk::Leave { expiry, with_will }, commands);
+        self.ask(SessionRequest::Leave { expiry, with_will }, commands);
         self.leave(commands);
     }
 

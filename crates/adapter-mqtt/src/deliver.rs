@@ -7,7 +7,7 @@ use crate::message::{QUEUES, is_topic, packet_parts, published_qos};
 use crate::source::Source;
 use postroad_adapter::Draft;
 use postroad_engine_api::{
-    CloseMode, Command, ConsumerKey, Delivery, FilterOptions, Leftover, LinkNo, SessionAsk,
+    CloseMode, Command, ConsumerKey, Delivery, FilterOptions, Leftover, LinkNo, SessionRequest,
 };
 use postroad_model::id::EventId;
 use postroad_model::small::SmallMap;
@@ -272,7 +272,7 @@ impl Adapter {
                 source.finish();
                 self.delivering.in_flight.remove(&ack.id);
                 self.delivering.owed.insert(ack.id, false);
-                self.ask(SessionAsk::Receive { consumer, tag: flight.tag, id: ack.id }, commands);
+                self.ask(SessionRequest::Receive { consumer, tag: flight.tag, id: ack.id }, commands);
             }
             (AckKind::PubRec, None) => match self.delivering.owed.get(&ack.id) {
                 // Its answer comes when the engine has it on disk.
@@ -281,7 +281,7 @@ impl Adapter {
                 None => self.send_ack(AckKind::PubRel, ack.id, reason::PACKET_ID_NOT_FOUND),
             },
             (AckKind::PubComp, None) if self.delivering.owed.contains_key(&ack.id) => {
-                self.ask(SessionAsk::Complete { id: ack.id }, commands);
+                self.ask(SessionRequest::Complete { id: ack.id }, commands);
             }
             // Answers to what nobody waits for do no harm.
             _ => {}

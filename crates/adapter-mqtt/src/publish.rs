@@ -4,7 +4,9 @@ use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{checksum, draft, is_topic};
 use crate::refusal::reason_for_message;
-use postroad_engine_api::{Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionAsk};
+use postroad_engine_api::{
+    Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionRequest,
+};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{AckKind, DecodeError, Publish, QoS, Version, reason};
@@ -107,7 +109,7 @@ impl Publishing {
                 let packet = (qos == QoS::ExactlyOnce).then_some((id, checksum));
                 commands.push(Command::Session {
                     conn,
-                    ask: Box::new(SessionAsk::ForgetRetained { topic, packet }),
+                    ask: Box::new(SessionRequest::ForgetRetained { topic, packet }),
                 });
             }
             let tag = self.sent;
@@ -115,7 +117,7 @@ impl Publishing {
             self.waiting_bytes -= message.message.len();
             self.unanswered.push_back((id, qos, aliased));
             commands.push(if qos == QoS::ExactlyOnce {
-                let ask = SessionAsk::Publish { producer, tag, id, checksum, message };
+                let ask = SessionRequest::Publish { producer, tag, id, checksum, message };
                 Command::Session { conn, ask: Box::new(ask) }
             } else {
                 Command::Publish { producer, tag, message, settled: false, txn: None }

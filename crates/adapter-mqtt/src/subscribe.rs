@@ -7,7 +7,7 @@ use crate::message::QUEUES;
 use crate::refusal::reason_for_filter;
 use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
-    SessionAsk, Sharing, Subscription, is_elsewhere,
+    SessionRequest, Sharing, Subscription, is_elsewhere,
 };
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::EventId;
@@ -81,7 +81,7 @@ impl Adapter {
         if subscriptions.is_empty() {
             return self.answer_subscribe(subscribe.id);
         }
-        self.ask(SessionAsk::Subscribe { id: subscribe.id, subscriptions }, commands);
+        self.ask(SessionRequest::Subscribe { id: subscribe.id, subscriptions }, commands);
     }
 
     /// The engine says what came of the filters of a SUBSCRIBE.
@@ -194,7 +194,7 @@ impl Adapter {
         };
         self.set_answer(id, at, Some(reason_for_filter(refusal.code)));
         self.answer_subscribe(id);
-        self.ask(SessionAsk::Unsubscribe { id: UNASKED, filters: vec![filter] }, commands);
+        self.ask(SessionRequest::Unsubscribe { id: UNASKED, filters: vec![filter] }, commands);
     }
 
     /// Tries again what could not be resumed, if it is time: the queue or the right may be back.
@@ -222,7 +222,7 @@ impl Adapter {
 
     pub(crate) fn on_unsubscribe(&mut self, unsubscribe: Unsubscribe, commands: &mut Vec<Command>) {
         let Unsubscribe { id, filters, .. } = unsubscribe;
-        self.ask(SessionAsk::Unsubscribe { id, filters }, commands);
+        self.ask(SessionRequest::Unsubscribe { id, filters }, commands);
     }
 
     pub(crate) fn unsubscribed(&mut self, id: u16, ended: &[(String, bool)], commands: &mut Vec<Command>) {

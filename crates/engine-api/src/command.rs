@@ -1,7 +1,7 @@
 //! Commands: everything that the world tells the engine. A protocol adapter turns its protocol into these, and keeps
 //! no state that the engine has.
 
-use crate::session::SessionAsk;
+use crate::session::SessionRequest;
 use bytes::Bytes;
 use postroad_api as admin;
 use postroad_model::address::Address;
@@ -428,7 +428,7 @@ pub enum Command {
     },
     /// A message of a transaction was refused before the engine could see it, so the transaction can't be committed. Not
     /// answered.
-    Spoil {
+    MarkRollbackOnly {
         /// On which connection.
         conn: ConnId,
         /// Which transaction.
@@ -542,7 +542,7 @@ pub enum Command {
         event: FlowEvent,
     },
     /// A neighbour says something about the network (`Say` of the crate `network`).
-    Hear {
+    ControlReceived {
         /// The connection.
         conn: ConnId,
         /// Its words.
@@ -565,7 +565,7 @@ pub enum Command {
         /// On which connection.
         conn: ConnId,
         /// The request.
-        ask: Box<SessionAsk>,
+        ask: Box<SessionRequest>,
     },
     /// An operator's request. Answer: `AdminReply`.
     Admin {
@@ -581,7 +581,7 @@ pub enum Command {
 pub struct Arriving {
     /// The delivery's dense number on its link.
     pub tag: u64,
-    /// The number under which the neighbour gave it away.
+    /// The sender's sequence number on this flow.
     pub number: u64,
     /// The message was on disk there.
     pub stored: bool,

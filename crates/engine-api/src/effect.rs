@@ -261,7 +261,7 @@ pub enum Effect {
         /// The description of this broker.
         hello: Box<Hello>,
     },
-    /// A neighbour is welcome.
+    /// The link handshake has succeeded.
     Linked {
         /// The connection.
         conn: ConnId,
@@ -313,7 +313,7 @@ pub enum Effect {
     /// A message for a neighbour.
     Transfer(Box<Transfer>),
     /// Something about the network for a neighbour.
-    Tell {
+    SendControl {
         /// The connection.
         conn: ConnId,
         /// The words.
@@ -406,7 +406,7 @@ impl Effect {
             | Self::AttachFlow { conn, .. }
             | Self::DetachFlow { conn, .. }
             | Self::FlowOpened { conn, .. }
-            | Self::Tell { conn, .. }
+            | Self::SendControl { conn, .. }
             | Self::Session { conn, .. } => Some(*conn),
             Self::Transfer(transfer) => Some(transfer.conn),
             Self::Deliver(delivery) => Some(delivery.conn),

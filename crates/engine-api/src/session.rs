@@ -11,7 +11,7 @@ pub const SESSION_LINK: LinkNo = LinkNo(1);
 
 /// A request of a client to its session. The answers are [`SessionEvent`]s.
 #[derive(Clone, Debug)]
-pub enum SessionAsk {
+pub enum SessionRequest {
     /// Begins a session, or goes on with the one that there is. Answer: `Opened` or `Refused`.
     Open(Box<OpenSession>),
     /// Subscribes. Answer: `Subscribed`.

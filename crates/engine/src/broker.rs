@@ -1,5 +1,4 @@
-//! One broker by itself: storage, and the clients who send and consume. Operators, neighbour brokers and transactions are
-//! above it, in [`Engine`](crate::Engine); its methods know nothing of them.
+//! One broker by itself: storage, and the clients who send and consume. Features borrow it.
 
 use crate::client::Clients;
 use crate::message::Reads;

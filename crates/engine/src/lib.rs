@@ -10,11 +10,9 @@
 //! The rule that everything else stands on: *decide, then apply*. Handlers look and decide; what they decide is a
 //! list of records; only `apply` changes durable state, and replay uses the same `apply`.
 //!
-//! Where to look: `engine` is the loop. It owns four parts: `state` (what the journal rebuilds; `state::apply` alone changes
-//! it), `client` (connections, producers, consumers), `work` (the step under way, tasks, timers) and `message` (what is read
-//! back from the journal). `store`, `queue`, `channel` and `join` hold the rules of each kind of thing: a consumer of a queue
-//! is chosen in `queue::dispatch`, hops are counted in `join::forward`, dead letters are made in `store::dead_letter`.
-//! `manage` carries out what operators ask.
+//! Where to look: `engine` hands commands and tasks on. The core is `message`, `store`, `queue`, `channel`, `ingest` and
+//! `scheduler`. The features `link`, `topic`, `session`, `manage` and `report` borrow it, and it reaches them only through
+//! `hooks`. `state` applies records, and `client` holds connections, producers and consumers.
 
 mod access;
 mod broker;
@@ -22,6 +20,7 @@ mod channel;
 mod client;
 mod collections;
 mod engine;
+mod hooks;
 mod ingest;
 mod join;
 mod link;
@@ -42,6 +41,7 @@ mod view;
 
 pub use postroad_api as admin;
 
+pub use crate::channel::fanout::TOPICS;
 pub use crate::scheduler::Now;
 pub use engine::Engine;
 pub use message::bodies::SegmentUse;
@@ -51,4 +51,3 @@ pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use state::salvage::{Mended, Mending, SalvagedStore};
 pub use state::snapshot::PIECE as SNAPSHOT_PIECE;
-pub use topic::TOPICS;

@@ -155,7 +155,7 @@ impl Adapter {
         }
         let whole = partial.map(Pieces::join);
         match words(whole.as_ref().unwrap_or(&piece.payload)) {
-            Ok(words) => commands.push(Command::Hear { conn: self.conn, words }),
+            Ok(words) => commands.push(Command::ControlReceived { conn: self.conn, words }),
             Err(error) => {
                 return self.break_off_for(format!("a control message can't be read: {error}"), commands);
             }

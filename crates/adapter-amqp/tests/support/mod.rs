@@ -286,7 +286,7 @@ impl World {
             moved |= wire.input.len() != before;
         }
         let heard = commands.iter().filter_map(|command| match command {
-            Command::Hear { words, .. } => Some(words.clone()),
+            Command::ControlReceived { words, .. } => Some(words.clone()),
             _ => None,
         });
         self.heard.extend(heard);

@@ -1,7 +1,7 @@
 //! Bugs that are put between adapters and engine on purpose.
 
 use postroad_adapter::Draft;
-use postroad_engine::{Command, Effect, SessionAsk, SessionEvent};
+use postroad_engine::{Command, Effect, SessionEvent, SessionRequest};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -70,9 +70,11 @@ impl Bug {
     pub fn on_command(self, command: &mut Command) {
         let Command::Session { ask, .. } = command else { return };
         match (self, &mut **ask) {
-            (Self::HastyWill, SessionAsk::Open(open)) => open.will.iter_mut().for_each(|will| will.delay = 0),
-            (Self::ForgottenSession, SessionAsk::Open(open)) => open.expiry = 0,
-            (Self::RetainedForEver, SessionAsk::ForgetRetained { topic, .. }) => topic.push('x'),
+            (Self::HastyWill, SessionRequest::Open(open)) => {
+                open.will.iter_mut().for_each(|will| will.delay = 0)
+            }
+            (Self::ForgottenSession, SessionRequest::Open(open)) => open.expiry = 0,
+            (Self::RetainedForEver, SessionRequest::ForgetRetained { topic, .. }) => topic.push('x'),
             _ => {}
         }
     }

@@ -6,7 +6,9 @@ use super::Subject;
 use super::neighbours::Party;
 use crate::command::ConnId;
 use crate::link::peer::connect::Link;
+use crate::link::routing::demand;
 use crate::state::State;
+use crate::topic::settings;
 use postroad_access::{On, way_of_queue};
 use postroad_model::definition::{Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules};
 use postroad_model::name::shorten;
@@ -66,7 +68,7 @@ impl State {
         let mut branches = Vec::new();
         for on in self.places(party, right) {
             let (On::Topic(name) | On::Own(name)) = on else { continue };
-            let topic = match (on, self.string_of_object(name).unwrap_or(name)) {
+            let topic = match (on, settings::string_of_object(self, name).unwrap_or(name)) {
                 (On::Own(_), "") => party.person.user.to_owned(),
                 (On::Own(_), string) => format!("{string}/{}", party.person.user),
                 (_, string) => string.to_owned(),
@@ -83,7 +85,7 @@ impl State {
             .map(|(pattern, passes)| Rule { pattern: DestinationPattern::topic(&pattern), passes })
             .collect();
         // Streams give topics other names in the network, which the patterns don't cover.
-        let renames = || self.streams().any(|(name, string)| name != string);
+        let renames = || settings::streams(self).any(|(name, string)| name != string);
         if rules.iter().any(|rule| rule.passes) && renames() { Vec::new() } else { rules }
     }
 
@@ -111,7 +113,7 @@ impl State {
         let is_limited = |link: &Link| self.party(link).is_some() || !link.limits.admits_all();
         let all_are_limited = self.links.table.values().all(is_limited);
         if std::mem::replace(&mut self.links.all_are_limited, all_are_limited) || all_are_limited {
-            self.tell_all_demand();
+            demand::tell_all_demand(self);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use crate::admin::Response;
 use crate::broker::Broker;
+use crate::manage::configure;
 use crate::state::State;
 use postroad_model::definition::UserSettings;
 use postroad_model::id::WallMs;
@@ -53,7 +54,7 @@ impl State {
     /// Whether the file or an operator has made a user of this name.
     fn is_local_user(&self, user: &str) -> bool {
         self.access.people.as_ref().is_some_and(|people| people.contains_key(user))
-            || self.plain::<UserSettings>(user).is_some()
+            || configure::plain::<UserSettings>(self, user).is_some()
     }
 
     /// Whether a user is known only from its logins.

@@ -2,8 +2,7 @@
 
 use crate::broker::Broker;
 use crate::command::{ConnId, Neighbour};
-use crate::link::LinkKey;
-use crate::state::State;
+use crate::state::{LinkKey, State};
 use crate::store::Store;
 use postroad_access::Person;
 use postroad_model::id::StoreKey;

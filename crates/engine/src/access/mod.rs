@@ -19,7 +19,10 @@ use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
 use crate::link::peer::identity::check_login;
+use crate::manage::configure;
+use crate::session;
 use crate::state::State;
+use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
 use postroad_model::address::{Address, Kind};
@@ -177,7 +180,7 @@ impl State {
     /// Whether a user who once logged in does not exist any more.
     pub(crate) fn was_deleted(&self, user: &str) -> bool {
         let is_unknown = self.access.people.as_ref().is_some_and(|people| !people.contains_key(user));
-        is_unknown && self.plain::<UserSettings>(user).is_none() && !self.is_company_user(user)
+        is_unknown && configure::plain::<UserSettings>(self, user).is_none() && !self.is_company_user(user)
     }
 
     /// The facts about a user that rights depend on; `None` if he may do everything.
@@ -190,7 +193,8 @@ impl State {
     /// is asked for a right.
     fn groups_of(&self, user: &str) -> Option<&[String]> {
         let in_file = self.access.people.as_ref()?.get(user);
-        let groups = in_file.or_else(|| self.plain::<UserSettings>(user).map(|user| &user.groups));
+        let groups =
+            in_file.or_else(|| configure::plain::<UserSettings>(self, user).map(|user| &user.groups));
         let groups = groups.or_else(|| self.access.company.groups(user));
         Some(groups.map(Vec::as_slice).unwrap_or_default())
     }
@@ -237,7 +241,7 @@ impl State {
                 pass(object, rest);
             }
             // An entry names a channel only if no topic object has that name.
-            if self.channels.contains_key(string) && self.string_of_object(string).is_none() {
+            if self.channels.contains_key(string) && settings::string_of_object(self, string).is_none() {
                 pass(string, rest);
             }
         }
@@ -314,8 +318,9 @@ impl State {
         let topics = object.and_then(|object| object.settings.topics.as_ref());
         let clearance = topics.map_or(Clearance::All, |topics| {
             // A session of a device has many filters, and none of its own.
-            let filters =
-                object.filter(|_| reader.is_session()).and_then(|object| self.session_filters(&object.owner));
+            let filters = object
+                .filter(|_| reader.is_session())
+                .and_then(|object| session::session_filters(self, &object.owner));
             let is_clear = |filter: &String| self.clearance(&topics.user, filter) == Clearance::All;
             if filters.is_some_and(|filters| filters.len() <= MANY_FILTERS && filters.keys().all(is_clear)) {
                 return Clearance::All;
@@ -338,7 +343,7 @@ impl State {
         let root = before_wildcards(filter);
         let is_below = |on: &On| {
             let (On::Topic(name) | On::Own(name)) = on else { return false };
-            let string = self.string_of_object(name).unwrap_or(name);
+            let string = settings::string_of_object(self, name).unwrap_or(name);
             (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(string, root).is_some())
         };
         if root != filter {

@@ -9,6 +9,8 @@ use super::{Subject, refuse_unless};
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::join::Join;
+use crate::link::flow;
+use crate::link::flow::{receiver, sender};
 use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
@@ -140,12 +142,12 @@ impl State {
     ) -> Result<(), Refusal> {
         let Some(name) = carried.topic.as_ref().filter(|_| self.knows_users()) else { return Ok(()) };
         let is_published = match target {
-            Some(store) => self.topics.log == Some(store),
+            Some(store) => self.fanout.log == Some(store),
             None => carried
                 .transit
                 .as_ref()
                 .and_then(|it| it.destination.as_ref())
-                .is_some_and(|to| to.store == crate::topic::TOPICS),
+                .is_some_and(|to| to.store == crate::channel::fanout::TOPICS),
         };
         match is_published {
             true => self.check_bringing(conn, &Subject::Topic(self.topics.abroad.inward(name).to_string())),
@@ -168,7 +170,7 @@ impl State {
     pub(crate) fn awaits_login(&self, join: &Join) -> bool {
         let has_come =
             |link: &Link| self.knows_login(link) && link.neighbour_name() == join.interested.as_deref();
-        self.topics.log == Some(join.source)
+        self.fanout.log == Some(join.source)
             && self.knows_users()
             && join.keeps_for.is_none()
             && !self.links.table.values().any(has_come)
@@ -237,7 +239,7 @@ impl State {
         self.access.entries.has_denials()
             && event
                 .destination()
-                .filter(|to| !is_temporary(&to.store) && to.store != crate::topic::TOPICS)
+                .filter(|to| !is_temporary(&to.store) && to.store != crate::channel::fanout::TOPICS)
                 .is_some_and(|to| {
                     let party = self.links.of_conn(conn).and_then(|link| self.party(link));
                     party.is_some_and(|party| {
@@ -334,14 +336,15 @@ impl Broker {
             })
             .collect();
         for (producer, refusal) in open {
-            self.stop_flow(producer, refusal);
+            receiver::stop_flow(self, producer, refusal);
         }
         let state = &self.storage.state;
-        let of_joins = state.links.outflows.values().filter(|flow| state.join_of(flow.queue).is_some());
+        let of_joins =
+            state.links.outflows.values().filter(|flow| flow::joins::join_of(state, flow.queue).is_some());
         for flow in of_joins.map(|flow| flow.key).collect::<Vec<_>>() {
-            self.leave_wrong_link(flow);
+            sender::leave_wrong_link(self, flow);
         }
-        self.storage.wake_links();
+        sender::wake_links(&mut self.storage);
         self.storage.work.schedule(crate::scheduler::Task::Talk);
     }
 }

@@ -5,6 +5,7 @@ use super::{Clearance, MANY_ENTRIES};
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
+use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
 use postroad_access::On;
 use postroad_model::definition::Right;
@@ -22,7 +23,7 @@ impl State {
         }
         let denies = |on: &On| {
             let (On::Topic(name) | On::Own(name)) = on else { return false };
-            let string = self.string_of_object(name).unwrap_or(name);
+            let string = settings::string_of_object(self, name).unwrap_or(name);
             let topic = match on {
                 On::Own(_) if string.is_empty() => user.to_owned(),
                 On::Own(_) => format!("{string}/{user}"),

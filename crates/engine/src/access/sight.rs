@@ -8,6 +8,7 @@ use super::neighbours::Party;
 use crate::command::ConnId;
 use crate::link::peer::connect::Link;
 use crate::state::State;
+use crate::topic::settings;
 use postroad_access::{On, Verdict};
 use postroad_model::definition::{Operators, Right};
 use postroad_model::name::normalise_channel_name;
@@ -84,7 +85,7 @@ impl State {
     /// The neighbour of a link, if there can be stores that it may not know of.
     fn half_blind<'a>(&'a self, link: &'a Link) -> Option<Party<'a>> {
         let party = self.party(link)?;
-        let topic = |name: &str| self.string_of_object(name).unwrap_or(name).to_owned();
+        let topic = |name: &str| settings::string_of_object(self, name).unwrap_or(name).to_owned();
         let places = self.access.entries.of(party.person).map(|(on, ..)| match on {
             // No queue has this name, so it stands for all that the pattern covers.
             On::Queue(pattern) => Subject::Queue(pattern.replace('>', "*")),

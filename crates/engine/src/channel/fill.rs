@@ -6,6 +6,7 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::{Position, ReaderKey};
 use crate::effect::Step;
+use crate::hooks;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -24,7 +25,7 @@ impl Broker {
     /// Puts what an object has not looked at into its queue, or into the one that it fills for others; whether there is more to
     /// do.
     pub(super) fn fill_up(&mut self, key: ReaderKey, queue: Option<StoreKey>) -> bool {
-        if !self.put_retained(key) {
+        if !hooks::put_retained(self, key) {
             return false;
         }
         for _ in 0..FILLED_PER_TASK {
@@ -43,7 +44,7 @@ impl Broker {
                         None => {
                             let store = self.storage.state.readers.get(key).map(|reader| reader.store);
                             if store.is_none_or(|store| !self.load_or_wait(store, id, Task::Feed(key)))
-                                || !self.put_into(key, id)
+                                || !hooks::put_into(self, key, id)
                             {
                                 return false;
                             }

@@ -3,6 +3,7 @@
 pub(crate) mod alter;
 pub(crate) mod backlog_count;
 pub(crate) mod expiry;
+pub(crate) mod fanout;
 pub(crate) mod fill;
 pub(crate) mod named_object;
 pub(crate) mod outcome;
@@ -15,9 +16,9 @@ use crate::channel::reader::{Attempts, Pending, Position, Reader, ReaderKey, Rea
 use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
+use crate::hooks;
 use crate::message::bodies::Sight;
 use crate::queue::dispatch::DAMAGED;
-use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::scheduler::budget::CHEAP;
 use crate::state::State;
@@ -117,7 +118,7 @@ impl Broker {
                 return false;
             };
             let id = entry.event.id;
-            if self.storage.state.topics.retained_log() == Some(key) {
+            if self.storage.state.fanout.retained == Some(key) {
                 // It has no readers: new subscriptions take what they want.
                 self.storage.state.note_offer(key, id);
                 continue;
@@ -168,7 +169,7 @@ impl Broker {
     /// Offers an event of `$topics` to the readers at the tail whose filters match its topic.
     fn offer_to_topics(&mut self, key: StoreKey, id: EventId) {
         let wanting = self.storage.state.readers_of_topic(key, id);
-        if crate::topic::fanout::batch::offer(&mut self.storage, key, id, &wanting) {
+        if crate::channel::fanout::batch::offer(&mut self.storage, key, id, &wanting) {
             return;
         }
         self.storage.state.note_offer(key, id);
@@ -201,7 +202,7 @@ impl Broker {
             return;
         }
         if reader.fills_queue {
-            return self.put_or_wait(key, id);
+            return hooks::put_or_wait(self, key, id);
         }
         if let Some(queue) = reader.backlog {
             let is_decided = reader.filter.is_none() || self.storage.state.is_here(reader.store, id);
@@ -363,7 +364,7 @@ impl Broker {
         };
         self.send_from_store(consumer, store, id, tag, from);
         if presettled {
-            Reporter::new(self).read(key, &[(tag, id)]);
+            hooks::Reporter::new(self).read(key, &[(tag, id)]);
             self.storage.finish_for_reader(key, &[(tag, id)]);
         }
     }

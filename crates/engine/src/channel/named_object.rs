@@ -8,6 +8,7 @@ use crate::channel::reader::{Pending, Position, Reader, ReaderKey, Who};
 use crate::collections::ranges::push_id;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::Effect;
+use crate::hooks;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -258,7 +259,7 @@ impl Broker {
 
     fn subscription(&self, conn: ConnId, name: &str, global: bool) -> Result<ObjectKey, Refusal> {
         let client = self.clients.open(conn)?.client.id.clone();
-        crate::session::check_not_session(name)?;
+        hooks::check_not_session(name)?;
         if global {
             return self.storage.state.find_durable(&Owner::Global, name).ok_or_else(|| {
                 let text = format!("clients without an id have no durable subscription named '{name}'");
@@ -386,15 +387,15 @@ impl Storage {
         self.state.object_names.insert(name, object.key);
         let reader = object.reader;
         self.state.objects.insert(key, Box::new(object));
-        self.file_filter(key, true);
+        hooks::file_filter(self, key, true);
         if !self.work.replaying {
             self.list_need(reader);
         }
-        self.note_subscribers(store);
+        hooks::note_subscribers(self, store);
     }
 
     pub(crate) fn drop_object(&mut self, key: ObjectKey) {
-        self.file_filter(key, false);
+        hooks::file_filter(self, key, false);
         self.work.end_timer(Task::Lapse(key));
         let Some(object) = self.state.objects.remove(&key) else { return };
         self.state.jobs.retain(|_, job| job.object() != Some(key));
@@ -416,7 +417,7 @@ impl Storage {
         if channel.keeps_by_interest() {
             self.work.schedule(Task::Trim(reader.store));
         }
-        self.note_subscribers(reader.store);
+        hooks::note_subscribers(self, reader.store);
     }
 
     /// Creates a named object that does not exist yet.
@@ -653,7 +654,7 @@ impl State {
         let reader = &self.readers[key];
         let has_topic = |filter: &Arc<str>| {
             if reader.is_session() {
-                let has = self.topics.filters.has(topic_of(event), &key);
+                let has = self.fanout.filters.has(topic_of(event), &key);
                 self.note_steps();
                 has
             } else {
@@ -672,7 +673,8 @@ impl State {
     /// Whether rights, selector and options of a reader let an event pass.
     pub(crate) fn wants_besides_topic(&self, key: ReaderKey, event: &StoredEvent) -> bool {
         let reader = &self.readers[key];
-        if reader.is_session() && !reader.who.object().is_some_and(|object| self.session_wants(object, event))
+        if reader.is_session()
+            && !reader.who.object().is_some_and(|object| hooks::session_wants(self, object, event))
         {
             return false;
         }

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending, ReaderKey, Who};
 use crate::client::redelivery::{Fate, Return, Tries};
 use crate::command::{ConsumerKey, Settlement};
-use crate::report::Reporter;
+use crate::hooks;
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use postroad_model::id::EventId;
@@ -23,7 +23,7 @@ impl Broker {
     ) {
         match outcome {
             Settlement::Accepted => {
-                Reporter::new(self).read(key, closed);
+                hooks::Reporter::new(self).read(key, closed);
                 self.storage.finish_for_reader(key, closed);
             }
             Settlement::Released => {

@@ -42,7 +42,7 @@ impl State {
             }
             None => channel == Some(self.objects[key].store),
         };
-        let lasting = channel.or(self.topics.log).and_then(|store| self.find_object(store, &owner, name));
+        let lasting = channel.or(self.fanout.log).and_then(|store| self.find_object(store, &owner, name));
         let found = lasting.into_iter().chain(self.find_volatile(&owner, name)).find(reads_it);
         found.map(Some).ok_or_else(|| {
             let text = format!(

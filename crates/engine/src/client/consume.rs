@@ -6,14 +6,17 @@ use crate::client::connection_gone;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, Expiry, IfOther, LinkNo, Sharing};
 use crate::effect::{Effect, Resolved};
+use crate::link::routing;
+use crate::link::routing::demand;
 use crate::scheduler::Task;
-use crate::session::Group;
-use crate::session::check_not_session;
+use crate::session::{Group, check_not_session, groups};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::temporary::Maker;
+use crate::topic;
 use crate::topic::subscribe::reader_of;
+use crate::topic::{abroad, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{ObjectKey, StoreKey};
@@ -38,11 +41,11 @@ enum Place {
 impl Broker {
     pub(crate) fn open_consumer(&mut self, conn: ConnId, link: LinkNo, spec: &ConsumerSpec) {
         let before = self.storage.state.stores.of_first_use();
-        let opened = self.group_of(conn, spec).and_then(|group| match group {
+        let opened = groups::group_of(self, conn, spec).and_then(|group| match group {
             Group::Lasting(spec) => self.try_open_consumer(conn, link, &spec),
-            Group::BeginsToLast(name) => {
-                self.try_open_consumer(conn, link, spec).inspect(|(key, _)| self.make_lasting(*key, &name))
-            }
+            Group::BeginsToLast(name) => self
+                .try_open_consumer(conn, link, spec)
+                .inspect(|(key, _)| groups::make_lasting(self, *key, &name)),
             Group::Other => self.try_open_consumer(conn, link, spec),
         });
         match opened {
@@ -90,7 +93,13 @@ impl Broker {
         };
         self.storage.state.check_temporary_owner(store, conn, self.user_of(conn))?;
         let place = match topics {
-            Some(filter) => Place::Object(self.subscription_to(conn, &filter, spec, selector.as_ref())?),
+            Some(filter) => Place::Object(topic::subscribe::subscription_to(
+                self,
+                conn,
+                &filter,
+                spec,
+                selector.as_ref(),
+            )?),
             None => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
         };
         let consumer = self.attach(conn, link, store, &place, spec, selector);
@@ -115,14 +124,16 @@ impl Broker {
         if let Some(settings) = self.storage.state.template(address, Intent::Get) {
             return Ok((self.create_from_template(conn, settings).ok_or_else(connection_gone)?, None, None));
         }
-        self.storage.state.check_no_foreign_wildcards(address)?;
+        settings::check_no_foreign_wildcards(&self.storage.state, address)?;
         super::place::check_no_leading_slash(self, conn, address)?;
         let placed = self.place_for(conn, address, Intent::Get)?;
         let topics = placed.topic.map(|topic| topic.name.to_string());
-        let topics = topics
-            .or_else(|| self.read_as_topic(conn, placed.store, spec).filter(|_| address.object.is_none()));
+        let topics = topics.or_else(|| {
+            topic::subscribe::read_as_topic(self, conn, placed.store, spec)
+                .filter(|_| address.object.is_none())
+        });
         if topics.is_none() && address.kind == Some(Kind::Topic) {
-            self.storage.state.warn_if_closed(placed.store);
+            abroad::warn_if_closed(&mut self.storage.state, placed.store);
         }
         Ok((placed.store, Some(address.clone()), topics))
     }
@@ -426,7 +437,7 @@ impl Broker {
             if let Some(consumer) = self.clients.consumers.get_mut(key) {
                 consumer.turn = Some(turn);
             }
-            self.storage.note_demand(queue);
+            demand::note_demand(&mut self.storage, queue);
         }
         key
     }
@@ -454,7 +465,7 @@ impl Broker {
             channel.readers.no_local += no_local;
         }
         self.storage.reach_tail(key);
-        self.storage.note_subscribers(store);
+        routing::interest::note_subscribers(&mut self.storage, store);
         key
     }
 

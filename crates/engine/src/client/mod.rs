@@ -16,6 +16,7 @@ pub(crate) mod run;
 pub(crate) mod settle;
 pub(crate) mod withheld;
 
+use crate::broker::Broker;
 use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
 use crate::collections::slots::Slots;
@@ -153,5 +154,12 @@ impl Conn {
             stops_when_full: false,
             latest_topic: None,
         }
+    }
+}
+
+impl Broker {
+    /// The user of a connection.
+    pub(crate) fn user_of(&self, conn: ConnId) -> &str {
+        self.clients.conns.get(&conn).map(|conn| conn.client.user.as_str()).unwrap_or_default()
     }
 }

@@ -3,16 +3,18 @@
 
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::link::routing::plan;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::settings::TopicPlace;
+use crate::topic::settings;
+use postroad_amqp_codec::Symbol;
 use postroad_amqp_codec::message::Header;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Definition, Noun, is_command_queue};
 use postroad_model::id::{BrokerId, StoreKey};
-use postroad_model::message::Incoming;
+use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings, Retention};
 use postroad_model::suggest::{nearest, nearest_in};
@@ -81,11 +83,11 @@ impl Storage {
             }
             Place::Topic(name) => {
                 self.note_topic(ask, &name);
-                let topic = Some(Arc::new(self.state.topic_to_publish(&name)?));
+                let topic = Some(Arc::new(settings::topic_to_publish(&self.state, &name)?));
                 Ok(Placed { topic, ..Placed::here(self.topic_log_for(&name)?) })
             }
             Place::Topics(filter) => {
-                let topic = Some(Arc::new(self.state.topics_to_subscribe(&filter)?));
+                let topic = Some(Arc::new(settings::topics_to_subscribe(&self.state, &filter)?));
                 Ok(Placed { topic, ..Placed::here(self.topic_log_for(&filter)?) })
             }
             Place::Make(kind, name) => {
@@ -107,20 +109,20 @@ impl Storage {
 
     /// Settings of topic objects for the topic that a channel is; `None` if there are none.
     fn topic_of(&mut self, ask: &Ask<'_>, name: &str) -> Result<Option<Arc<TopicPlace>>, Refusal> {
-        if !self.state.has_topic_settings() || ask.named_object {
+        if !settings::has_topic_settings(&self.state) || ask.named_object {
             return Ok(None);
         }
         self.note_topic(ask, name);
         match ask.intent {
-            Intent::Put => self.state.topic_to_publish(name).map(|topic| Some(Arc::new(topic))),
-            Intent::Get => self.state.topics_to_subscribe(name).map(|_| None),
+            Intent::Put => settings::topic_to_publish(&self.state, name).map(|topic| Some(Arc::new(topic))),
+            Intent::Get => settings::topics_to_subscribe(&self.state, name).map(|_| None),
             Intent::Arrive | Intent::Reply => Ok(None),
         }
     }
 
     fn note_topic(&mut self, ask: &Ask<'_>, name: &str) {
         if ask.intent == Intent::Put && !self.state.topics.objects.is_empty() {
-            self.state.note_stranger(ask.kind, name);
+            settings::note_stranger(&mut self.state, ask.kind, name);
         }
     }
 
@@ -161,7 +163,7 @@ impl Storage {
         let record = Record::StoreCreated { store, uid, name: name.to_owned(), definition, made_by };
         self.record(record, durable);
         self.join_destination_appeared();
-        if self.state.may_leave(name) {
+        if plan::may_leave(&self.state, name) {
             self.work.schedule(Task::PlanRoutes(store));
         }
         store
@@ -216,7 +218,7 @@ impl Tables for State {
     }
 
     fn topic_string(&self, object: &str) -> Option<&str> {
-        self.string_of_object(object)
+        settings::string_of_object(self, object)
     }
 
     fn way_to(&self, broker: &str) -> Option<&str> {
@@ -312,4 +314,24 @@ pub(super) fn check_no_leading_slash(
     }
     let text = format!("the topic '/{name}' is not the channel '{name}': leave the first / out");
     Err(Refusal::new(Code::BadTopic, &address.name, text))
+}
+
+/// A topic to which a producer publishes, or a filter to which a consumer subscribes, with what holds for it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TopicPlace {
+    /// The topic string, or the filter.
+    pub(crate) name: Arc<str>,
+    /// The longest time to live in milliseconds; 0 for none.
+    pub(crate) max_expiry: u64,
+    /// The content type of publications that are bytes and name none.
+    pub(crate) content_type: Option<Symbol>,
+}
+
+impl TopicPlace {
+    /// Gives a publication the content type of its topic, if it needs one.
+    pub(crate) fn label(&self, message: &mut Message) {
+        if let Some(labelled) = self.content_type.as_ref().and_then(|kind| message.labelled(kind)) {
+            *message = labelled;
+        }
+    }
 }

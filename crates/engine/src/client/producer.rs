@@ -7,6 +7,7 @@ use crate::effect::{Effect, Resolved, Step};
 use crate::state::State;
 use crate::store::Store;
 use crate::store::temporary::Maker;
+use crate::topic::{publish, settings};
 use postroad_model::address::{Address, Options};
 use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, InflowKey, StoreKey};
@@ -240,8 +241,8 @@ impl Broker {
                 self.check_address(conn, address, Right::Send)?;
                 super::place::check_no_leading_slash(self, conn, address)?;
                 let placed = self.place_for(conn, address, Intent::Put)?;
-                if let Some(topic) = self.storage.state.unheard(&placed) {
-                    self.report_unheard(conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;
+                if let Some(topic) = publish::unheard(&self.storage.state, &placed) {
+                    publish::report_unheard(self, conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;
                 }
                 Ok(Some(placed))
             }
@@ -261,7 +262,7 @@ impl Broker {
             self.clients.producers[key].placed_by = now;
             return Ok(());
         };
-        let address = self.storage.state.without_object(address, producer.placed.as_ref());
+        let address = settings::without_object(&self.storage.state, address, producer.placed.as_ref());
         self.check_address(conn, &address, Right::Send)?;
         let placed = self.place_for(conn, &address, Intent::Put)?;
         if before != Some(placed.store) {

@@ -3,6 +3,7 @@
 use crate::broker::Broker;
 use crate::client::place::Placed;
 use crate::command::ConnId;
+use crate::topic::settings;
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::definition::Right;
 use postroad_model::message::Incoming;
@@ -64,7 +65,7 @@ impl Broker {
         self.check_address(conn, &address, Right::Send)?;
         let settings = &self.storage.state.settings;
         postroad_model::name::check_topic(topic, settings.max_topic_bytes, settings.max_levels)?;
-        let place = std::sync::Arc::new(self.storage.state.topic_to_publish(topic)?);
+        let place = std::sync::Arc::new(settings::topic_to_publish(&self.storage.state, topic)?);
         Ok(Placed { topic: Some(place), ..Placed::here(self.storage.topic_log_for(topic)?) })
     }
 

@@ -6,6 +6,7 @@ use crate::client::consumer::Source;
 use crate::client::redelivery::{Return, Tries};
 use crate::command::{CloseMode, ConsumerKey, Leftover, Settlement};
 use crate::effect::Effect;
+use crate::link::routing::demand;
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use crate::store::temporary::Maker;
@@ -219,7 +220,7 @@ impl Broker {
                 if had_groups {
                     self.look_again_everywhere(consumer.store);
                 }
-                self.storage.note_demand(consumer.store);
+                demand::note_demand(&mut self.storage, consumer.store);
                 self.storage.left_backlog(consumer.store);
                 self.storage.work.schedule(Task::Dispatch(consumer.store));
             }

@@ -4,14 +4,14 @@
 //! A parcel that is stored gives up its extra facts; any other stays whole, so that it can become a dead letter.
 
 use crate::broker::Broker;
+use crate::hooks;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use postroad_model::id::{EventId, Origin, StoreKey};
-use postroad_model::refusal::Code;
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::LateCopies;
 use postroad_record::{Record, StoredEvent};
 
@@ -50,16 +50,18 @@ impl Broker {
         let Some(origin) = parcel.extra.as_ref().and_then(|extra| extra.origin) else {
             return self.store_parcel(target, parcel, None);
         };
-        if self.storage.state.has_come_home(target, parcel) {
+        if hooks::has_come_home(&self.storage.state, target, parcel) {
             return Arrival::Known { hops_missed: false };
         }
         match self.storage.state.judge(target, origin) {
             Verdict::Duplicate => self.storage.arrive_again(target, parcel, origin),
             Verdict::Undecidable if self.storage.state.refuses_late(target) => Arrival::Undecidable,
-            Verdict::New | Verdict::Undecidable => match self.storage.state.published_as(target, parcel) {
-                Some(published) => self.arrive_renamed(target, parcel, origin, published),
-                None => self.store_parcel(target, parcel, Some(origin)),
-            },
+            Verdict::New | Verdict::Undecidable => {
+                match hooks::published_as(&self.storage.state, target, parcel) {
+                    Some(published) => self.arrive_renamed(target, parcel, origin, published),
+                    None => self.store_parcel(target, parcel, Some(origin)),
+                }
+            }
         }
     }
 

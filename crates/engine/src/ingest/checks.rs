@@ -3,8 +3,7 @@
 use crate::state::State;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
-use postroad_model::refusal::Code;
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
 
 impl State {

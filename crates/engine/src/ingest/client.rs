@@ -3,17 +3,16 @@
 
 use crate::broker::Broker;
 use crate::client::Clients;
-use crate::client::place::Placed;
-use crate::command::Client;
-use crate::command::ConnId;
+use crate::client::place::{Placed, TopicPlace};
+use crate::command::{Client, ConnId};
 use crate::effect::Step;
+use crate::hooks;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Fate, Source};
 use crate::message::bodies::Bodies;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::settings::TopicPlace;
 use postroad_model::address::Options;
 use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::{Incoming, Message};
@@ -152,7 +151,7 @@ impl Broker {
         // The publisher matters only where a reader leaves out what its own client published (AM-10). Who is a reader when a
         // message is due is not known yet.
         let named = store.channel().is_some_and(|channel| due.is_some() || channel.readers.no_local > 0)
-            || (!store.is_queue() && self.storage.state.has_no_local_topics());
+            || (!store.is_queue() && hooks::has_no_local_topics(&self.storage.state));
         let knows_users = self.storage.state.knows_users();
         let Clients { conns, latest_extra, .. } = &mut self.clients;
         let client = match sender {
@@ -196,7 +195,7 @@ impl Broker {
         self.storage.prove_identity(key);
         let body = self.storage.state.bodies.take_in(sent);
         if let Some(name) = retained {
-            self.retain(&name, body, &facts, extra.as_deref());
+            hooks::retain(self, &name, body, &facts, extra.as_deref());
         }
         if is_wanted && !(may_skip_log && self.storage.fill_directly(key, body, &facts, &mut extra)) {
             self.store_event(key, body, &facts, extra);
@@ -243,7 +242,7 @@ impl Storage {
 impl State {
     /// The subscriptions to the topic of a message, and the steps that it takes to find them.
     pub(crate) fn search_cost(&self, admitted: &Admitted) -> u64 {
-        let filters = &self.topics.filters;
+        let filters = &self.fanout.filters;
         let Some(store) = self.store(admitted.store).filter(|store| !store.is_queue() && !filters.is_empty())
         else {
             return 0;
@@ -301,7 +300,7 @@ impl State {
                 let text = "a delayed publication can't be retained: publish it without one of the two";
                 return Err(Refusal::new(Code::NotSupported, "retain", text));
             }
-            self.check_retained(topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
+            hooks::check_retained(self, topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
         }
         Ok(Admitted { store: key, envelope, facts, due, message_id, report, repeats, topic, retain })
     }

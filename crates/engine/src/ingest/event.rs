@@ -1,21 +1,15 @@
 //! What an admitted message becomes: an event of its store.
 
 use crate::broker::Broker;
-use crate::report::Reporter;
+use crate::hooks;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::Options;
-use postroad_model::id::BodyId;
-use postroad_model::id::EventId;
-use postroad_model::id::StoreKey;
-use postroad_model::id::WallMs;
+use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
-use postroad_record::Extra;
-use postroad_record::Record;
-use postroad_record::Removal;
-use postroad_record::StoredEvent;
+use postroad_record::{Extra, Record, Removal, StoredEvent};
 use std::sync::Arc;
 
 /// Ids that one durable reservation covers.
@@ -52,7 +46,8 @@ impl Broker {
         facts: &Facts,
         mut extra: Option<Arc<Extra>>,
     ) -> EventId {
-        let reported = extra.as_mut().and_then(|extra| self.storage.state.take_arrival_report(key, extra));
+        let reported =
+            extra.as_mut().and_then(|extra| hooks::take_arrival_report(&self.storage.state, key, extra));
         let store = &self.storage.state.stores[key];
         let id = store.next_id;
         let durable = store.keeps_on_disk(facts.durable || facts.stays_on_disk);
@@ -85,12 +80,12 @@ impl Broker {
         }
         self.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::FanOut(key) });
         if let Some(asked) = reported {
-            Reporter::new(self).arrived(key, id, asked);
+            hooks::Reporter::new(self).arrived(key, id, asked);
         }
-        if self.storage.state.topics.log == Some(key) {
-            crate::topic::fanout::bypass::offer(&mut self.storage, key, id);
-        } else if !is_queue && !self.storage.state.topics.filters.is_empty() {
-            self.copy_to_topics(key, id);
+        if self.storage.state.fanout.log == Some(key) {
+            crate::channel::fanout::bypass::offer(&mut self.storage, key, id);
+        } else if !is_queue && !self.storage.state.fanout.filters.is_empty() {
+            hooks::copy_to_topics(self, key, id);
         }
         id
     }
@@ -147,7 +142,7 @@ impl State {
                 || !channel.readers.all.is_empty()
                 || !store.joins_out.is_empty()
                 || !store.archives_out.is_empty()
-                || (!self.topics.filters.is_empty() && self.topics.may_match(&store.name))
+                || (!self.fanout.filters.is_empty() && self.fanout.may_match(&store.name))
         })
     }
 
@@ -168,5 +163,22 @@ impl State {
             durable: facts.durable,
             extra,
         }
+    }
+}
+
+impl State {
+    /// When a message expires, with a limit of so many milliseconds; 0 for never and for no limit.
+    pub(crate) fn capped(&self, expires: u64, max_expiry: u64) -> u64 {
+        let most = self.now.wall.saturating_add(max_expiry);
+        match (max_expiry, expires) {
+            (0, _) => expires,
+            (_, 0) => most,
+            _ => expires.min(most),
+        }
+    }
+
+    /// Whether the messages of a queue are commands.
+    pub(crate) fn takes_commands(&self, key: StoreKey) -> bool {
+        self.store(key).and_then(|store| store.queue()).is_some_and(|queue| queue.settings.stream)
     }
 }

@@ -10,6 +10,7 @@ use crate::store::Store;
 use crate::store::dead_letter::Cause;
 use crate::store::job::Match;
 use crate::topic::copy::first_name;
+use crate::topic::{abroad, copy};
 use crate::view::View;
 use postroad_model::id::{EventId, JoinKey, Origin, StoreKey};
 use postroad_model::refusal::Code;
@@ -69,7 +70,7 @@ impl Broker {
                 break;
             };
             let Some(Next { event, needs_cursor }) = self.storage.state.next_on_join(source, at) else {
-                if self.storage.state.topics.log == Some(source) {
+                if self.storage.state.fanout.log == Some(source) {
                     let State { readers, stores, .. } = &mut self.storage.state;
                     readers[reader].have_had_all_below(stores[source].next_id);
                 }
@@ -157,7 +158,7 @@ impl Broker {
             return Forwarded::Settled;
         };
         let Some(origin) =
-            self.storage.state.store(source).map(|s| self.storage.state.origin_for_joins(s, event))
+            self.storage.state.store(source).map(|s| copy::origin_for_joins(&self.storage.state, s, event))
         else {
             return Forwarded::Settled;
         };
@@ -319,7 +320,7 @@ impl Broker {
             return Forwarded::Settled;
         };
         let Some(origin) =
-            self.storage.state.store(source).map(|s| self.storage.state.origin_for_joins(s, event))
+            self.storage.state.store(source).map(|s| copy::origin_for_joins(&self.storage.state, s, event))
         else {
             return Forwarded::Settled;
         };
@@ -342,7 +343,7 @@ impl State {
     fn next_on_join(&self, source: StoreKey, at: EventId) -> Option<Next> {
         let store = self.store(source)?;
         // Neighbours don't wait for the line of `$topics`.
-        let last = if self.topics.log == Some(source) { store.last_id() } else { store.channel()?.offered };
+        let last = if self.fanout.log == Some(source) { store.last_id() } else { store.channel()?.offered };
         let stored = store.log.first_from(at).filter(|e| e.event.id <= last);
         let spooled = store.spool.range(at..).next().map(|(_, entry)| entry);
         if let Some(entry) = spooled.filter(|s| stored.is_none_or(|e| s.event.id < e.event.id)) {
@@ -353,8 +354,8 @@ impl State {
 
     /// The filter that holds for the source event, or arrival, of this number lets it pass (FIL-2, FIL-4).
     pub(crate) fn passes_filter(&self, key: JoinKey, number: u64, event: &StoredEvent) -> bool {
-        if let Some(join) = self.joins.get(&key).filter(|join| Some(join.source) == self.topics.log) {
-            return self.passes_topics(join, event);
+        if let Some(join) = self.joins.get(&key).filter(|join| Some(join.source) == self.fanout.log) {
+            return abroad::passes_topics(self, join, event);
         }
         let Some(filter) = self.filter_for(key, number) else { return true };
         // A message that can't be read any more goes on, for somebody to see.
@@ -433,7 +434,8 @@ impl State {
     fn joined_extra(&self, source: StoreKey, event: &StoredEvent, origin: Origin, hops: Hops) -> Extra {
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
-        let topic = before.topic.as_ref().filter(|_| is_hidden).map(|topic| self.name_abroad(topic, &before));
+        let topic =
+            before.topic.as_ref().filter(|_| is_hidden).map(|topic| copy::name_abroad(self, topic, &before));
         let mut origin_store = topic.as_deref().or_else(|| first_name(&before)).map(str::to_owned);
         let mut path = before.path;
         let is_addressed = path.is_empty();

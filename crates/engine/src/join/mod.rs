@@ -6,11 +6,15 @@ use crate::admin::{JoinCounters, Response};
 use crate::broker::Broker;
 use crate::channel::reader::{Position, ReaderKey};
 use crate::link::routing::interest::INTEREST_JOIN;
+use crate::link::routing::stays;
+use crate::link::{flow, routing};
+use crate::manage;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::kept::{kept_for, kept_queue};
+use crate::topic::{distant, kept};
 use postroad_api::JoinState;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
@@ -210,10 +214,10 @@ impl Broker {
             self.storage.work.schedule(Task::FanOut(source));
             return true;
         }
-        if self.storage.state.waits_for_link(key) > 0 {
+        if flow::joins::waits_for_link(&self.storage.state, key) > 0 {
             // Each message that the neighbour has taken wakes the join.
-            let queue =
-                self.storage.state.queue_of(key).and_then(|queue| self.storage.state.store_mut(queue));
+            let queue = flow::joins::queue_of(&self.storage.state, key)
+                .and_then(|queue| self.storage.state.store_mut(queue));
             if let Some(queue) = queue {
                 queue.waiting.insert(Task::Join(key));
             }
@@ -225,7 +229,8 @@ impl Broker {
 
     /// Deletes a join; how many events it had not forwarded.
     pub(crate) fn delete_join_now(&mut self, key: JoinKey) -> u64 {
-        let not_forwarded = self.storage.state.join_backlog(key) + self.storage.state.waits_for_link(key);
+        let not_forwarded = manage::joins::join_backlog(&self.storage.state, key)
+            + flow::joins::waits_for_link(&self.storage.state, key);
         let waiting = self
             .storage
             .state
@@ -253,7 +258,7 @@ impl Broker {
             // Spooled events that are held for this join go with it.
             self.storage.pass_spool(join.source, key, EventId::MAX);
         }
-        let queue = self.storage.state.queue_of(key);
+        let queue = flow::joins::queue_of(&self.storage.state, key);
         self.storage.record(Record::JoinDeleted { join: key }, true);
         if let Some(queue) = queue {
             self.delete_store_now(queue);
@@ -279,11 +284,11 @@ impl Storage {
             self.state.pass_arrivals(join.source, join.cursor);
         }
         let source = join.source;
-        self.note_copies(&join.settings);
+        stays::note_copies(self, &join.settings);
         self.state.join_names.insert(join.name.clone(), key);
         self.state.joins.insert(key, join);
-        self.file_join(key, true);
-        self.note_subscribers(source);
+        distant::file_join(self, key, true);
+        routing::interest::note_subscribers(self, source);
         if !archive && !self.work.replaying {
             self.list_need(reader);
         }
@@ -292,16 +297,16 @@ impl Storage {
 
     pub(crate) fn drop_join(&mut self, key: JoinKey) {
         self.bequeath(key);
-        self.file_join(key, false);
+        distant::file_join(self, key, false);
         let Some(join) = self.state.joins.remove(&key) else { return };
         self.state.join_names.remove(&join.name);
-        self.note_copies(&join.settings);
+        stays::note_copies(self, &join.settings);
         self.drop_reader(join.reader);
         if let Some(source) = self.state.store_mut(join.source) {
             source.joins_out.remove(&key);
             source.archives_out.remove(&key);
         }
-        self.note_subscribers(join.source);
+        routing::interest::note_subscribers(self, join.source);
         self.state.links.interest.forget(key);
         self.hold_up(join.source, key, false);
         self.state.free_spool(join.source);
@@ -359,12 +364,12 @@ impl Storage {
                 self.list_need(reader);
             }
         }
-        self.note_copies(&settings);
-        self.file_join(key, false);
+        stays::note_copies(self, &settings);
+        distant::file_join(self, key, false);
         if let Some(join) = self.state.joins.get_mut(&key) {
             join.settings = settings;
         }
-        self.file_join(key, true);
+        distant::file_join(self, key, true);
         self.hold_up(source, key, false);
         self.work.schedule(Task::Join(key));
     }
@@ -373,7 +378,7 @@ impl Storage {
     fn join_ready(&mut self, key: JoinKey) -> Result<StoreKey, Stop> {
         let join = self.state.joins.get(&key).ok_or(Stop::Paused)?;
         if let Some(broker) = join.keeps_for {
-            return Ok(self.keep_for(broker));
+            return Ok(kept::keep_for(self, broker));
         }
         if join.draining.is_none() {
             if !join.settings.enabled {
@@ -387,7 +392,7 @@ impl Storage {
         let (archive, may_miss) = (join.settings.archive, join.settings.allow_missing && !join.was_bound);
         let settings = join.settings.clone();
         if let Some(away) = self.state.destination_away(&settings) {
-            return self.queue_of_join(key, &away).ok_or(Stop::DestinationMissing);
+            return flow::joins::queue_of_join(self, key, &away).ok_or(Stop::DestinationMissing);
         }
         match self.state.find_destination(&settings) {
             Some(store) if archive && !self.state.store(store).is_some_and(Store::is_queue) => {
@@ -522,7 +527,7 @@ impl Storage {
         let Some(reply) = join.draining.take() else { return };
         let (name, state, reason) = (join.name.clone(), stop.texts().0.as_str(), stop.texts().1);
         // Counted only now: a join that is blocked comes here each time that it is tried again.
-        let waiting = self.state.join_backlog(key);
+        let waiting = manage::joins::join_backlog(&self.state, key);
         let text = format!("join '{name}' is {state} ({reason}) and can't forward the {waiting} that wait");
         self.work.answer_operator(reply, Err(Refusal::new(Code::IllegalState, name, text)));
     }

@@ -2,11 +2,13 @@
 
 use crate::link::flow::{Inflow, Outflow};
 use crate::link::peer::connect::{Link, Login};
-use crate::link::{LinkKey, Links};
+use crate::link::{Links, roster};
+use crate::manage::topics;
 use crate::scheduler::Task;
-use crate::state::State;
+use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use crate::store::event_log::Hold;
+use crate::topic::distant;
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
 use postroad_record::{MadeBy, Record};
@@ -21,151 +23,147 @@ pub(crate) struct Defined {
     pub(crate) made_by: MadeBy,
 }
 
-impl Storage {
-    /// Applies a record about definitions, links or flows.
-    pub(crate) fn apply_link(&mut self, record: Record, durable: bool) {
-        match record {
-            Record::Begun { incarnation } => self.state.links.incarnation = incarnation,
-            Record::Defined { name, definition, made_by } => self.apply_defined(name, definition, made_by),
-            Record::Undefined { noun, name } => self.apply_undefined(noun, name),
-            Record::WayLearned { broker, queue } => {
-                self.state.links.ways.insert(broker.into(), queue.into());
-                self.state.definitions_changed += 1;
-            }
-            Record::Met { link, name, id } => {
-                let links = &mut self.state.links;
-                if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
-                    link.met = Some((name, id));
-                }
-            }
-            Record::LoggedIn { link, user } => {
-                let links = &mut self.state.links;
-                if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
-                    link.login = Some(Login { user });
-                }
-            }
-            Record::TopicWanted { filter, broker, via, wanted } => {
-                self.state.apply_wanted(&filter, &(broker, via), wanted, durable);
-            }
-            Record::BrokerKnown { id, name, former, term } => {
-                self.state.links.rosters.apply_known(id, name, former, term);
-                self.state.definitions_changed += 1;
-                self.state.links.joins_move = true;
-            }
-            Record::FilterKept { broker, filter, kept } => {
-                self.state.apply_filter_kept(broker, &filter, kept);
-            }
-            Record::FlowMade { flow, queue, to, target, sent, told } => {
-                let mut outflow = Outflow::new(flow, queue, &to, target);
-                outflow.number_from(sent, told);
-                self.state.links.insert_outflow(outflow);
-            }
-            Record::FlowEnded { flow } => {
-                if let Some(outflow) = self.state.links.outflows.remove(&flow)
-                    && let Some(line) = outflow.line
-                {
-                    self.state.links.attaches.remove(&line.attach);
-                }
-            }
-            Record::Answered { flow, stored } => self.apply_answered(flow, stored),
-            Record::InflowMade { inflow, peer, name, stored } => {
-                self.state.links.insert_inflow(inflow, peer, name, stored);
-            }
-            Record::InflowEnded { inflow } => {
-                if let Some(inflow) = self.state.links.inflows.remove(&inflow) {
-                    self.state.links.inflow_names.remove(&(inflow.peer, inflow.name));
-                }
-            }
-            other => unreachable!("{other:?} is no record about links"),
+/// Applies a record about definitions, links or flows.
+pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
+    match record {
+        Record::Begun { incarnation } => storage.state.links.incarnation = incarnation,
+        Record::Defined { name, definition, made_by } => apply_defined(storage, name, definition, made_by),
+        Record::Undefined { noun, name } => apply_undefined(storage, noun, name),
+        Record::WayLearned { broker, queue } => {
+            storage.state.links.ways.insert(broker.into(), queue.into());
+            storage.state.definitions_changed += 1;
         }
-    }
-
-    fn apply_defined(&mut self, name: String, definition: Definition, made_by: MadeBy) {
-        if let Definition::Link(settings) = &definition {
-            let link = self.state.links.define(&name, Arc::new((**settings).clone()));
-            self.work.schedule(Task::Link(link));
-        }
-        self.state.definitions_changed += 1;
-        self.state.links.joins_move = true;
-        let key = (definition.noun(), name);
-        self.file_topic_object(&key, Some(&definition));
-        if let Definition::Authority(entry) = &definition {
-            self.state.access.entries.insert(&key.1, entry.clone());
-        }
-        let is_new = self.state.definitions.insert(key.clone(), Defined { definition, made_by }).is_none();
-        self.state.other_names += usize::from(is_new && key.0.is_queue_like());
-    }
-
-    fn apply_undefined(&mut self, noun: Noun, name: String) {
-        if noun == Noun::Link
-            && let Some(key) = self.state.links.names.remove(name.as_str())
-        {
-            self.state.links.table.remove(&key);
-            // Joins that wait for a neighbour may wait for nothing now: no link leads to it any more.
-            self.state.links.interest.look_at_all();
-            self.state.topics.distant.look_at_all();
-            self.work.schedule(Task::Talk);
-        }
-        self.state.definitions_changed += 1;
-        self.state.links.joins_move = true;
-        let key = (noun, name);
-        self.file_topic_object(&key, None);
-        if noun == Noun::Authority {
-            self.state.access.entries.remove(&key.1);
-        }
-        let was_there = self.state.definitions.remove(&key).is_some();
-        self.state.other_names -= usize::from(was_there && noun.is_queue_like());
-    }
-
-    /// Frees the messages that a neighbour does not have, for any consumer of the queue.
-    fn apply_answered(&mut self, key: FlowKey, stored: u64) {
-        let Some(flow) = self.state.links.outflows.get_mut(&key) else { return };
-        flow.told = stored;
-        flow.next = flow.next.max(stored.saturating_add(1));
-        let (queue, given) = (flow.queue, std::mem::take(&mut flow.given));
-        for given in given {
-            let leaves = self.state.free_given(queue, given.event);
-            if leaves != 0 && !self.work.replaying {
-                self.watch_expiry(queue, leaves);
+        Record::Met { link, name, id } => {
+            let links = &mut storage.state.links;
+            if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
+                link.met = Some((name, id));
             }
         }
-        self.work.schedule(Task::Dispatch(queue));
+        Record::LoggedIn { link, user } => {
+            let links = &mut storage.state.links;
+            if let Some(link) = links.names.get(link.as_str()).and_then(|key| links.table.get_mut(key)) {
+                link.login = Some(Login { user });
+            }
+        }
+        Record::TopicWanted { filter, broker, via, wanted } => {
+            distant::apply_wanted(&mut storage.state, &filter, &(broker, via), wanted, durable);
+        }
+        Record::BrokerKnown { id, name, former, term } => {
+            storage.state.links.rosters.apply_known(id, name, former, term);
+            storage.state.definitions_changed += 1;
+            storage.state.links.joins_move = true;
+        }
+        Record::FilterKept { broker, filter, kept } => {
+            roster::apply_filter_kept(&mut storage.state, broker, &filter, kept);
+        }
+        Record::FlowMade { flow, queue, to, target, sent, told } => {
+            let mut outflow = Outflow::new(flow, queue, &to, target);
+            outflow.number_from(sent, told);
+            storage.state.links.insert_outflow(outflow);
+        }
+        Record::FlowEnded { flow } => {
+            if let Some(outflow) = storage.state.links.outflows.remove(&flow)
+                && let Some(line) = outflow.line
+            {
+                storage.state.links.attaches.remove(&line.attach);
+            }
+        }
+        Record::Answered { flow, stored } => apply_answered(storage, flow, stored),
+        Record::InflowMade { inflow, peer, name, stored } => {
+            storage.state.links.insert_inflow(inflow, peer, name, stored);
+        }
+        Record::InflowEnded { inflow } => {
+            if let Some(inflow) = storage.state.links.inflows.remove(&inflow) {
+                storage.state.links.inflow_names.remove(&(inflow.peer, inflow.name));
+            }
+        }
+        other => unreachable!("{other:?} is no record about links"),
     }
 }
 
-impl State {
-    /// A message is with a neighbour, perhaps.
-    pub(crate) fn apply_given(&mut self, key: FlowKey, number: u64, event: EventId, durable: bool) {
-        let Some(flow) = self.links.outflows.get_mut(&key) else { return };
-        flow.note_given(number, event, durable);
-        let queue = flow.queue;
-        let Some(store) = self.store_mut(queue) else { return };
-        store.release_hold(event);
-        if let Some(entry) = store.log.get_mut(event) {
-            entry.hold = Hold::Given(key);
-        }
-        if let Some(queue) = store.queue_mut() {
-            queue.delivered += 1;
-        }
+fn apply_defined(storage: &mut Storage, name: String, definition: Definition, made_by: MadeBy) {
+    if let Definition::Link(settings) = &definition {
+        let link = storage.state.links.define(&name, Arc::new((**settings).clone()));
+        storage.work.schedule(Task::Link(link));
     }
+    storage.state.definitions_changed += 1;
+    storage.state.links.joins_move = true;
+    let key = (definition.noun(), name);
+    topics::file_topic_object(storage, &key, Some(&definition));
+    if let Definition::Authority(entry) = &definition {
+        storage.state.access.entries.insert(&key.1, entry.clone());
+    }
+    let is_new = storage.state.definitions.insert(key.clone(), Defined { definition, made_by }).is_none();
+    storage.state.other_names += usize::from(is_new && key.0.is_queue_like());
+}
 
-    /// A message of a queue is no neighbour's any more; when it leaves by time, 0 for never.
-    fn free_given(&mut self, queue: StoreKey, event: EventId) -> u64 {
-        let Some(store) = self.store_mut(queue) else { return 0 };
-        store.release_hold(event);
-        let Some(entry) = store.log.get_mut(event) else { return 0 };
-        entry.hold = Hold::Ready;
-        let priority = entry.event.priority;
-        if let Some(queue) = store.queue_mut() {
-            let level = queue.level(priority);
-            queue.ready.insert(level, event);
-            if queue.passed_over {
-                let lowest = queue.returned.entry(level).or_insert(event);
-                *lowest = event.min(*lowest);
-            }
-        }
-        store.show_to_expiry(event)
+fn apply_undefined(storage: &mut Storage, noun: Noun, name: String) {
+    if noun == Noun::Link
+        && let Some(key) = storage.state.links.names.remove(name.as_str())
+    {
+        storage.state.links.table.remove(&key);
+        // Joins that wait for a neighbour may wait for nothing now: no link leads to it any more.
+        storage.state.links.interest.look_at_all();
+        storage.state.topics.distant.look_at_all();
+        storage.work.schedule(Task::Talk);
     }
+    storage.state.definitions_changed += 1;
+    storage.state.links.joins_move = true;
+    let key = (noun, name);
+    topics::file_topic_object(storage, &key, None);
+    if noun == Noun::Authority {
+        storage.state.access.entries.remove(&key.1);
+    }
+    let was_there = storage.state.definitions.remove(&key).is_some();
+    storage.state.other_names -= usize::from(was_there && noun.is_queue_like());
+}
+
+/// Frees the messages that a neighbour does not have, for any consumer of the queue.
+fn apply_answered(storage: &mut Storage, key: FlowKey, stored: u64) {
+    let Some(flow) = storage.state.links.outflows.get_mut(&key) else { return };
+    flow.told = stored;
+    flow.next = flow.next.max(stored.saturating_add(1));
+    let (queue, given) = (flow.queue, std::mem::take(&mut flow.given));
+    for given in given {
+        let leaves = free_given(&mut storage.state, queue, given.event);
+        if leaves != 0 && !storage.work.replaying {
+            storage.watch_expiry(queue, leaves);
+        }
+    }
+    storage.work.schedule(Task::Dispatch(queue));
+}
+
+/// A message is with a neighbour, perhaps.
+pub(crate) fn apply_given(state: &mut State, key: FlowKey, number: u64, event: EventId, durable: bool) {
+    let Some(flow) = state.links.outflows.get_mut(&key) else { return };
+    flow.note_given(number, event, durable);
+    let queue = flow.queue;
+    let Some(store) = state.store_mut(queue) else { return };
+    store.release_hold(event);
+    if let Some(entry) = store.log.get_mut(event) {
+        entry.hold = Hold::Given(key);
+    }
+    if let Some(queue) = store.queue_mut() {
+        queue.delivered += 1;
+    }
+}
+
+/// A message of a queue is no neighbour's any more; when it leaves by time, 0 for never.
+fn free_given(state: &mut State, queue: StoreKey, event: EventId) -> u64 {
+    let Some(store) = state.store_mut(queue) else { return 0 };
+    store.release_hold(event);
+    let Some(entry) = store.log.get_mut(event) else { return 0 };
+    entry.hold = Hold::Ready;
+    let priority = entry.event.priority;
+    if let Some(queue) = store.queue_mut() {
+        let level = queue.level(priority);
+        queue.ready.insert(level, event);
+        if queue.passed_over {
+            let lowest = queue.returned.entry(level).or_insert(event);
+            *lowest = event.min(*lowest);
+        }
+    }
+    store.show_to_expiry(event)
 }
 
 impl Links {

@@ -30,14 +30,11 @@ use crate::link::peer::connect::{Concern, Link};
 use crate::link::routing::demand::Demand;
 use crate::link::routing::detour::Home;
 use crate::link::routing::interest::Interest;
+use crate::state::LinkKey;
 use postroad_model::id::{BrokerId, FlowKey, InflowKey, StoreKey};
 use postroad_network::Network;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The number of a link while the broker runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LinkKey(pub(crate) u32);
 
 /// Prefix of the name of a join's transmission queue.
 pub(crate) const JOIN_QUEUE: &str = "$join/";

@@ -4,9 +4,11 @@
 //! filters of its durable subscriptions. A filter ends on the word of its own broker, or when an operator retires that broker.
 
 use crate::link::Links;
+use crate::link::flow::sender;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::kept::kept_queue;
+use crate::topic::{distant, kept};
 use postroad_model::id::{BrokerId, FlowKey};
 use postroad_network::{Key, MAX_BROKERS, MAX_TABLE, Value, Wanted};
 use postroad_record::Record;
@@ -164,192 +166,187 @@ impl Links {
     }
 }
 
-impl State {
-    /// Whether rosters can be written. The members of a cluster may not all read them yet.
-    pub(crate) const fn has_rosters(&self) -> bool {
-        self.level >= LEVEL
-    }
+/// Whether rosters can be written. The members of a cluster may not all read them yet.
+pub(crate) const fn has_rosters(state: &State) -> bool {
+    state.level >= LEVEL
+}
 
-    /// Notes whether a roster has this broker's name and another id.
-    pub(super) fn note_predecessor(&mut self) {
-        let (own, rosters) = (BrokerId(self.broker_id), &mut self.links.rosters);
-        let mut others = rosters.all.iter().filter(|(id, it)| **id != own && it.name == self.settings.name);
-        rosters.had_predecessor = others.clone().next().is_some();
-        rosters.has_predecessor = others.any(|(_, roster)| !roster.is_retired());
-    }
+/// Notes whether a roster has this broker's name and another id.
+pub(super) fn note_predecessor(state: &mut State) {
+    let (own, rosters) = (BrokerId(state.broker_id), &mut state.links.rosters);
+    let mut others = rosters.all.iter().filter(|(id, it)| **id != own && it.name == state.settings.name);
+    rosters.had_predecessor = others.clone().next().is_some();
+    rosters.has_predecessor = others.any(|(_, roster)| !roster.is_retired());
+}
 
-    /// Applies [`Record::FilterKept`].
-    pub(super) fn apply_filter_kept(&mut self, broker: BrokerId, filter: &str, kept: bool) {
-        let rosters = &mut self.links.rosters;
-        let Some(roster) = rosters.all.get_mut(&broker) else { return };
-        if roster.filters.contains(filter) == kept {
-            return;
+/// Applies [`Record::FilterKept`].
+pub(super) fn apply_filter_kept(state: &mut State, broker: BrokerId, filter: &str, kept: bool) {
+    let rosters = &mut state.links.rosters;
+    let Some(roster) = rosters.all.get_mut(&broker) else { return };
+    if roster.filters.contains(filter) == kept {
+        return;
+    }
+    let filter: Arc<str> = filter.into();
+    let holders = rosters.holders.entry(Arc::clone(&filter)).or_default();
+    if kept {
+        roster.filters.insert(Arc::clone(&filter));
+        holders.insert(broker);
+        rosters.bytes += filter.len();
+    } else {
+        roster.filters.remove(&filter);
+        holders.remove(&broker);
+        rosters.bytes -= filter.len();
+        if holders.is_empty() {
+            rosters.holders.remove(&filter);
         }
-        let filter: Arc<str> = filter.into();
-        let holders = rosters.holders.entry(Arc::clone(&filter)).or_default();
-        if kept {
-            roster.filters.insert(Arc::clone(&filter));
-            holders.insert(broker);
-            rosters.bytes += filter.len();
-        } else {
-            roster.filters.remove(&filter);
-            holders.remove(&broker);
-            rosters.bytes -= filter.len();
-            if holders.is_empty() {
-                rosters.holders.remove(&filter);
-            }
-        }
-        rosters.changes += 1;
-        self.file_wanted(&filter, &kept_queue(broker), kept);
+    }
+    rosters.changes += 1;
+    distant::file_wanted(state, &filter, &kept_queue(broker), kept);
+}
+
+/// Links have changed: remembers the brokers that are there, and tells them that this one keeps publications.
+pub(crate) fn follow_brokers(storage: &mut Storage) {
+    if !has_rosters(&storage.state) || storage.state.links.table.is_empty() {
+        return;
+    }
+    let (own, now) = (BrokerId(storage.state.broker_id), storage.state.now.mono);
+    note_predecessor(&mut storage.state);
+    let links = &mut storage.state.links;
+    let Some(network) = links.network.as_mut() else { return };
+    let keeps = Key::Awaited(KEEPS.into());
+    links.rosters.keepers = network.wanting(&keeps).iter().map(|demand| demand.broker).collect();
+    network.set(keeps, Some(Value::Wanted(Wanted::new(0, []))), now);
+    let mut there: Vec<BrokerId> = network.brokers().collect();
+    there.retain(|id| *id == own || network.is_joined(*id));
+    let named = there.into_iter().filter_map(|id| Some((id, Arc::clone(network.name(id)?))));
+    // A neighbour has said its name itself, and the table may still have its former one.
+    let named: Vec<_> = named.filter(|(_, name)| !name.is_empty()).collect();
+    for (id, name) in named {
+        let mut connected = storage.state.links.table.values().filter(|link| link.conn.is_some());
+        let said = connected.find(|link| link.peer() == Some(id)).and_then(|link| link.neighbour_name());
+        let name = said.unwrap_or(&name).to_owned();
+        let is_neighbour = said.is_some();
+        meet(storage, id, &name, is_neighbour);
     }
 }
 
-impl Storage {
-    /// Links have changed: remembers the brokers that are there, and tells them that this one keeps publications.
-    pub(crate) fn follow_brokers(&mut self) {
-        if !self.state.has_rosters() || self.state.links.table.is_empty() {
-            return;
-        }
-        let (own, now) = (BrokerId(self.state.broker_id), self.state.now.mono);
-        self.state.note_predecessor();
-        let links = &mut self.state.links;
-        let Some(network) = links.network.as_mut() else { return };
-        let keeps = Key::Awaited(KEEPS.into());
-        links.rosters.keepers = network.wanting(&keeps).iter().map(|demand| demand.broker).collect();
-        network.set(keeps, Some(Value::Wanted(Wanted::new(0, []))), now);
-        let mut there: Vec<BrokerId> = network.brokers().collect();
-        there.retain(|id| *id == own || network.is_joined(*id));
-        let named = there.into_iter().filter_map(|id| Some((id, Arc::clone(network.name(id)?))));
-        // A neighbour has said its name itself, and the table may still have its former one.
-        let named: Vec<_> = named.filter(|(_, name)| !name.is_empty()).collect();
-        for (id, name) in named {
-            let mut connected = self.state.links.table.values().filter(|link| link.conn.is_some());
-            let said = connected.find(|link| link.peer() == Some(id)).and_then(|link| link.neighbour_name());
-            let name = said.unwrap_or(&name).to_owned();
-            let is_neighbour = said.is_some();
-            self.meet(id, &name, is_neighbour);
-        }
+/// A broker is there under this name.
+pub(super) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour: bool) {
+    if !has_rosters(&storage.state) {
+        return;
     }
+    let links = &storage.state.links;
+    let known = links.rosters.all.get(&id);
+    if known.is_some_and(|known| known.name == name && !known.is_retired()) {
+        return;
+    }
+    let mut met = links.table.values().filter_map(|link| link.met.as_ref());
+    let met = met.find(|(before, its_id)| *its_id == id && before != name).map(|(before, _)| before);
+    if met.is_some() && storage.state.knows_users() && !is_neighbour {
+        // A login proves a name. Nobody further away gets the messages of a neighbour by naming its id.
+        return;
+    }
+    let before = known.map(|known| &known.name).or(met).filter(|before| *before != name).cloned();
+    let (mut former, term) = known.map_or((Vec::new(), 0), |known| (known.former.clone(), known.term));
+    if term % 2 == 1 {
+        tracing::warn!(broker = %name, "a broker that was retired is back");
+    }
+    former.retain(|former| former != name);
+    former.extend(before.clone());
+    remember(storage, id, name, former, term.saturating_add(term % 2));
+    if let Some(before) = before {
+        tracing::warn!(broker = %name, %before, "a broker was renamed: its former name leads to it");
+        turn_flows(storage, &before, name);
+    }
+}
 
-    /// A broker is there under this name.
-    pub(super) fn meet(&mut self, id: BrokerId, name: &str, is_neighbour: bool) {
-        if !self.state.has_rosters() {
-            return;
-        }
-        let links = &self.state.links;
-        let known = links.rosters.all.get(&id);
-        if known.is_some_and(|known| known.name == name && !known.is_retired()) {
-            return;
-        }
-        let mut met = links.table.values().filter_map(|link| link.met.as_ref());
-        let met = met.find(|(before, its_id)| *its_id == id && before != name).map(|(before, _)| before);
-        if met.is_some() && self.state.knows_users() && !is_neighbour {
-            // A login proves a name. Nobody further away gets the messages of a neighbour by naming its id.
-            return;
-        }
-        let before = known.map(|known| &known.name).or(met).filter(|before| *before != name).cloned();
-        let (mut former, term) = known.map_or((Vec::new(), 0), |known| (known.former.clone(), known.term));
-        if term % 2 == 1 {
-            tracing::warn!(broker = %name, "a broker that was retired is back");
-        }
-        former.retain(|former| former != name);
-        former.extend(before.clone());
-        self.remember(id, name, former, term.saturating_add(term % 2));
-        if let Some(before) = before {
-            tracing::warn!(broker = %name, %before, "a broker was renamed: its former name leads to it");
-            self.turn_flows(&before, name);
-        }
+/// Writes a roster's head, unless there are too many.
+pub(super) fn remember(storage: &mut Storage, id: BrokerId, name: &str, mut former: Vec<String>, term: u32) {
+    let all = &storage.state.links.rosters.all;
+    if all.len() >= MAX_ROSTERS && !all.contains_key(&id) {
+        tracing::error!(broker = %name, limit = MAX_ROSTERS, "too many brokers are remembered: nothing is kept for another one");
+        return;
     }
+    former.drain(..former.len().saturating_sub(MAX_FORMER));
+    storage.record(Record::BrokerKnown { id, name: name.to_owned(), former, term }, true);
+    storage.state.links.hearsay.tell_again(id);
+    storage.state.topics.distant.look_at_all();
+    storage.state.links.interest.look_at_all();
+}
 
-    /// Writes a roster's head, unless there are too many.
-    pub(crate) fn remember(&mut self, id: BrokerId, name: &str, mut former: Vec<String>, term: u32) {
-        let all = &self.state.links.rosters.all;
-        if all.len() >= MAX_ROSTERS && !all.contains_key(&id) {
-            tracing::error!(broker = %name, limit = MAX_ROSTERS, "too many brokers are remembered: nothing is kept for another one");
-            return;
-        }
-        former.drain(..former.len().saturating_sub(MAX_FORMER));
-        self.record(Record::BrokerKnown { id, name: name.to_owned(), former, term }, true);
-        self.state.links.hearsay.tell_again(id);
-        self.state.topics.distant.look_at_all();
-        self.state.links.interest.look_at_all();
-    }
+/// Sets the term of a broker that has a roster.
+pub(crate) fn set_term(storage: &mut Storage, id: BrokerId, term: u32) {
+    let Some(known) = storage.state.links.rosters.all.get(&id).filter(|known| known.term != term) else {
+        return;
+    };
+    let (name, former) = (known.name.clone(), known.former.clone());
+    remember(storage, id, &name, former, term);
+}
 
-    /// Sets the term of a broker that has a roster.
-    pub(crate) fn set_term(&mut self, id: BrokerId, term: u32) {
-        let Some(known) = self.state.links.rosters.all.get(&id).filter(|known| known.term != term) else {
-            return;
-        };
-        let (name, former) = (known.name.clone(), known.former.clone());
-        self.remember(id, &name, former, term);
+/// The name of a retired broker leads to another one from now on.
+pub(crate) fn pass_name(storage: &mut Storage, name: &str, to: BrokerId) {
+    let Some(known) = storage.state.links.rosters.all.get(&to) else { return };
+    if known.name != name && !known.former.iter().any(|former| former == name) {
+        let (own, term) = (known.name.clone(), known.term);
+        let former = known.former.iter().cloned().chain([name.to_owned()]).collect();
+        remember(storage, to, &own, former, term);
     }
+}
 
-    /// The name of a retired broker leads to another one from now on.
-    pub(crate) fn pass_name(&mut self, name: &str, to: BrokerId) {
-        let Some(known) = self.state.links.rosters.all.get(&to) else { return };
-        if known.name != name && !known.former.iter().any(|former| former == name) {
-            let (own, term) = (known.name.clone(), known.term);
-            let former = known.former.iter().cloned().chain([name.to_owned()]).collect();
-            self.remember(to, &own, former, term);
-        }
+/// Flows go on under a neighbour's new name. It knows them by their queues, and so can say what it has of the messages in doubt.
+fn turn_flows(storage: &mut Storage, before: &str, name: &str) {
+    let links = &storage.state.links;
+    let flows = links.outflows.values().filter(|flow| *flow.to == *before && flow.line.is_none());
+    let flows = flows.filter(|flow| flow.target.is_some() || !flow.given.is_empty());
+    let flows: Vec<FlowKey> =
+        flows.filter(|flow| links.flow_of(flow.queue, name).is_none()).map(|flow| flow.key).collect();
+    for flow in flows {
+        let old = &storage.state.links.outflows[flow];
+        let (queue, target, sent, told) = (old.queue, old.target.clone(), old.sent, old.told);
+        storage.record(Record::FlowMade { flow, queue, to: name.to_owned(), target, sent, told }, true);
     }
+    sender::wake_links(storage);
+}
 
-    /// Flows go on under a neighbour's new name. It knows them by their queues, and so can say what it has of the messages in doubt.
-    fn turn_flows(&mut self, before: &str, name: &str) {
-        let links = &self.state.links;
-        let flows = links.outflows.values().filter(|flow| *flow.to == *before && flow.line.is_none());
-        let flows = flows.filter(|flow| flow.target.is_some() || !flow.given.is_empty());
-        let flows: Vec<FlowKey> =
-            flows.filter(|flow| links.flow_of(flow.queue, name).is_none()).map(|flow| flow.key).collect();
-        for flow in flows {
-            let old = &self.state.links.outflows[flow];
-            let (queue, target, sent, told) = (old.queue, old.target.clone(), old.sent, old.told);
-            self.record(Record::FlowMade { flow, queue, to: name.to_owned(), target, sent, told }, true);
-        }
-        self.wake_links();
+/// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.
+pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
+    let (links, key) = (&mut storage.state.links, Key::Topic(Arc::clone(filter)));
+    let Some(network) = links.network.as_mut() else { return true };
+    let durable = network.wanting(&key).into_iter().filter(|demand| demand.wanted.durable);
+    let durable: BTreeSet<BrokerId> = durable.map(|demand| demand.broker).collect();
+    let holders = links.rosters.holders.get(filter).cloned().unwrap_or_default();
+    let mut new: Vec<BrokerId> = durable.difference(&holders).copied().collect();
+    new.retain(|id| network.next_hop(*id, &[], Some(&key), 0).is_some());
+    let mut silent: Vec<BrokerId> = holders.difference(&durable).copied().collect();
+    silent.retain(|id| network.is_joined(*id));
+    let (mut ended, unsure): (Vec<_>, Vec<_>) = silent.into_iter().partition(|id| network.is_complete(*id));
+    // A broker that was set up anew takes the filter over.
+    let is_taken_over = |id: &&BrokerId| links.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
+    ended.extend(holders.iter().filter(is_taken_over));
+    if storage.state.disk_full {
+        return new.is_empty() && ended.is_empty() && unsure.is_empty();
     }
+    new.into_iter().for_each(|broker| keep_filter(storage, broker, filter));
+    ended.into_iter().for_each(|broker| end_filter(storage, broker, filter));
+    unsure.is_empty()
+}
 
-    /// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.
-    pub(crate) fn follow_rosters(&mut self, filter: &Arc<str>) -> bool {
-        let (links, key) = (&mut self.state.links, Key::Topic(Arc::clone(filter)));
-        let Some(network) = links.network.as_mut() else { return true };
-        let durable = network.wanting(&key).into_iter().filter(|demand| demand.wanted.durable);
-        let durable: BTreeSet<BrokerId> = durable.map(|demand| demand.broker).collect();
-        let holders = links.rosters.holders.get(filter).cloned().unwrap_or_default();
-        let mut new: Vec<BrokerId> = durable.difference(&holders).copied().collect();
-        new.retain(|id| network.next_hop(*id, &[], Some(&key), 0).is_some());
-        let mut silent: Vec<BrokerId> = holders.difference(&durable).copied().collect();
-        silent.retain(|id| network.is_joined(*id));
-        let (mut ended, unsure): (Vec<_>, Vec<_>) =
-            silent.into_iter().partition(|id| network.is_complete(*id));
-        // A broker that was set up anew takes the filter over.
-        let is_taken_over = |id: &&BrokerId| links.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
-        ended.extend(holders.iter().filter(is_taken_over));
-        if self.state.disk_full {
-            return new.is_empty() && ended.is_empty() && unsure.is_empty();
-        }
-        new.into_iter().for_each(|broker| self.keep_filter(broker, filter));
-        ended.into_iter().for_each(|broker| self.end_filter(broker, filter));
-        unsure.is_empty()
+/// From now on publications are kept for a filter of a broker.
+pub(super) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
+    let rosters = &storage.state.links.rosters;
+    let roster = rosters.all.get(&broker);
+    let Some(roster) = roster.filter(|it| !it.is_retired() && !it.filters.contains(filter)) else {
+        return;
+    };
+    if rosters.bytes + filter.len() > MAX_TABLE {
+        tracing::error!(broker = %roster.name, filter, "too many filters are remembered: retire the brokers that are gone");
+        return;
     }
+    kept::begin_keeping(storage, broker);
+    storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: true }, true);
+    storage.state.links.hearsay.tell_again(broker);
+}
 
-    /// From now on publications are kept for a filter of a broker.
-    pub(super) fn keep_filter(&mut self, broker: BrokerId, filter: &str) {
-        let rosters = &self.state.links.rosters;
-        let roster = rosters.all.get(&broker);
-        let Some(roster) = roster.filter(|it| !it.is_retired() && !it.filters.contains(filter)) else {
-            return;
-        };
-        if rosters.bytes + filter.len() > MAX_TABLE {
-            tracing::error!(broker = %roster.name, filter, "too many filters are remembered: retire the brokers that are gone");
-            return;
-        }
-        self.begin_keeping(broker);
-        self.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: true }, true);
-        self.state.links.hearsay.tell_again(broker);
-    }
-
-    pub(crate) fn end_filter(&mut self, broker: BrokerId, filter: &str) {
-        self.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
-    }
+pub(crate) fn end_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
+    storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
 }

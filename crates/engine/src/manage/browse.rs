@@ -3,10 +3,11 @@
 use super::excerpt::Budget;
 use super::views::Deliveries;
 use crate::admin::{Page, Response, Selection, StoreKind};
+use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending};
 use crate::client::consume::parse_selector;
 use crate::client::redelivery::Tries;
-use crate::engine::Engine;
+use crate::manage::{objects, stores, views};
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::view::View;
@@ -27,124 +28,122 @@ struct Place {
     at: EventId,
 }
 
-impl Engine {
-    pub(super) fn browse_store(
-        &self,
-        kind: StoreKind,
-        name: &str,
-        selection: &Selection,
-        page: &Page,
-    ) -> Result<Response, Refusal> {
-        let key = self.state().store_key(kind, name)?;
-        self.browse_events(key, name, selection, page)
-    }
+pub(super) fn browse_store(
+    broker: &Broker,
+    kind: StoreKind,
+    name: &str,
+    selection: &Selection,
+    page: &Page,
+) -> Result<Response, Refusal> {
+    let key = stores::store_key(&broker.storage.state, kind, name)?;
+    browse_events(broker, key, name, selection, page)
+}
 
-    pub(super) fn browse_events(
-        &self,
-        key: StoreKey,
-        name: &str,
-        selection: &Selection,
-        page: &Page,
-    ) -> Result<Response, Refusal> {
-        let filter = parse_selector(selection.filter.as_deref())?;
-        let range = super::stores::selection_range(selection, name)?;
-        let Some(store) = self.state().store(key) else { return Ok(nothing()) };
-        let first = Place { level: store.queue().map_or(0, |queue| queue.level(u8::MAX)), at: 0 };
-        let begin = begin(page, name)?.unwrap_or(first);
-        let enough = || self.state().turn.have_looked_enough();
-        let (entries, next) =
-            look_through(store, range, begin, page.limit, enough, |entry| self.look_for(&filter, entry));
-        let deliveries = |entry: &Entry| match store.queue() {
-            Some(queue) => Deliveries {
-                under_way: entry.hold.is_out(),
-                tries: Tries { failed: entry.failed, counted: entry.counted },
-                limit: limit(&queue.settings.redelivery),
-            },
-            None => Deliveries::default(),
-        };
-        Ok(self.page_of(store, entries, next, deliveries))
-    }
+pub(super) fn browse_events(
+    broker: &Broker,
+    key: StoreKey,
+    name: &str,
+    selection: &Selection,
+    page: &Page,
+) -> Result<Response, Refusal> {
+    let filter = parse_selector(selection.filter.as_deref())?;
+    let range = super::stores::selection_range(selection, name)?;
+    let Some(store) = broker.storage.state.store(key) else { return Ok(nothing()) };
+    let first = Place { level: store.queue().map_or(0, |queue| queue.level(u8::MAX)), at: 0 };
+    let begin = begin(page, name)?.unwrap_or(first);
+    let enough = || broker.storage.state.turn.have_looked_enough();
+    let (entries, next) =
+        look_through(store, range, begin, page.limit, enough, |entry| look_for(broker, &filter, entry));
+    let deliveries = |entry: &Entry| match store.queue() {
+        Some(queue) => Deliveries {
+            under_way: entry.hold.is_out(),
+            tries: Tries { failed: entry.failed, counted: entry.counted },
+            limit: limit(&queue.settings.redelivery),
+        },
+        None => Deliveries::default(),
+    };
+    Ok(page_of(broker, store, entries, next, deliveries))
+}
 
-    pub(super) fn browse_object(
-        &self,
-        channel: &str,
-        owner: Option<String>,
-        name: &str,
-        selection: &Selection,
-        page: &Page,
-    ) -> Result<Response, Refusal> {
-        let key = self.state().object_key(channel, owner, name)?;
-        if let Some(&queue) = self.state().backlogs.get(&key) {
-            return self.browse_events(queue, name, selection, page);
+pub(super) fn browse_object(
+    broker: &Broker,
+    channel: &str,
+    owner: Option<String>,
+    name: &str,
+    selection: &Selection,
+    page: &Page,
+) -> Result<Response, Refusal> {
+    let key = objects::object_key(&broker.storage.state, channel, owner, name)?;
+    if let Some(&queue) = broker.storage.state.backlogs.get(&key) {
+        return browse_events(broker, queue, name, selection, page);
+    }
+    let filter = parse_selector(selection.filter.as_deref())?;
+    let (from, to) = super::stores::selection_range(selection, name)?;
+    let begin = begin(page, name)?.unwrap_or(Place { level: 0, at: 0 });
+    let enough = || broker.storage.state.turn.have_looked_enough();
+    let Some(object) = broker.storage.state.objects.get(&key) else { return Ok(nothing()) };
+    let (Some(store), Some(reader)) =
+        (broker.storage.state.store(object.store), broker.storage.state.readers.get(object.reader))
+    else {
+        return Ok(nothing());
+    };
+    let from = from.max(reader.lowest_need().unwrap_or(u64::MAX));
+    let (entries, next) = look_through(store, (from, to), begin, page.limit, enough, |entry| {
+        if broker.storage.state.is_pending_for(object.reader, entry.event.id) {
+            look_for(broker, &filter, entry)
+        } else {
+            Look::Pass
         }
-        let filter = parse_selector(selection.filter.as_deref())?;
-        let (from, to) = super::stores::selection_range(selection, name)?;
-        let begin = begin(page, name)?.unwrap_or(Place { level: 0, at: 0 });
-        let enough = || self.state().turn.have_looked_enough();
-        let Some(object) = self.state().objects.get(&key) else { return Ok(nothing()) };
-        let (Some(store), Some(reader)) =
-            (self.state().store(object.store), self.state().readers.get(object.reader))
-        else {
-            return Ok(nothing());
-        };
-        let from = from.max(reader.lowest_need().unwrap_or(u64::MAX));
-        let (entries, next) = look_through(store, (from, to), begin, page.limit, enough, |entry| {
-            if self.state().is_pending_for(object.reader, entry.event.id) {
-                self.look_for(&filter, entry)
-            } else {
-                Look::Pass
-            }
-        });
-        let deliveries = |entry: &Entry| {
-            let Attempts { failed, counted, .. } =
-                reader.attempts.get(&entry.event.id).copied().unwrap_or_default();
-            Deliveries {
-                under_way: matches!(
-                    reader.pending().get(&entry.event.id),
-                    Some(Pending::Delivered(_) | Pending::Enlisted)
-                ),
-                tries: Tries { failed, counted },
-                limit: limit(&object.settings.redelivery),
-            }
-        };
-        Ok(self.page_of(store, entries, next, deliveries))
-    }
-
-    /// The views of these events, as far as there is room for them in a page.
-    fn page_of(
-        &self,
-        store: &Store,
-        entries: Vec<&Entry>,
-        mut next: Option<Place>,
-        deliveries: impl Fn(&Entry) -> Deliveries,
-    ) -> Response {
-        let (mut items, mut budget) = (Vec::new(), Budget::page());
-        for entry in entries {
-            if budget.is_spent() {
-                let level = store.queue().map_or(0, |queue| queue.level(entry.event.priority));
-                next = Some(Place { level, at: entry.event.id });
-                break;
-            }
-            let view = self.event_view(store, entry, &deliveries(entry));
-            budget.spend(view.bytes(), view.size);
-            items.push(view);
+    });
+    let deliveries = |entry: &Entry| {
+        let Attempts { failed, counted, .. } =
+            reader.attempts.get(&entry.event.id).copied().unwrap_or_default();
+        Deliveries {
+            under_way: matches!(
+                reader.pending().get(&entry.event.id),
+                Some(Pending::Delivered(_) | Pending::Enlisted)
+            ),
+            tries: Tries { failed, counted },
+            limit: limit(&object.settings.redelivery),
         }
-        Response::Events { items, next: next.map(text) }
-    }
+    };
+    Ok(page_of(broker, store, entries, next, deliveries))
+}
 
-    /// Whether an event is to be shown. One whose message must be read first ends the page, unless this is the first try:
-    /// then the request is carried out again with it.
-    fn look_for(&self, filter: &Option<Selector>, entry: &Entry) -> Look {
-        let message = self.broker.look_at(entry.event.body);
-        match (message, filter) {
-            (None, _) if self.broker.is_page_over(entry.event.body) => Look::Stop,
-            (Some(message), Some(filter))
-                if !self.state().turn.passes(filter, &View { message, event: &entry.event }) =>
-            {
-                Look::Pass
-            }
-            _ => Look::Take,
+/// The views of these events, as far as there is room for them in a page.
+fn page_of(
+    broker: &Broker,
+    store: &Store,
+    entries: Vec<&Entry>,
+    mut next: Option<Place>,
+    deliveries: impl Fn(&Entry) -> Deliveries,
+) -> Response {
+    let (mut items, mut budget) = (Vec::new(), Budget::page());
+    for entry in entries {
+        if budget.is_spent() {
+            let level = store.queue().map_or(0, |queue| queue.level(entry.event.priority));
+            next = Some(Place { level, at: entry.event.id });
+            break;
         }
+        let view = views::event_view(broker, store, entry, &deliveries(entry));
+        budget.spend(view.bytes(), view.size);
+        items.push(view);
+    }
+    Response::Events { items, next: next.map(text) }
+}
+
+/// Whether an event is to be shown. One whose message must be read first ends the page, unless this is the first try:
+/// then the request is carried out again with it.
+fn look_for(broker: &Broker, filter: &Option<Selector>, entry: &Entry) -> Look {
+    let message = broker.look_at(entry.event.body);
+    match (message, filter) {
+        (None, _) if broker.is_page_over(entry.event.body) => Look::Stop,
+        (Some(message), Some(filter))
+            if !broker.storage.state.turn.passes(filter, &View { message, event: &entry.event }) =>
+        {
+            Look::Pass
+        }
+        _ => Look::Take,
     }
 }
 

@@ -1,12 +1,12 @@
 //! Figures of stores and clients in their shortest form, for the server's table of statistics; and the end of a client's connection.
 
 use crate::admin::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, Response, StoreCount, StoreKind};
+use crate::broker::Broker;
 use crate::client::Conn;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
-use crate::engine::Engine;
-use crate::state::State;
+use crate::manage;
 use crate::store::{Kind, Store};
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
@@ -14,152 +14,150 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-impl Engine {
-    pub(super) fn count(&self, request: CountRequest) -> Response {
-        Response::Counted(match request {
-            CountRequest::Stores { kind, after, limit } => {
-                Counts::Stores(self.count_stores(kind, after.as_deref(), limit))
-            }
-            CountRequest::Stranded(names) => {
-                let looks = super::views::STRANDED_LOOKS / names.len().max(1);
-                let queues = names.iter().map(|name| self.state().queues.get(name));
-                Counts::Stranded(
-                    queues.map(|key| key.map_or(0, |&key| self.broker.stranded(key, looks))).collect(),
-                )
-            }
-            CountRequest::Clients { after, limit } => Counts::Clients(self.count_clients(after, limit)),
-        })
-    }
-
-    fn count_stores(&self, kind: StoreKind, after: Option<&str>, limit: usize) -> Vec<StoreCount> {
-        let names = match kind {
-            StoreKind::Queue => &self.state().queues,
-            StoreKind::Channel => &self.state().channels,
-        };
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let stores = names.range::<str, _>((from, Bound::Unbounded));
-        let stores = stores.filter_map(|(_, &key)| self.state().stores.peek(key));
-        stores.filter(|store| !State::is_temporary(store)).take(limit).map(|s| self.count_store(&s)).collect()
-    }
-
-    fn count_store(&self, store: &Store) -> StoreCount {
-        let (kind, in_delivery) = match &store.kind {
-            Kind::Queue(queue) => (StoreKind::Queue, queue.delivered),
-            Kind::Channel(channel) => {
-                let readers = channel.readers.all.iter().filter_map(|&r| self.state().readers.get(r));
-                (StoreKind::Channel, readers.map(crate::channel::reader::Reader::delivered).sum())
-            }
-        };
-        // A look at an event thaws its page, and there may be thousands of subscriptions.
-        let first = store.backlog_of.is_none().then(|| store.log.first()).flatten().map(|entry| &entry.event);
-        let is_dead = first.and_then(|event| event.extra.as_ref()).is_some_and(|extra| extra.dead.is_some());
-        let is_brokers = *store.name == self.state().settings.dead_letter_queue;
-        StoreCount {
-            name: Arc::clone(&store.name),
-            kind,
-            transmission: store.is_transmission(),
-            dead_letters: store.is_queue() && !store.is_transmission() && (is_dead || is_brokers),
-            depth: store.log.len(),
-            bytes: store.bytes,
-            oldest: store.log.oldest().map_or(0, |(_, arrived)| arrived),
-            consumers: self.broker.clients.consumer_count(store),
-            in_delivery,
-            scheduled: store.schedule.len(),
-            last_event_id: store.last_id(),
-            counters: store.counters.clone(),
+pub(super) fn count(broker: &Broker, request: CountRequest) -> Response {
+    Response::Counted(match request {
+        CountRequest::Stores { kind, after, limit } => {
+            Counts::Stores(count_stores(broker, kind, after.as_deref(), limit))
         }
-    }
-
-    /// Connections of clients. Those of links are no clients'.
-    fn count_clients(&self, after: Option<u64>, limit: usize) -> Vec<ClientCount> {
-        let from = after.map_or(Bound::Unbounded, |number| Bound::Excluded(ConnId(number)));
-        let links: BTreeSet<ConnId> =
-            self.state().links.table.values().filter_map(|link| link.conn).collect();
-        let conns = self.broker.clients.conns.range((from, Bound::Unbounded));
-        let clients = conns.filter(|(id, _)| !links.contains(id)).take(limit);
-        clients.map(|(id, conn)| self.count_client(*id, conn)).collect()
-    }
-
-    fn count_client(&self, id: ConnId, conn: &Conn) -> ClientCount {
-        let clients = &self.broker.clients;
-        let consumers = conn.consumers.iter().filter_map(|&key| clients.consumers.get(key));
-        let producers = conn.producers.iter().filter_map(|&key| clients.producers.get(key));
-        let taking = consumers.clone().map(|consumer| self.taking_end(consumer));
-        let sending = producers.clone().map(|producer| {
-            let (store, kind) = self.name_and_kind(producer.store());
-            let (link, named_object, first_held) = (producer.link().0, None, None);
-            EndCount {
-                link,
-                takes: false,
-                browses: false,
-                store,
-                kind,
-                named_object,
-                held: 0,
-                first_held,
-                window: 0,
-            }
-        });
-        let ends_total = conn.consumers.len() + conn.producers.len();
-        // The table keeps the list for as long as the client stays.
-        let mut ends = Vec::with_capacity(ends_total.min(MAX_ENDS));
-        ends.extend(taking.chain(sending).take(MAX_ENDS));
-        ClientCount {
-            number: id.0,
-            id: conn.client.id.clone(),
-            user: conn.client.user.clone(),
-            address: conn.client.address.clone(),
-            ends,
-            ends_total,
-            sent: producers.map(|producer| producer.received()).sum(),
-            given: consumers.clone().map(|consumer| consumer.sent).sum(),
-            held: consumers.map(Consumer::held).sum(),
+        CountRequest::Stranded(names) => {
+            let looks = super::views::STRANDED_LOOKS / names.len().max(1);
+            let queues = names.iter().map(|name| broker.storage.state.queues.get(name));
+            Counts::Stranded(queues.map(|key| key.map_or(0, |&key| broker.stranded(key, looks))).collect())
         }
-    }
+        CountRequest::Clients { after, limit } => Counts::Clients(count_clients(broker, after, limit)),
+    })
+}
 
-    fn taking_end(&self, consumer: &Consumer) -> EndCount {
-        let state = self.state();
-        let reader = match consumer.source {
-            Source::Reader(reader) => state.readers.get(reader),
-            Source::Queue | Source::Browser { .. } => None,
-        };
-        // A shared object's consumers take from a queue of its own.
-        let backlog_of = state.stores.backlog_of(consumer.store);
-        let object = backlog_of.or_else(|| reader?.who.object()).and_then(|key| state.objects.get(&key));
-        let (store, kind) = self.name_and_kind(Some(object.map_or(consumer.store, |object| object.store)));
+fn count_stores(broker: &Broker, kind: StoreKind, after: Option<&str>, limit: usize) -> Vec<StoreCount> {
+    let names = match kind {
+        StoreKind::Queue => &broker.storage.state.queues,
+        StoreKind::Channel => &broker.storage.state.channels,
+    };
+    let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+    let stores = names.range::<str, _>((from, Bound::Unbounded));
+    let stores = stores.filter_map(|(_, &key)| broker.storage.state.stores.peek(key));
+    stores.filter(|store| !manage::is_temporary(store)).take(limit).map(|s| count_store(broker, &s)).collect()
+}
+
+fn count_store(broker: &Broker, store: &Store) -> StoreCount {
+    let (kind, in_delivery) = match &store.kind {
+        Kind::Queue(queue) => (StoreKind::Queue, queue.delivered),
+        Kind::Channel(channel) => {
+            let readers = channel.readers.all.iter().filter_map(|&r| broker.storage.state.readers.get(r));
+            (StoreKind::Channel, readers.map(crate::channel::reader::Reader::delivered).sum())
+        }
+    };
+    // A look at an event thaws its page, and there may be thousands of subscriptions.
+    let first = store.backlog_of.is_none().then(|| store.log.first()).flatten().map(|entry| &entry.event);
+    let is_dead = first.and_then(|event| event.extra.as_ref()).is_some_and(|extra| extra.dead.is_some());
+    let is_brokers = *store.name == broker.storage.state.settings.dead_letter_queue;
+    StoreCount {
+        name: Arc::clone(&store.name),
+        kind,
+        transmission: store.is_transmission(),
+        dead_letters: store.is_queue() && !store.is_transmission() && (is_dead || is_brokers),
+        depth: store.log.len(),
+        bytes: store.bytes,
+        oldest: store.log.oldest().map_or(0, |(_, arrived)| arrived),
+        consumers: broker.clients.consumer_count(store),
+        in_delivery,
+        scheduled: store.schedule.len(),
+        last_event_id: store.last_id(),
+        counters: store.counters.clone(),
+    }
+}
+
+/// Connections of clients. Those of links are no clients'.
+fn count_clients(broker: &Broker, after: Option<u64>, limit: usize) -> Vec<ClientCount> {
+    let from = after.map_or(Bound::Unbounded, |number| Bound::Excluded(ConnId(number)));
+    let links: BTreeSet<ConnId> =
+        broker.storage.state.links.table.values().filter_map(|link| link.conn).collect();
+    let conns = broker.clients.conns.range((from, Bound::Unbounded));
+    let clients = conns.filter(|(id, _)| !links.contains(id)).take(limit);
+    clients.map(|(id, conn)| count_client(broker, *id, conn)).collect()
+}
+
+fn count_client(broker: &Broker, id: ConnId, conn: &Conn) -> ClientCount {
+    let clients = &broker.clients;
+    let consumers = conn.consumers.iter().filter_map(|&key| clients.consumers.get(key));
+    let producers = conn.producers.iter().filter_map(|&key| clients.producers.get(key));
+    let taking = consumers.clone().map(|consumer| taking_end(broker, consumer));
+    let sending = producers.clone().map(|producer| {
+        let (store, kind) = name_and_kind(broker, producer.store());
+        let (link, named_object, first_held) = (producer.link().0, None, None);
         EndCount {
-            link: consumer.link.0,
-            takes: true,
-            browses: matches!(consumer.source, Source::Browser { .. }),
+            link,
+            takes: false,
+            browses: false,
             store,
             kind,
-            named_object: object.map(|object| object.name.clone()),
-            held: consumer.held(),
-            first_held: consumer.first_held(),
-            window: consumer.window(state.settings.max_window),
+            named_object,
+            held: 0,
+            first_held,
+            window: 0,
         }
+    });
+    let ends_total = conn.consumers.len() + conn.producers.len();
+    // The table keeps the list for as long as the client stays.
+    let mut ends = Vec::with_capacity(ends_total.min(MAX_ENDS));
+    ends.extend(taking.chain(sending).take(MAX_ENDS));
+    ClientCount {
+        number: id.0,
+        id: conn.client.id.clone(),
+        user: conn.client.user.clone(),
+        address: conn.client.address.clone(),
+        ends,
+        ends_total,
+        sent: producers.map(|producer| producer.received()).sum(),
+        given: consumers.clone().map(|consumer| consumer.sent).sum(),
+        held: consumers.map(Consumer::held).sum(),
     }
+}
 
-    fn name_and_kind(&self, store: Option<StoreKey>) -> (Option<Arc<str>>, Option<StoreKind>) {
-        let Some(store) = store.and_then(|key| self.state().stores.peek(key)) else { return (None, None) };
-        let kind = if store.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
-        (Some(Arc::clone(&store.name)), Some(kind))
+fn taking_end(broker: &Broker, consumer: &Consumer) -> EndCount {
+    let state = &broker.storage.state;
+    let reader = match consumer.source {
+        Source::Reader(reader) => state.readers.get(reader),
+        Source::Queue | Source::Browser { .. } => None,
+    };
+    // A shared object's consumers take from a queue of its own.
+    let backlog_of = state.stores.backlog_of(consumer.store);
+    let object = backlog_of.or_else(|| reader?.who.object()).and_then(|key| state.objects.get(&key));
+    let (store, kind) = name_and_kind(broker, Some(object.map_or(consumer.store, |object| object.store)));
+    EndCount {
+        link: consumer.link.0,
+        takes: true,
+        browses: matches!(consumer.source, Source::Browser { .. }),
+        store,
+        kind,
+        named_object: object.map(|object| object.name.clone()),
+        held: consumer.held(),
+        first_held: consumer.first_held(),
+        window: consumer.window(state.settings.max_window),
     }
+}
 
-    /// Closes a client's connection. What it held goes to others.
-    pub(super) fn close_client(&mut self, number: u64, by: &str) -> Result<Response, Refusal> {
-        let conn = ConnId(number);
-        if let Some(link) = self.state().links.of_conn(conn) {
-            let text = format!("this is the connection of link '{}': stop the link instead", link.name);
-            return Err(Refusal::new(Code::IllegalState, link.name.to_string(), text));
-        }
-        let Some(client) = self.broker.clients.conns.get(&conn).map(|conn| conn.client.id.clone()) else {
-            let text = format!("no client has the connection {number}: it may have left already");
-            return Err(Refusal::new(Code::ClientNotFound, number.to_string(), text));
-        };
-        let text = format!("{by} closed this connection");
-        let refusal = Refusal::new(Code::ClosedByOperator, client, text);
-        self.storage().work.emit(Step(0), Effect::HangUp { conn, refusal });
-        Ok(Response::Done)
+fn name_and_kind(broker: &Broker, store: Option<StoreKey>) -> (Option<Arc<str>>, Option<StoreKind>) {
+    let Some(store) = store.and_then(|key| broker.storage.state.stores.peek(key)) else {
+        return (None, None);
+    };
+    let kind = if store.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
+    (Some(Arc::clone(&store.name)), Some(kind))
+}
+
+/// Closes a client's connection. What it held goes to others.
+pub(super) fn close_client(broker: &mut Broker, number: u64, by: &str) -> Result<Response, Refusal> {
+    let conn = ConnId(number);
+    if let Some(link) = broker.storage.state.links.of_conn(conn) {
+        let text = format!("this is the connection of link '{}': stop the link instead", link.name);
+        return Err(Refusal::new(Code::IllegalState, link.name.to_string(), text));
     }
+    let Some(client) = broker.clients.conns.get(&conn).map(|conn| conn.client.id.clone()) else {
+        let text = format!("no client has the connection {number}: it may have left already");
+        return Err(Refusal::new(Code::ClientNotFound, number.to_string(), text));
+    };
+    let text = format!("{by} closed this connection");
+    let refusal = Refusal::new(Code::ClosedByOperator, client, text);
+    broker.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
+    Ok(Response::Done)
 }

@@ -6,11 +6,11 @@ use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
 use crate::broker::Broker;
 use crate::channel::retry::Retry;
 use crate::client::consume::parse_selector;
-use crate::engine::Engine;
 use crate::ingest::arrive::Arrival;
 use crate::ingest::client::Sent;
 use crate::ingest::event::Facts;
 use crate::link::JOIN_QUEUE;
+use crate::manage::stores;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;
@@ -27,154 +27,149 @@ const AT_ONCE: usize = 256;
 /// Messages that it looks at at most.
 const LOOKS: usize = 4_096;
 
-impl Engine {
-    pub(super) fn resend(
-        &mut self,
-        queue: &str,
-        selection: &Selection,
-        to: &Resend,
-    ) -> Result<Response, Refusal> {
-        let key = self.state().store_key(StoreKind::Queue, queue)?;
-        let range = selection_range(selection, queue)?;
-        let last = range.1.min(self.state().stores[key].next_id.saturating_sub(1));
-        let (events, next) = self.selected(key, range, selection)?;
-        let (next, mut resent, mut stuck) = (next.filter(|next| *next <= last), 0, Vec::new());
-        if self.broker.comes_again() {
-            return Ok(Response::Resent { resent, stuck, next, last });
-        }
-        for event in events {
-            if self.state().store(key).is_none_or(|store| store.log.get(event.id).is_none()) {
-                // An earlier one has pushed it out.
-                continue;
-            }
-            match self.resend_one(key, &event, to) {
-                Ok(()) => resent += 1,
-                Err(refusal) => stuck.push(Stuck { id: event.id, reason: refusal.to_string() }),
-            }
-            // Each is a change of its own.
-            self.storage().work.end_long_step();
-        }
-        Ok(Response::Resent { resent, stuck, next, last })
+pub(super) fn resend(
+    broker: &mut Broker,
+    queue: &str,
+    selection: &Selection,
+    to: &Resend,
+) -> Result<Response, Refusal> {
+    let key = stores::store_key(&broker.storage.state, StoreKind::Queue, queue)?;
+    let range = selection_range(selection, queue)?;
+    let last = range.1.min(broker.storage.state.stores[key].next_id.saturating_sub(1));
+    let (events, next) = selected(broker, key, range, selection)?;
+    let (next, mut resent, mut stuck) = (next.filter(|next| *next <= last), 0, Vec::new());
+    if broker.comes_again() {
+        return Ok(Response::Resent { resent, stuck, next, last });
     }
+    for event in events {
+        if broker.storage.state.store(key).is_none_or(|store| store.log.get(event.id).is_none()) {
+            // An earlier one has pushed it out.
+            continue;
+        }
+        match resend_one(broker, key, &event, to) {
+            Ok(()) => resent += 1,
+            Err(refusal) => stuck.push(Stuck { id: event.id, reason: refusal.to_string() }),
+        }
+        // Each is a change of its own.
+        broker.storage.work.end_long_step();
+    }
+    Ok(Response::Resent { resent, stuck, next, last })
+}
 
-    /// The messages that are meant and that no consumer has, and where the next request begins.
-    fn selected(
-        &self,
-        key: StoreKey,
-        (from, to): (EventId, EventId),
-        selection: &Selection,
-    ) -> Result<(Vec<StoredEvent>, Option<EventId>), Refusal> {
-        let filter = parse_selector(selection.filter.as_deref())?;
-        let (mut events, mut looks) = (Vec::new(), 0);
-        let Some(store) = self.state().store(key) else { return Ok((events, None)) };
-        for entry in store.log.from(from).take_while(|entry| entry.event.id <= to) {
-            if events.len() == AT_ONCE || looks == LOOKS || self.broker.is_page_over(entry.event.body) {
-                return Ok((events, Some(entry.event.id)));
-            }
-            looks += 1;
-            let message = self.broker.look_at(entry.event.body);
-            let matches = |filter| {
-                message.is_some_and(|message| {
-                    self.state().turn.passes(filter, &View { message, event: &entry.event })
-                })
+/// The messages that are meant and that no consumer has, and where the next request begins.
+fn selected(
+    broker: &Broker,
+    key: StoreKey,
+    (from, to): (EventId, EventId),
+    selection: &Selection,
+) -> Result<(Vec<StoredEvent>, Option<EventId>), Refusal> {
+    let filter = parse_selector(selection.filter.as_deref())?;
+    let (mut events, mut looks) = (Vec::new(), 0);
+    let Some(store) = broker.storage.state.store(key) else { return Ok((events, None)) };
+    for entry in store.log.from(from).take_while(|entry| entry.event.id <= to) {
+        if events.len() == AT_ONCE || looks == LOOKS || broker.is_page_over(entry.event.body) {
+            return Ok((events, Some(entry.event.id)));
+        }
+        looks += 1;
+        let message = broker.look_at(entry.event.body);
+        let matches = |filter| {
+            message.is_some_and(|message| {
+                broker.storage.state.turn.passes(filter, &View { message, event: &entry.event })
+            })
+        };
+        let enough = broker.storage.state.turn.have_looked_enough();
+        if !entry.hold.is_out() && filter.as_ref().is_none_or(matches) {
+            events.push(entry.event.clone());
+        }
+        if enough {
+            return Ok((events, Some(entry.event.id + 1)));
+        }
+    }
+    Ok((events, None))
+}
+
+/// Puts a dead letter where it belongs, and takes it out of its queue, in one step.
+pub(super) fn resend_one(
+    broker: &mut Broker,
+    key: StoreKey,
+    event: &StoredEvent,
+    to: &Resend,
+) -> Result<(), Refusal> {
+    if matches!(to, Resend::Retry)
+        && let Some(object) = broker.storage.state.object_of_dead(event)?
+    {
+        let expires = life_left(&broker.storage.state, event);
+        Retry::new(&mut broker.storage, object).give_back(StoredEvent { expires, ..event.clone() })?;
+        broker.take_out(key, &[event.id], Removal::Forwarded);
+        return Ok(());
+    }
+    let joined = joined_from_link(event).filter(|_| matches!(to, Resend::Retry));
+    let (sent, address, facts, extra) = match to {
+        Resend::Return => {
+            let (report, address) = returned(broker, event)?;
+            (Sent::New(report), address, Facts { expires: 0, ..Facts::of(event) }, Extra::default())
+        }
+        Resend::Retry | Resend::Forward(_) => {
+            let address = match to {
+                Resend::Forward(address) => Address::parse(address, None)?,
+                Resend::Retry | Resend::Return => place_of_dead(event)?,
             };
-            let enough = self.state().turn.have_looked_enough();
-            if !entry.hold.is_out() && filter.as_ref().is_none_or(matches) {
-                events.push(entry.event.clone());
-            }
-            if enough {
-                return Ok((events, Some(entry.event.id + 1)));
-            }
+            let transit = event.extra.as_ref().and_then(|extra| extra.transit.clone());
+            let joined = joined.map(way_so_far).unwrap_or_default();
+            let publisher = Extra::publisher_of(event.sender(), None);
+            let extra = Extra { transit, publisher, report: event.report_options(), ..joined };
+            let facts = Facts { expires: life_left(&broker.storage.state, event), ..Facts::of(event) };
+            (Sent::Held(event.body), address, facts, extra)
         }
-        Ok((events, None))
+    };
+    if address.object.is_some() {
+        let text = format!(
+            "'{address}' is a named object, and all subscribers of its channel would get the message: name a queue"
+        );
+        return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
     }
+    let placed = broker.storage.place(&address, Intent::Put)?;
+    if placed.store == key {
+        let text = format!("'{address}' is the queue where the message lies");
+        return Err(Refusal::new(Code::IllegalState, address.name, text));
+    }
+    let target = broker.storage.state.store(placed.store);
+    let has_filter =
+        placed.topic.as_ref().is_none_or(|topic| broker.storage.state.fanout.filters.any(&topic.name));
+    let is_wanted = |target: &&Store| broker.storage.state.is_wanted(target, placed.topic.as_ref());
+    if target.filter(is_wanted).is_none_or(|target| target.is_hidden && !has_filter) {
+        let text = format!("nobody subscribes to '{address}', so the message would be gone");
+        return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
+    }
+    // A topic without a channel needs its name, and a command its user: both are posted.
+    let is_plain = |target: &Store| !target.is_hidden && !broker.storage.state.takes_commands(target.key);
+    let ends_here = joined.is_some() && placed.envelope.is_none() && target.is_some_and(is_plain);
+    if ends_here || (matches!(to, Resend::Retry) && topic_from_link(event).is_some()) {
+        arrive_after_all(broker, placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
+    } else {
+        // What it pushes out there may come here, and push out the letter itself.
+        broker.storage.state.bodies.hold(event.body, false);
+        let posted = broker.post(placed, sent, &facts, extra);
+        broker.storage.state.bodies.release(event.body, false);
+        posted?;
+    }
+    broker.take_out(key, &[event.id], Removal::Forwarded);
+    Ok(())
+}
 
-    /// Puts a dead letter where it belongs, and takes it out of its queue, in one step.
-    pub(super) fn resend_one(
-        &mut self,
-        key: StoreKey,
-        event: &StoredEvent,
-        to: &Resend,
-    ) -> Result<(), Refusal> {
-        if matches!(to, Resend::Retry)
-            && let Some(object) = self.state().object_of_dead(event)?
-        {
-            let expires = self.state().life_left(event);
-            Retry::new(self.storage(), object).give_back(StoredEvent { expires, ..event.clone() })?;
-            self.broker.take_out(key, &[event.id], Removal::Forwarded);
-            return Ok(());
-        }
-        let joined = joined_from_link(event).filter(|_| matches!(to, Resend::Retry));
-        let (sent, address, facts, extra) = match to {
-            Resend::Return => {
-                let (report, address) = self.returned(event)?;
-                (Sent::New(report), address, Facts { expires: 0, ..Facts::of(event) }, Extra::default())
-            }
-            Resend::Retry | Resend::Forward(_) => {
-                let address = match to {
-                    Resend::Forward(address) => Address::parse(address, None)?,
-                    Resend::Retry | Resend::Return => self.state().place_of_dead(event)?,
-                };
-                let transit = event.extra.as_ref().and_then(|extra| extra.transit.clone());
-                let joined = joined.map(way_so_far).unwrap_or_default();
-                let publisher = Extra::publisher_of(event.sender(), None);
-                let extra = Extra { transit, publisher, report: event.report_options(), ..joined };
-                let facts = Facts { expires: self.state().life_left(event), ..Facts::of(event) };
-                (Sent::Held(event.body), address, facts, extra)
-            }
-        };
-        if address.object.is_some() {
-            let text = format!(
-                "'{address}' is a named object, and all subscribers of its channel would get the message: name a queue"
-            );
-            return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
-        }
-        let placed = self.storage().place(&address, Intent::Put)?;
-        if placed.store == key {
-            let text = format!("'{address}' is the queue where the message lies");
-            return Err(Refusal::new(Code::IllegalState, address.name, text));
-        }
-        let target = self.state().store(placed.store);
-        let has_filter =
-            placed.topic.as_ref().is_none_or(|topic| self.state().topics.filters.any(&topic.name));
-        let is_wanted = |target: &&Store| self.state().is_wanted(target, placed.topic.as_ref());
-        if target.filter(is_wanted).is_none_or(|target| target.is_hidden && !has_filter) {
-            let text = format!("nobody subscribes to '{address}', so the message would be gone");
-            return Err(Refusal::new(Code::ChannelNotFound, address.name, text));
-        }
-        // A topic without a channel needs its name, and a command its user: both are posted.
-        let is_plain = |target: &Store| !target.is_hidden && !self.state().takes_commands(target.key);
-        let ends_here = joined.is_some() && placed.envelope.is_none() && target.is_some_and(is_plain);
-        if ends_here || (matches!(to, Resend::Retry) && topic_from_link(event).is_some()) {
-            self.broker
-                .arrive_after_all(placed.store, &StoredEvent { expires: facts.expires, ..event.clone() })?;
-        } else {
-            // What it pushes out there may come here, and push out the letter itself.
-            self.storage().state.bodies.hold(event.body, false);
-            let posted = self.broker.post(placed, sent, &facts, extra);
-            self.storage().state.bodies.release(event.body, false);
-            posted?;
-        }
-        self.broker.take_out(key, &[event.id], Removal::Forwarded);
-        Ok(())
+/// The report that returns a dead letter to its sender, whole and with the reason (DLH-3).
+fn returned(broker: &mut Broker, event: &StoredEvent) -> Result<(Message, Address), Refusal> {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    let (reason, code) = dead.map_or_else(|| ("RETURNED".into(), 0), |d| (d.reason.clone(), d.reason_code));
+    let Some(message) = broker.storage.state.bodies.get(event.body).cloned() else {
+        return Err(Refusal::new(Code::MessageDamaged, "", "the bytes of the message can't be read"));
+    };
+    if !event.report_options().may_return() {
+        let text = "its sender had no right to send to its reply-to, so it is not returned there: forward it";
+        return Err(Refusal::new(Code::NotAuthorized, message.reply_to().unwrap_or_default(), text));
     }
-
-    /// The report that returns a dead letter to its sender, whole and with the reason (DLH-3).
-    fn returned(&mut self, event: &StoredEvent) -> Result<(Message, Address), Refusal> {
-        let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
-        let (reason, code) =
-            dead.map_or_else(|| ("RETURNED".into(), 0), |d| (d.reason.clone(), d.reason_code));
-        let Some(message) = self.state().bodies.get(event.body).cloned() else {
-            return Err(Refusal::new(Code::MessageDamaged, "", "the bytes of the message can't be read"));
-        };
-        if !event.report_options().may_return() {
-            let text =
-                "its sender had no right to send to its reply-to, so it is not returned there: forward it";
-            return Err(Refusal::new(Code::NotAuthorized, message.reply_to().unwrap_or_default(), text));
-        }
-        let asked = event.report_options().returning();
-        Reporter::new(&mut self.broker).compose(&message, &Feedback::Failed { reason, code }, asked)
-    }
+    let asked = event.report_options().returning();
+    Reporter::new(broker).compose(&message, &Feedback::Failed { reason, code }, asked)
 }
 
 /// The topic of a dead letter that a neighbour brought as a publication.
@@ -202,55 +197,50 @@ fn way_so_far(extra: &Extra) -> Extra {
     Extra { origin, origin_store, hops_left, path, ..Extra::default() }
 }
 
-impl Broker {
-    /// Lets such a publication or event arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
-    fn arrive_after_all(&mut self, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
-        let mut extra = letter.extra.as_deref().cloned().unwrap_or_default();
-        if extra.dead.take().is_some_and(|dead| dead.reason == Code::ForgedOrigin.as_str()) {
-            extra.origin = None;
-        }
-        match self.arrive(store, &mut StoredEvent { id: 0, extra: Some(extra.into()), ..letter.clone() }) {
-            Arrival::Stored(_) | Arrival::Known { .. } => Ok(()),
-            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
-            Arrival::Undecidable => {
-                let text =
-                    "its destination has forgotten whether it took this message: check, then forward it";
-                Err(Refusal::new(Code::DuplicateUndecidable, "", text))
-            }
+/// Lets such a publication or event arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
+fn arrive_after_all(broker: &mut Broker, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
+    let mut extra = letter.extra.as_deref().cloned().unwrap_or_default();
+    if extra.dead.take().is_some_and(|dead| dead.reason == Code::ForgedOrigin.as_str()) {
+        extra.origin = None;
+    }
+    match broker.arrive(store, &mut StoredEvent { id: 0, extra: Some(extra.into()), ..letter.clone() }) {
+        Arrival::Stored(_) | Arrival::Known { .. } => Ok(()),
+        Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
+        Arrival::Undecidable => {
+            let text = "its destination has forgotten whether it took this message: check, then forward it";
+            Err(Refusal::new(Code::DuplicateUndecidable, "", text))
         }
     }
 }
 
-impl State {
-    /// Where a dead letter was going.
-    fn place_of_dead(&self, event: &StoredEvent) -> Result<Address, Refusal> {
-        let Some(dead) = event.extra.as_ref().and_then(|extra| extra.dead.as_ref()) else {
-            let text = "it is no dead letter, so nothing says where it belongs: forward it";
-            return Err(Refusal::new(Code::IllegalState, "", text));
-        };
-        if dead.component.starts_with("subscription:") {
-            return Address::parse(&dead.dest, Some(Kind::Queue));
-        }
-        if let Some(topic) = topic_from_link(event) {
-            return Ok(Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() });
-        }
-        if let Some(destination) = event.destination() {
-            let (name, broker) = (destination.store.clone(), Some(destination.broker.clone()));
-            return Ok(Address { name, broker, ..Address::default() });
-        }
-        if let Some(join) = dead.dest.strip_prefix(JOIN_QUEUE) {
-            let text = format!("join '{join}' does not take it again: forward it");
-            return Err(Refusal::new(Code::IllegalState, join, text));
-        }
-        Address::parse(dead.address.as_deref().unwrap_or(&dead.dest), None)
+/// Where a dead letter was going.
+fn place_of_dead(event: &StoredEvent) -> Result<Address, Refusal> {
+    let Some(dead) = event.extra.as_ref().and_then(|extra| extra.dead.as_ref()) else {
+        let text = "it is no dead letter, so nothing says where it belongs: forward it";
+        return Err(Refusal::new(Code::IllegalState, "", text));
+    };
+    if dead.component.starts_with("subscription:") {
+        return Address::parse(&dead.dest, Some(Kind::Queue));
     }
+    if let Some(topic) = topic_from_link(event) {
+        return Ok(Address { kind: Some(Kind::Topic), name: topic.to_owned(), ..Address::default() });
+    }
+    if let Some(destination) = event.destination() {
+        let (name, broker) = (destination.store.clone(), Some(destination.broker.clone()));
+        return Ok(Address { name, broker, ..Address::default() });
+    }
+    if let Some(join) = dead.dest.strip_prefix(JOIN_QUEUE) {
+        let text = format!("join '{join}' does not take it again: forward it");
+        return Err(Refusal::new(Code::IllegalState, join, text));
+    }
+    Address::parse(dead.address.as_deref().unwrap_or(&dead.dest), None)
+}
 
-    /// When a dead letter expires if it goes on now: what was left of its life when it died is left again (DLQ-4).
-    fn life_left(&self, event: &StoredEvent) -> u64 {
-        let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
-        match dead.filter(|dead| dead.expires > dead.time) {
-            Some(dead) => self.now.wall.saturating_add(dead.expires - dead.time),
-            None => 0,
-        }
+/// When a dead letter expires if it goes on now: what was left of its life when it died is left again (DLQ-4).
+fn life_left(state: &State, event: &StoredEvent) -> u64 {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    match dead.filter(|dead| dead.expires > dead.time) {
+        Some(dead) => state.now.wall.saturating_add(dead.expires - dead.time),
+        None => 0,
     }
 }

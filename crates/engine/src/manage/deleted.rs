@@ -5,6 +5,8 @@ use super::stores::noun_of;
 use crate::admin::{DeletedRequest, DeletedView, Response, StoreKind};
 use crate::broker::Broker;
 use crate::engine::Engine;
+use crate::link::routing::plan;
+use crate::manage::{definitions, views};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -20,19 +22,17 @@ const MOST: usize = 64;
 /// Milliseconds between two looks at whether their space is needed.
 const LOOK_EVERY: u64 = 1_000;
 
-impl State {
-    /// The stores that are kept, the oldest first.
-    fn kept(&self) -> impl Iterator<Item = (JobKey, &Store, WallMs)> {
-        self.jobs.values().filter_map(|job| match job.work {
-            Work::Keep { store, until } => Some((job.key, self.store(store)?, until)),
-            _ => None,
-        })
-    }
+/// The stores that are kept, the oldest first.
+fn kept(state: &State) -> impl Iterator<Item = (JobKey, &Store, WallMs)> {
+    state.jobs.values().filter_map(|job| match job.work {
+        Work::Keep { store, until } => Some((job.key, state.store(store)?, until)),
+        _ => None,
+    })
+}
 
-    /// Whether a store is deleted and can't be brought back.
-    pub(crate) fn is_gone(&self, store: &Store) -> bool {
-        store.deleted && !self.jobs.values().any(|job| job.keeps() && job.store() == Some(store.key))
-    }
+/// Whether a store is deleted and can't be brought back.
+pub(crate) fn is_gone(state: &State, store: &Store) -> bool {
+    store.deleted && !state.jobs.values().any(|job| job.keeps() && job.store() == Some(store.key))
 }
 
 /// Deletes a store for an operator, with the joins from it and to it. One with messages is kept.
@@ -54,7 +54,7 @@ pub(super) fn delete(broker: &mut Broker, key: StoreKey, joins: Vec<JoinKey>) {
     }
     broker.isolate_store(key);
     let storage = &mut broker.storage;
-    let kept: Vec<_> = storage.state.kept().map(|(job, store, _)| (job, store.key)).collect();
+    let kept: Vec<_> = kept(&storage.state).map(|(job, store, _)| (job, store.key)).collect();
     if kept.len() >= MOST {
         forget(storage, kept[0], "too many deleted stores are kept");
     }
@@ -70,7 +70,7 @@ fn is_needed(state: &State, store: StoreKey) -> bool {
     // One after the other, the largest first: that one may be enough.
     state.disk_full
         && !state.jobs.values().any(|job| matches!(job.work, Work::Delete { .. }))
-        && state.kept().all(|(_, other, _)| other.bytes <= state.stores[store].bytes)
+        && kept(state).all(|(_, other, _)| other.bytes <= state.stores[store].bytes)
 }
 
 /// The job of a store that is kept.
@@ -94,7 +94,7 @@ fn forget(storage: &mut Storage, (job, store): (JobKey, StoreKey), reason: &str)
 
 pub(super) fn answer(engine: &mut Engine, request: DeletedRequest) -> Result<Response, Refusal> {
     match request {
-        DeletedRequest::List => Ok(Response::Kept { items: engine.state().kept().map(view).collect() }),
+        DeletedRequest::List => Ok(Response::Kept { items: kept(engine.state()).map(view).collect() }),
         DeletedRequest::Forget { number } => {
             let store = find(engine.state(), number)?;
             let (key, name) = (store.key, store.name.to_string());
@@ -105,7 +105,7 @@ pub(super) fn answer(engine: &mut Engine, request: DeletedRequest) -> Result<Res
             let store = find(engine.state(), number)?;
             let (key, name) = (store.key, free_name(engine.state(), store, name.as_deref())?);
             let warnings = undelete(engine.storage(), key, name);
-            let mut view = engine.store_view(&engine.state().stores[key], true);
+            let mut view = views::store_view(&engine.broker, &engine.state().stores[key], true);
             view.warnings.extend(warnings);
             Ok(Response::Store(Box::new(view)))
         }
@@ -119,7 +119,7 @@ fn view((job, store, until): (JobKey, &Store, WallMs)) -> DeletedView {
 }
 
 fn find(state: &State, number: u64) -> Result<&Store, Refusal> {
-    state.kept().find(|(job, ..)| job.0 == number).map(|(_, store, _)| store).ok_or_else(|| {
+    kept(state).find(|(job, ..)| job.0 == number).map(|(_, store, _)| store).ok_or_else(|| {
         let text = format!("no deleted queue or channel with the number {number} is kept: see their list");
         Refusal::new(Code::UnknownQueue, number.to_string(), text)
     })
@@ -130,8 +130,8 @@ fn free_name(state: &State, store: &Store, wanted: Option<&str>) -> Result<Strin
     let mut name = wanted.unwrap_or(&store.name).to_owned();
     let names = if store.is_queue() {
         check_queue_name(&name)?;
-        state.check_name_is_free(&name, None)?;
-        state.check_diverts_nobody(&name)?;
+        definitions::check_name_is_free(state, &name, None)?;
+        views::check_diverts_nobody(state, &name)?;
         &state.queues
     } else {
         name = normalise_channel_name(&name);
@@ -153,7 +153,7 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
     let (mut definition, is_renamed) = (store.definition(), *store.name != name);
     let is_files = store.made_by == MadeBy::Configuration && !is_renamed;
     let made_by = if is_files { MadeBy::Configuration } else { MadeBy::Operator };
-    if store.is_queue() && storage.state.may_leave(&name) {
+    if store.is_queue() && plan::may_leave(&storage.state, &name) {
         storage.work.schedule(Task::PlanRoutes(key));
     }
     storage.record(Record::StoreUndeleted { store: key, name }, true);

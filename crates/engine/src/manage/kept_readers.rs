@@ -3,6 +3,8 @@
 use super::joins::NewJoin;
 use crate::broker::Broker;
 use crate::join::Join;
+use crate::link::flow;
+use crate::manage::{deleted, joins};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -42,12 +44,12 @@ fn kept_join(state: &State, join: &Join) -> KeptJoin {
     let source = &state.stores[join.source];
     let mut cursor = join.cursor.max(state.join_position(join.key).saturating_sub(1));
     let mut dropped = if join.settings.archive {
-        state.join_backlog(join.key)
+        joins::join_backlog(state, join.key)
     } else {
         source.spool.range(cursor.saturating_add(1)..).count() as u64
     };
     // Its transmission queue goes, so it must read those events again. The neighbour stores each only once.
-    if let Some(queue) = state.queue_of(join.key).map(|queue| &state.stores[queue])
+    if let Some(queue) = flow::joins::queue_of(state, join.key).map(|queue| &state.stores[queue])
         && let Some(first) = queue.log.first()
     {
         let origin = queue.origin_of(&first.event);
@@ -112,7 +114,8 @@ fn restore_join(storage: &mut Storage, undeleted: StoreKey, kept: Box<KeptJoin>)
     let (state, name) = (&storage.state, kept.name.clone());
     // A crash gives a store a further identity.
     let source = state.all_stores().find(|source| source.was_identity(kept.source));
-    let Some(source) = source.filter(|source| !state.is_gone(source) && *source.name == kept.settings.source)
+    let Some(source) =
+        source.filter(|source| !deleted::is_gone(state, source) && *source.name == kept.settings.source)
     else {
         return Some(format!("join '{name}' stays deleted: its source is gone"));
     };
@@ -130,9 +133,11 @@ fn restore_join(storage: &mut Storage, undeleted: StoreKey, kept: Box<KeptJoin>)
         source.key != undeleted && (settings.archive || forgets || oldest > cursor.saturating_add(1));
     // Nothing has recorded arrivals for an archive meanwhile.
     let cursor = if settings.archive { source.last_arrival() } else { cursor };
-    let source = match storage
-        .new_join(Some(name.clone()), JoinSettings { allow_missing: true, ..settings.clone() })
-    {
+    let source = match joins::new_join(
+        storage,
+        Some(name.clone()),
+        JoinSettings { allow_missing: true, ..settings.clone() },
+    ) {
         Ok(NewJoin::Free { source, .. }) => source,
         Err(refusal) if !storage.state.join_names.contains_key(&name) => {
             return Some(format!("join '{name}' stays deleted: {}", refusal.message));

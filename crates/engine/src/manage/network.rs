@@ -2,9 +2,12 @@
 
 use crate::admin::{DemandView, NetworkBrokerView, NetworkLinkView, Response};
 use crate::command::ConnId;
+use crate::link::flow::sender;
 use crate::link::peer::connect::Link;
+use crate::link::routing::detour;
 use crate::link::routing::detour::Detour;
 use crate::link::routing::no_route::WAY_QUEUE;
+use crate::manage::links;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::address::Address;
@@ -13,141 +16,136 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_network::{Key, Network, Way};
 use postroad_resolver::{Ask, Explanation, Intent, Place, explain};
 
-impl State {
-    /// The brokers that this one knows of, their links, and the way to each.
-    pub(super) fn show_network(&mut self) -> Response {
-        let own = BrokerId(self.broker_id);
-        let Some(network) = self.links.network.as_mut() else {
-            return Response::Network { brokers: Vec::new(), links: Vec::new() };
-        };
-        let name = |network: &Network, id: BrokerId| {
-            network.name(id).map_or_else(|| id.to_string(), |name| name.to_string())
-        };
-        let links: Vec<NetworkLinkView> = network
-            .links()
-            .map(|(from, link, state)| NetworkLinkView {
-                broker: name(network, from),
-                link: link.to_string(),
-                to: name(network, state.to),
-                cost: state.cost,
-                sends: state.sends,
-            })
-            .collect();
-        let own_links: Vec<_> =
-            network.links().filter(|(from, ..)| *from == own).map(|(_, link, _)| link.clone()).collect();
-        let others: Vec<BrokerId> = network.brokers().filter(|id| *id != own).collect();
-        let mut brokers = Vec::new();
-        for id in others {
-            let ways =
-                own_links.iter().filter_map(|link| Some((network.way(link, id, &[], None).ok()?, link)));
-            let best: Option<(Way, _)> = ways.min_by_key(|(way, link)| (way.cost, way.hops, *link));
-            brokers.push(NetworkBrokerView {
-                name: name(network, id),
-                id: id.to_string(),
-                via: best.map(|(_, link)| link.to_string()),
-                cost: best.map(|(way, _)| way.cost),
-                hops: best.map(|(way, _)| way.hops),
-            });
-        }
-        brokers.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-        Response::Network { brokers, links }
+/// The brokers that this one knows of, their links, and the way to each.
+pub(super) fn show_network(here: &mut State) -> Response {
+    let own = BrokerId(here.broker_id);
+    let Some(network) = here.links.network.as_mut() else {
+        return Response::Network { brokers: Vec::new(), links: Vec::new() };
+    };
+    let name = |network: &Network, id: BrokerId| {
+        network.name(id).map_or_else(|| id.to_string(), |name| name.to_string())
+    };
+    let links: Vec<NetworkLinkView> = network
+        .links()
+        .map(|(from, link, state)| NetworkLinkView {
+            broker: name(network, from),
+            link: link.to_string(),
+            to: name(network, state.to),
+            cost: state.cost,
+            sends: state.sends,
+        })
+        .collect();
+    let own_links: Vec<_> =
+        network.links().filter(|(from, ..)| *from == own).map(|(_, link, _)| link.clone()).collect();
+    let others: Vec<BrokerId> = network.brokers().filter(|id| *id != own).collect();
+    let mut brokers = Vec::new();
+    for id in others {
+        let ways = own_links.iter().filter_map(|link| Some((network.way(link, id, &[], None).ok()?, link)));
+        let best: Option<(Way, _)> = ways.min_by_key(|(way, link)| (way.cost, way.hops, *link));
+        brokers.push(NetworkBrokerView {
+            name: name(network, id),
+            id: id.to_string(),
+            via: best.map(|(_, link)| link.to_string()),
+            cost: best.map(|(way, _)| way.cost),
+            hops: best.map(|(way, _)| way.hops),
+        });
     }
+    brokers.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+    Response::Network { brokers, links }
 }
 
-impl State {
-    /// Which brokers have consumers, and for what.
-    pub(super) fn list_demand(&self) -> Response {
-        let Some(network) = self.links.network.as_ref() else {
-            return Response::Demand { items: Vec::new() };
+/// Which brokers have consumers, and for what.
+pub(super) fn list_demand(state: &State) -> Response {
+    let Some(network) = state.links.network.as_ref() else {
+        return Response::Demand { items: Vec::new() };
+    };
+    let view = |(key, broker, wanted): (&Key, BrokerId, &postroad_network::Wanted)| DemandView {
+        kind: match key {
+            Key::Queue(_) => "queue",
+            Key::Topic(_) => "topic",
+            Key::Channel(_) => "channel",
+            Key::Link(_) => "link",
+            Key::Awaited(_) => "broker",
+        },
+        name: key.name().to_string(),
+        broker: network.name(broker).map_or_else(|| broker.to_string(), |name| name.to_string()),
+        consumers: wanted.consumers,
+        selectors: wanted.selectors().iter().map(|selector| selector.to_string()).collect(),
+    };
+    Response::Demand { items: network.all_demand().map(view).collect() }
+}
+
+/// How an address is resolved (EXP-1). If it leads away, also the links that its messages wait for.
+pub(super) fn explain_address(state: &State, written: &str, intent: Intent) -> Result<Explanation, Refusal> {
+    let address = Address::parse(written, None)?;
+    Ok(explain_asked(state, &Ask::new(&address, intent)))
+}
+
+/// As `explain_address`, for an address in parts.
+pub(crate) fn explain_asked(state: &State, ask: &Ask<'_>) -> Explanation {
+    let mut explanation = explain(state, ask);
+    if let Ok(Place::Away { xmitq, .. }) = &explanation.result
+        && !xmitq.is_empty()
+    {
+        explanation.notes = links_behind(state, xmitq);
+    }
+    explanation
+}
+
+/// The neighbour that gets the messages of an address next, if it is connected.
+pub(crate) fn next_on_way(state: &State, explanation: &Explanation) -> Option<(ConnId, String)> {
+    let Ok(Place::Away { xmitq, .. }) = &explanation.result else { return None };
+    let queue = *state.queues.get(xmitq.as_str())?;
+    let mut links = state.links.table.values().filter(|link| link.conn.is_some());
+    let link = links.find(|link| links::flows_of(state, link).any(|flow| flow.queue == queue))?;
+    Some((link.conn?, link.neighbour_name()?.to_owned()))
+}
+
+/// The links that send the messages of a transmission queue, each with its state.
+fn links_behind(state: &State, xmitq: &str) -> Vec<String> {
+    let Some(&queue) = state.queues.get(xmitq) else { return Vec::new() };
+    let links = links_serving(state, queue);
+    let waiting = state.store(queue).map_or(0, |store| store.log.len());
+    let last = if links.is_empty() {
+        unserved(xmitq, waiting)
+    } else {
+        format!("messages that wait in transmission queue {xmitq}: {waiting}")
+    };
+    links.into_iter().chain([last]).collect()
+}
+
+/// The links that a transmission queue's messages wait for, each with its state and the reason for it.
+pub(super) fn links_serving(here: &State, queue: StoreKey) -> Vec<String> {
+    let serves = |link: &&Link| links::flows_of(here, link).any(|flow| flow.queue == queue);
+    let state = |link: &Link| {
+        let reason = if link.reason.is_empty() { String::new() } else { format!(": {}", link.reason) };
+        let mut flows = links::flows_of(here, link).filter(|flow| flow.queue == queue);
+        let detour = match flows.find_map(|flow| flow.detour.filter(|_| !detour::is_own_flow(here, flow))) {
+            Some(Detour::Open(_)) => ", takes messages that wait longer than 5 s",
+            Some(Detour::Ending) => ", finishes a detour",
+            None => "",
         };
-        let view = |(key, broker, wanted): (&Key, BrokerId, &postroad_network::Wanted)| DemandView {
-            kind: match key {
-                Key::Queue(_) => "queue",
-                Key::Topic(_) => "topic",
-                Key::Channel(_) => "channel",
-                Key::Link(_) => "link",
-                Key::Awaited(_) => "broker",
-            },
-            name: key.name().to_string(),
-            broker: network.name(broker).map_or_else(|| broker.to_string(), |name| name.to_string()),
-            consumers: wanted.consumers,
-            selectors: wanted.selectors().iter().map(|selector| selector.to_string()).collect(),
-        };
-        Response::Demand { items: network.all_demand().map(view).collect() }
-    }
+        format!("link {}: {}{reason}{detour}", link.name, link.phase.as_str())
+    };
+    here.links.table.values().filter(serves).map(state).collect()
+}
 
-    /// How an address is resolved (EXP-1). If it leads away, also the links that its messages wait for.
-    pub(crate) fn explain_address(&self, written: &str, intent: Intent) -> Result<Explanation, Refusal> {
-        let address = Address::parse(written, None)?;
-        Ok(self.explain_asked(&Ask::new(&address, intent)))
-    }
+/// The transmission queues with messages that no link serves (RES-11), and those in which messages wait for a way.
+pub(super) fn unserved_queues(state: &State) -> Vec<String> {
+    let has_no_way = |store: &Store| store.name.starts_with(WAY_QUEUE) || is_unserved(state, store);
+    let queues = state.stores.awake().filter(|store| store.log.len() > 0 && has_no_way(store));
+    queues.map(|store| store.name.to_string()).collect()
+}
 
-    /// As [`Self::explain_address`], for an address in parts.
-    pub(crate) fn explain_asked(&self, ask: &Ask<'_>) -> Explanation {
-        let mut explanation = explain(self, ask);
-        if let Ok(Place::Away { xmitq, .. }) = &explanation.result
-            && !xmitq.is_empty()
-        {
-            explanation.notes = self.links_behind(xmitq);
-        }
-        explanation
-    }
-
-    /// The neighbour that gets the messages of an address next, if it is connected.
-    pub(crate) fn next_on_way(&self, explanation: &Explanation) -> Option<(ConnId, String)> {
-        let Ok(Place::Away { xmitq, .. }) = &explanation.result else { return None };
-        let queue = *self.queues.get(xmitq.as_str())?;
-        let mut links = self.links.table.values().filter(|link| link.conn.is_some());
-        let link = links.find(|link| self.flows_of(link).any(|flow| flow.queue == queue))?;
-        Some((link.conn?, link.neighbour_name()?.to_owned()))
-    }
-
-    /// The links that send the messages of a transmission queue, each with its state.
-    fn links_behind(&self, xmitq: &str) -> Vec<String> {
-        let Some(&queue) = self.queues.get(xmitq) else { return Vec::new() };
-        let links = self.links_serving(queue);
-        let waiting = self.store(queue).map_or(0, |store| store.log.len());
-        let last = if links.is_empty() {
-            unserved(xmitq, waiting)
-        } else {
-            format!("messages that wait in transmission queue {xmitq}: {waiting}")
-        };
-        links.into_iter().chain([last]).collect()
-    }
-
-    /// The links that a transmission queue's messages wait for, each with its state and the reason for it.
-    pub(super) fn links_serving(&self, queue: StoreKey) -> Vec<String> {
-        let serves = |link: &&Link| self.flows_of(link).any(|flow| flow.queue == queue);
-        let state = |link: &Link| {
-            let reason = if link.reason.is_empty() { String::new() } else { format!(": {}", link.reason) };
-            let mut flows = self.flows_of(link).filter(|flow| flow.queue == queue);
-            let detour = match flows.find_map(|flow| flow.detour.filter(|_| !self.is_own_flow(flow))) {
-                Some(Detour::Open(_)) => ", takes messages that wait longer than 5 s",
-                Some(Detour::Ending) => ", finishes a detour",
-                None => "",
-            };
-            format!("link {}: {}{reason}{detour}", link.name, link.phase.as_str())
-        };
-        self.links.table.values().filter(serves).map(state).collect()
-    }
-
-    /// The transmission queues with messages that no link serves (RES-11), and those in which messages wait for a way.
-    pub(super) fn unserved_queues(&self) -> Vec<String> {
-        let has_no_way = |store: &Store| store.name.starts_with(WAY_QUEUE) || self.is_unserved(store);
-        let queues = self.stores.awake().filter(|store| store.log.len() > 0 && has_no_way(store));
-        queues.map(|store| store.name.to_string()).collect()
-    }
-
-    /// Whether a queue is a transmission queue for neighbours that no link serves.
-    pub(crate) fn is_unserved(&self, store: &Store) -> bool {
-        store.is_transmission()
-            && !store.name.starts_with('$')
-            && !self.links.outflows.of_queue(store.key).any(|flow| {
-                self.links.table.values().any(|link| {
-                    link.neighbour_name() == Some(&*flow.to) && self.may_carry(link.key, flow.key)
-                })
+/// Whether a queue is a transmission queue for neighbours that no link serves.
+pub(crate) fn is_unserved(state: &State, store: &Store) -> bool {
+    store.is_transmission()
+        && !store.name.starts_with('$')
+        && !state.links.outflows.of_queue(store.key).any(|flow| {
+            state.links.table.values().any(|link| {
+                link.neighbour_name() == Some(&*flow.to) && sender::may_carry(state, link.key, flow.key)
             })
-    }
+        })
 }
 
 /// The warning about such a queue.

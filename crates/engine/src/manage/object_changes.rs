@@ -7,7 +7,7 @@ use crate::channel::fill::backlog_settings;
 use crate::channel::named_object::Object;
 use crate::client::consume::parse_selector;
 use crate::command::ConsumerKey;
-use crate::engine::Engine;
+use crate::manage::{configure, objects};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
@@ -19,235 +19,222 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, ObjectType};
 use postroad_record::{IdRange, Owner, Record, StoreDefinition};
 
-impl Engine {
-    pub(super) fn change_object(
-        &mut self,
-        reply: u64,
-        channel: &str,
-        owner: Option<String>,
-        name: &str,
-        change: ObjectChange,
-    ) -> Result<Option<Response>, Refusal> {
-        let is_native = owner.is_none();
-        let key = self.state().object_key(channel, owner, name)?;
-        let in_file = format!("{channel}::{name}");
-        match &change {
-            ObjectChange::Settings(_) | ObjectChange::Name(_) if !is_native => {
-                let text =
-                    format!("'{name}' belongs to its client: only that can change its settings and name");
-                return Err(Refusal::new(Code::NotSupported, name, text));
-            }
-            ObjectChange::Settings(_) | ObjectChange::Name(_) => {
-                self.state().check_changeable(Noun::NamedObject, &in_file)?;
-            }
-            ObjectChange::Enabled(_) if is_native => {
-                self.state().check_switchable(Noun::NamedObject, &in_file)?;
-            }
-            _ => {}
-        }
-        match change {
-            ObjectChange::Settings(settings) => self.broker.alter_object(key, *settings)?,
-            ObjectChange::Name(name) => self.broker.rename_object(key, name)?,
-            ObjectChange::Enabled(enabled) => self.broker.enable_object(key, enabled),
-            ObjectChange::Event(id) => self.broker.seek_object(key, id)?,
-            ObjectChange::Time(time) => {
-                let first = self.state().first_since(key, time);
-                self.broker.seek_object(key, first)?;
-            }
-            ObjectChange::Detached => self.broker.detach_consumers(key),
-        }
-        self.broker.backlog_count(reply, [key], Asked::One { created: false })
-    }
-}
-
-impl Broker {
-    /// Gives a native object other settings. It keeps what it owes; another selector applies to later events (OP-4).
-    pub(super) fn alter_object(
-        &mut self,
-        key: ObjectKey,
-        settings: NamedObjectSettings,
-    ) -> Result<(), Refusal> {
-        let state = &self.storage.state;
-        let Some(object) = state.objects.get(&key) else { return Ok(()) };
-        let (name, held, low) = (object.name.clone(), (*object.settings).clone(), object.low);
-        settings.check(&name)?;
-        parse_selector(settings.selector.as_deref())?;
-        let mut wanted = NamedObjectSettings {
-            start_event_id: held.start_event_id,
-            topics: held.topics.clone(),
-            earlier: held.earlier.clone(),
-            ..settings
-        };
-        if wanted == (NamedObjectSettings { enabled: wanted.enabled, ..held.clone() }) {
-            self.enable_object(key, wanted.enabled);
-            return Ok(());
-        }
-        if wanted.persistent != held.persistent || held.topics.is_some() {
-            let text =
-                format!("'persistent' of named object '{name}' can't be changed: create another object");
+pub(super) fn change_object(
+    broker: &mut Broker,
+    reply: u64,
+    channel: &str,
+    owner: Option<String>,
+    name: &str,
+    change: ObjectChange,
+) -> Result<Option<Response>, Refusal> {
+    let is_native = owner.is_none();
+    let key = objects::object_key(&broker.storage.state, channel, owner, name)?;
+    let in_file = format!("{channel}::{name}");
+    match &change {
+        ObjectChange::Settings(_) | ObjectChange::Name(_) if !is_native => {
+            let text = format!("'{name}' belongs to its client: only that can change its settings and name");
             return Err(Refusal::new(Code::NotSupported, name, text));
         }
-        state.check_unused(object, "alter")?;
-        let last = state.store(object.store).map_or(0, Store::last_id);
-        let before = held.selector.clone().or_else(|| object.bound.clone());
-        let bound = object.bound.as_ref().filter(|_| wanted.binds_selectors());
-        if wanted.selector.as_ref().or(bound) != before.as_ref() && low <= last {
-            wanted.earlier.push((last, before));
+        ObjectChange::Settings(_) | ObjectChange::Name(_) => {
+            configure::check_changeable(&broker.storage.state, Noun::NamedObject, &in_file)?;
         }
-        let done =
-            state.readers.get(object.reader).map_or_else(Vec::new, |reader| reader.done.iter().collect());
-        self.refit_backlog(key, &wanted)?;
-        self.set_object(key, name, wanted, low, done);
-        Ok(())
+        ObjectChange::Enabled(_) if is_native => {
+            configure::check_switchable(&broker.storage.state, Noun::NamedObject, &in_file)?;
+        }
+        _ => {}
     }
+    match change {
+        ObjectChange::Settings(settings) => alter_object(broker, key, *settings)?,
+        ObjectChange::Name(name) => rename_object(broker, key, name)?,
+        ObjectChange::Enabled(enabled) => enable_object(broker, key, enabled),
+        ObjectChange::Event(id) => seek_object(broker, key, id)?,
+        ObjectChange::Time(time) => {
+            let first = first_since(&broker.storage.state, key, time);
+            seek_object(broker, key, first)?;
+        }
+        ObjectChange::Detached => detach_consumers(broker, key),
+    }
+    broker.backlog_count(reply, [key], Asked::One { created: false })
+}
 
-    /// A shared object needs a queue, with settings that follow its own; an exclusive one has none.
-    fn refit_backlog(&mut self, key: ObjectKey, wanted: &NamedObjectSettings) -> Result<(), Refusal> {
-        let Some(object) = self.storage.state.objects.get(&key) else { return Ok(()) };
-        let (name, store, low, made_by) = (object.name.clone(), object.store, object.low, object.made_by);
-        let Some(queue) = self.storage.state.backlog(key) else {
-            if wanted.object_type != ObjectType::Exclusive {
-                self.storage.create_backlog(key, store, (&name, low, made_by), wanted);
-            }
-            return Ok(());
-        };
-        let (backlog, waiting) = (queue.key, queue.taken());
+/// Gives a native object other settings. It keeps what it owes; another selector applies to later events (OP-4).
+pub(super) fn alter_object(
+    broker: &mut Broker,
+    key: ObjectKey,
+    settings: NamedObjectSettings,
+) -> Result<(), Refusal> {
+    let state = &broker.storage.state;
+    let Some(object) = state.objects.get(&key) else { return Ok(()) };
+    let (name, held, low) = (object.name.clone(), (*object.settings).clone(), object.low);
+    settings.check(&name)?;
+    parse_selector(settings.selector.as_deref())?;
+    let mut wanted = NamedObjectSettings {
+        start_event_id: held.start_event_id,
+        topics: held.topics.clone(),
+        earlier: held.earlier.clone(),
+        ..settings
+    };
+    if wanted == (NamedObjectSettings { enabled: wanted.enabled, ..held.clone() }) {
+        enable_object(broker, key, wanted.enabled);
+        return Ok(());
+    }
+    if wanted.persistent != held.persistent || held.topics.is_some() {
+        let text = format!("'persistent' of named object '{name}' can't be changed: create another object");
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
+    check_unused(state, object, "alter")?;
+    let last = state.store(object.store).map_or(0, Store::last_id);
+    let before = held.selector.clone().or_else(|| object.bound.clone());
+    let bound = object.bound.as_ref().filter(|_| wanted.binds_selectors());
+    if wanted.selector.as_ref().or(bound) != before.as_ref() && low <= last {
+        wanted.earlier.push((last, before));
+    }
+    let done = state.readers.get(object.reader).map_or_else(Vec::new, |reader| reader.done.iter().collect());
+    refit_backlog(broker, key, &wanted)?;
+    set_object(broker, key, name, wanted, low, done);
+    Ok(())
+}
+
+/// A shared object needs a queue, with settings that follow its own; an exclusive one has none.
+fn refit_backlog(broker: &mut Broker, key: ObjectKey, wanted: &NamedObjectSettings) -> Result<(), Refusal> {
+    let Some(object) = broker.storage.state.objects.get(&key) else { return Ok(()) };
+    let (name, store, low, made_by) = (object.name.clone(), object.store, object.low, object.made_by);
+    let Some(queue) = broker.storage.state.backlog(key) else {
         if wanted.object_type != ObjectType::Exclusive {
-            let first = queue.queue().map_or(1, |queue| queue.settings.first_event_id);
-            let definition =
-                StoreDefinition::Backlog { object: key, settings: backlog_settings(wanted, first) };
-            let record = Record::StoreAltered { store: backlog, definition, made_by };
-            self.storage.record(record, wanted.persistent);
-            return Ok(());
+            broker.storage.create_backlog(key, store, (&name, low, made_by), wanted);
         }
+        return Ok(());
+    };
+    let (backlog, waiting) = (queue.key, queue.taken());
+    if wanted.object_type != ObjectType::Exclusive {
+        let first = queue.queue().map_or(1, |queue| queue.settings.first_event_id);
+        let definition = StoreDefinition::Backlog { object: key, settings: backlog_settings(wanted, first) };
+        let record = Record::StoreAltered { store: backlog, definition, made_by };
+        broker.storage.record(record, wanted.persistent);
+        return Ok(());
+    }
+    check_empty(&name, waiting)?;
+    broker.delete_store_now(backlog);
+    Ok(())
+}
+
+fn rename_object(broker: &mut Broker, key: ObjectKey, new: String) -> Result<(), Refusal> {
+    check_object_name(&new)?;
+    let state = &broker.storage.state;
+    let Some(object) = state.objects.get(&key) else { return Ok(()) };
+    if object.name == new {
+        return Ok(());
+    }
+    if object.settings.topics.is_some() {
+        let text = format!("'{}' has the name of its subscription: define another one", object.name);
+        return Err(Refusal::new(Code::NotSupported, object.name.clone(), text));
+    }
+    if state.find_object(object.store, &Owner::Native, &new).is_some() {
+        let text = format!("there is a named object '{new}' already: choose another name");
+        return Err(Refusal::new(Code::ObjectExists, new, text));
+    }
+    check_unused(state, object, "rename")?;
+    let (settings, low) = ((*object.settings).clone(), object.low);
+    let done = state.readers.get(object.reader).map_or_else(Vec::new, |reader| reader.done.iter().collect());
+    set_object(broker, key, new, settings, low, done);
+    Ok(())
+}
+
+/// Lets an object go on at an event, if that is stored; else at the oldest one, or the next to come (OP-3).
+fn seek_object(broker: &mut Broker, key: ObjectKey, to: EventId) -> Result<(), Refusal> {
+    let state = &broker.storage.state;
+    let Some(object) = state.objects.get(&key) else { return Ok(()) };
+    let name = object.name.clone();
+    if object.settings.topics.is_some() {
+        let text = format!("'{name}' is a subscription to topics, which are not stored: it has no position");
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
+    check_unused(state, object, "move")?;
+    let Some(channel) = state.store(object.store) else { return Ok(()) };
+    let first = channel.log.first().map_or(channel.next_id, |entry| entry.event.id);
+    let low = to.clamp(first, channel.next_id);
+    let settings = NamedObjectSettings { earlier: Vec::new(), ..(*object.settings).clone() };
+    let (store, made_by) = (object.store, object.made_by);
+    let before = state.backlog(key).map(|queue| (queue.key, queue.taken()));
+    if let Some((_, waiting)) = before {
         check_empty(&name, waiting)?;
-        self.delete_store_now(backlog);
-        Ok(())
+        // Its queue takes no event below those that it had.
+        broker.storage.create_backlog(key, store, (&name, low, made_by), &settings);
     }
-
-    fn rename_object(&mut self, key: ObjectKey, new: String) -> Result<(), Refusal> {
-        check_object_name(&new)?;
-        let state = &self.storage.state;
-        let Some(object) = state.objects.get(&key) else { return Ok(()) };
-        if object.name == new {
-            return Ok(());
-        }
-        if object.settings.topics.is_some() {
-            let text = format!("'{}' has the name of its subscription: define another one", object.name);
-            return Err(Refusal::new(Code::NotSupported, object.name.clone(), text));
-        }
-        if state.find_object(object.store, &Owner::Native, &new).is_some() {
-            let text = format!("there is a named object '{new}' already: choose another name");
-            return Err(Refusal::new(Code::ObjectExists, new, text));
-        }
-        state.check_unused(object, "rename")?;
-        let (settings, low) = ((*object.settings).clone(), object.low);
-        let done =
-            state.readers.get(object.reader).map_or_else(Vec::new, |reader| reader.done.iter().collect());
-        self.set_object(key, new, settings, low, done);
-        Ok(())
+    set_object(broker, key, name, settings, low, Vec::new());
+    if let Some((queue, _)) = before {
+        broker.delete_store_now(queue);
     }
+    Ok(())
+}
 
-    /// Lets an object go on at an event, if that is stored; else at the oldest one, or the next to come (OP-3).
-    fn seek_object(&mut self, key: ObjectKey, to: EventId) -> Result<(), Refusal> {
-        let state = &self.storage.state;
-        let Some(object) = state.objects.get(&key) else { return Ok(()) };
-        let name = object.name.clone();
-        if object.settings.topics.is_some() {
-            let text =
-                format!("'{name}' is a subscription to topics, which are not stored: it has no position");
-            return Err(Refusal::new(Code::NotSupported, name, text));
-        }
-        state.check_unused(object, "move")?;
-        let Some(channel) = state.store(object.store) else { return Ok(()) };
-        let first = channel.log.first().map_or(channel.next_id, |entry| entry.event.id);
-        let low = to.clamp(first, channel.next_id);
-        let settings = NamedObjectSettings { earlier: Vec::new(), ..(*object.settings).clone() };
-        let (store, made_by) = (object.store, object.made_by);
-        let before = state.backlog(key).map(|queue| (queue.key, queue.taken()));
-        if let Some((_, waiting)) = before {
-            check_empty(&name, waiting)?;
-            // Its queue takes no event below those that it had.
-            self.storage.create_backlog(key, store, (&name, low, made_by), &settings);
-        }
-        self.set_object(key, name, settings, low, Vec::new());
-        if let Some((queue, _)) = before {
-            self.delete_store_now(queue);
-        }
-        Ok(())
+fn set_object(
+    broker: &mut Broker,
+    object: ObjectKey,
+    name: String,
+    settings: NamedObjectSettings,
+    low: EventId,
+    done: Vec<IdRange>,
+) {
+    let durable = settings.persistent;
+    broker.storage.record(Record::ObjectSet { object, name, settings, low, done }, durable);
+}
+
+/// Keeps the events of an object from its consumers, or gives them to these again (OP-9).
+fn enable_object(broker: &mut Broker, key: ObjectKey, enabled: bool) {
+    let Some(object) = broker.storage.state.objects.get(&key) else { return };
+    if object.settings.enabled == enabled {
+        return;
     }
+    let (reader, settings) = (object.reader, NamedObjectSettings { enabled, ..(*object.settings).clone() });
+    let durable = settings.persistent;
+    broker.storage.record(Record::ObjectAltered { object: key, settings }, durable);
+    let queue = broker.storage.state.backlogs.get(&key).copied();
+    broker.storage.work.schedule(queue.map_or(Task::Feed(reader), Task::Dispatch));
+}
 
-    fn set_object(
-        &mut self,
-        object: ObjectKey,
-        name: String,
-        settings: NamedObjectSettings,
-        low: EventId,
-        done: Vec<IdRange>,
-    ) {
-        let durable = settings.persistent;
-        self.storage.record(Record::ObjectSet { object, name, settings, low, done }, durable);
-    }
-
-    /// Keeps the events of an object from its consumers, or gives them to these again (OP-9).
-    fn enable_object(&mut self, key: ObjectKey, enabled: bool) {
-        let Some(object) = self.storage.state.objects.get(&key) else { return };
-        if object.settings.enabled == enabled {
-            return;
-        }
-        let (reader, settings) =
-            (object.reader, NamedObjectSettings { enabled, ..(*object.settings).clone() });
-        let durable = settings.persistent;
-        self.storage.record(Record::ObjectAltered { object: key, settings }, durable);
-        let queue = self.storage.state.backlogs.get(&key).copied();
-        self.storage.work.schedule(queue.map_or(Task::Feed(reader), Task::Dispatch));
-    }
-
-    fn detach_consumers(&mut self, key: ObjectKey) {
-        let Some(object) = self.storage.state.objects.get(&key) else { return };
-        let (name, reader) = (object.name.clone(), self.storage.state.readers.get(object.reader));
-        let alone = reader.and_then(|reader| reader.consumer);
-        let backlog: Option<StoreKey> = self.storage.state.backlogs.get(&key).copied();
-        let sharing = backlog.map_or_else(Vec::new, |queue| self.storage.state.consumers_of(queue));
-        let consumers: Vec<ConsumerKey> = alone.into_iter().chain(sharing).collect();
-        for consumer in consumers {
-            let text = format!("an operator detached the consumers of named object '{name}'");
-            self.throw_out(consumer, Refusal::new(Code::DetachedByOperator, name.clone(), text));
-        }
+fn detach_consumers(broker: &mut Broker, key: ObjectKey) {
+    let Some(object) = broker.storage.state.objects.get(&key) else { return };
+    let (name, reader) = (object.name.clone(), broker.storage.state.readers.get(object.reader));
+    let alone = reader.and_then(|reader| reader.consumer);
+    let backlog: Option<StoreKey> = broker.storage.state.backlogs.get(&key).copied();
+    let sharing = backlog.map_or_else(Vec::new, |queue| broker.storage.state.consumers_of(queue));
+    let consumers: Vec<ConsumerKey> = alone.into_iter().chain(sharing).collect();
+    for consumer in consumers {
+        let text = format!("an operator detached the consumers of named object '{name}'");
+        broker.throw_out(consumer, Refusal::new(Code::DetachedByOperator, name.clone(), text));
     }
 }
 
-impl State {
-    /// Refuses to change an object whose events somebody has.
-    fn check_unused(&self, object: &Object, verb: &str) -> Result<(), Refusal> {
-        let reader = self.readers.get(object.reader).map_or(0, |reader| reader.delivered());
-        let queue = self.backlog(object.key).and_then(Store::queue).map_or(0, |queue| queue.delivered);
-        if self.consumer_of(object.key).is_none() && reader + queue == 0 {
-            return Ok(());
-        }
-        let name = &object.name;
-        let text = format!(
-            "can't {verb} named object '{name}' while it has consumers: end them, or detach them with 'postroad \
-             named-object detach'"
-        );
-        Err(Refusal::new(Code::IllegalState, name, text))
+/// Refuses to change an object whose events somebody has.
+fn check_unused(state: &State, object: &Object, verb: &str) -> Result<(), Refusal> {
+    let reader = state.readers.get(object.reader).map_or(0, |reader| reader.delivered());
+    let queue = state.backlog(object.key).and_then(Store::queue).map_or(0, |queue| queue.delivered);
+    if state.consumer_of(object.key).is_none() && reader + queue == 0 {
+        return Ok(());
     }
+    let name = &object.name;
+    let text = format!(
+        "can't {verb} named object '{name}' while it has consumers: end them, or detach them with 'postroad \
+         named-object detach'"
+    );
+    Err(Refusal::new(Code::IllegalState, name, text))
+}
 
-    /// The first event of an object's channel that arrived at a time or later; the next one to come if there is none.
-    fn first_since(&self, key: ObjectKey, time: WallMs) -> EventId {
-        let channel = self.objects.get(&key).and_then(|object| self.store(object.store));
-        let Some(channel) = channel else { return 0 };
-        let (mut low, mut high) = (1, channel.next_id);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            let entry = channel.log.first_from(middle).filter(|entry| entry.event.id < high);
-            match entry.filter(|entry| entry.event.arrived < time) {
-                Some(entry) => low = entry.event.id + 1,
-                None => high = middle,
-            }
+/// The first event of an object's channel that arrived at a time or later; the next one to come if there is none.
+fn first_since(state: &State, key: ObjectKey, time: WallMs) -> EventId {
+    let channel = state.objects.get(&key).and_then(|object| state.store(object.store));
+    let Some(channel) = channel else { return 0 };
+    let (mut low, mut high) = (1, channel.next_id);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        let entry = channel.log.first_from(middle).filter(|entry| entry.event.id < high);
+        match entry.filter(|entry| entry.event.arrived < time) {
+            Some(entry) => low = entry.event.id + 1,
+            None => high = middle,
         }
-        low
     }
+    low
 }
 
 /// Refuses to give up the queue of a shared object while there is something in it.

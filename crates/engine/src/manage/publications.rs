@@ -3,6 +3,7 @@
 
 use crate::admin::{Page, PublicationView, Response, SearchPlace, Selection};
 use crate::engine::Engine;
+use crate::manage::browse;
 use crate::session;
 use crate::state::State;
 use postroad_model::id::{ObjectKey, StoreKey};
@@ -34,10 +35,11 @@ pub(super) fn search(engine: &Engine, filter: String, from: SearchPlace) -> Resu
     };
     let selection = Selection { filter: Some(filter), ..Selection::default() };
     let page = Page { after: from.page.filter(|_| number == from.store), limit: FOUND };
-    let (events, page) = match engine.browse_events(store.key, &store.name, &selection, &page)? {
-        Response::Events { items, next } => (items, next),
-        _ => (Vec::new(), None),
-    };
+    let (events, page) =
+        match browse::browse_events(&engine.broker, store.key, &store.name, &selection, &page)? {
+            Response::Events { items, next } => (items, next),
+            _ => (Vec::new(), None),
+        };
     let items = events.into_iter().map(|event| {
         let topic = store.log.get(event.id).and_then(|entry| entry.event.extra.as_ref()?.topic.clone());
         PublicationView {
@@ -55,10 +57,10 @@ fn stores(state: &State, from: u64) -> impl Iterator<Item = (u64, Option<StoreKe
     let first = ObjectKey(from.saturating_sub(SUBSCRIPTIONS));
     let queues = state.backlogs.range(first..).map(|(object, &queue)| {
         let of_topics =
-            state.objects.get(object).is_some_and(|object| Some(object.store) == state.topics.log);
+            state.objects.get(object).is_some_and(|object| Some(object.store) == state.fanout.log);
         (SUBSCRIPTIONS + object.0, of_topics.then_some(queue))
     });
-    let own = [(RETAINED, state.topics.retained_log()), (LOG, state.topics.log)];
+    let own = [(RETAINED, state.fanout.retained), (LOG, state.fanout.log)];
     own.into_iter().chain(queues).filter(move |(number, _)| *number >= from)
 }
 

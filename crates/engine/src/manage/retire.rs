@@ -1,15 +1,21 @@
 //! An operator retires a broker that is gone for good. What waits for it here is redirected, discarded, or becomes dead letters.
 
 use crate::admin::{AbsentView, Disposal, Response, Retirement, RetirementView};
+use crate::broker::Broker;
 use crate::engine::Engine;
 use crate::join::Join;
+use crate::link::flow::sender;
 use crate::link::routing::no_route::WAY_QUEUE;
+use crate::link::routing::stranded;
+use crate::link::{flow, roster};
+use crate::manage::{configure, definitions};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Hold;
 use crate::store::origins::{Origins, Verdict};
 use crate::topic::kept::{AT_ONCE, REPEAT_QUEUE, Rescue, kept_for, kept_queue, topic_of};
+use crate::topic::{distant, kept};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
 use postroad_model::name::{check_broker_name, shorten};
@@ -72,362 +78,362 @@ impl Retiring {
     }
 }
 
-impl Engine {
-    /// Begins to count what waits here for a broker; with a disposal it also retires that broker. The operator is answered at the end.
-    pub(super) fn retire(&mut self, reply: u64, order: Retirement) -> Result<(), Refusal> {
-        let gone = self.broker.storage.state.gone(&order.name)?;
-        let heir = match &order.disposal {
-            Some(Disposal::Redirect(to)) => Some(self.broker.storage.state.successor(to, &gone)?),
-            _ => None,
+/// Begins to count what waits here for a broker; with a disposal it also retires that broker. The operator is answered at the end.
+pub(super) fn retire(engine: &mut Engine, reply: u64, order: Retirement) -> Result<(), Refusal> {
+    let gone = gone(&mut engine.broker.storage.state, &order.name)?;
+    let heir = match &order.disposal {
+        Some(Disposal::Redirect(to)) => Some(successor(&mut engine.broker.storage.state, to, &gone)?),
+        _ => None,
+    };
+    if order.disposal.is_some() {
+        if !roster::has_rosters(engine.state()) {
+            let text = "a broker can be retired only at level 2: upgrade all members of this cluster";
+            return Err(Refusal::new(Code::IllegalState, gone.name, text));
+        }
+        engine.state().check_disk(&gone.name)?;
+    }
+    let asked = Some((reply, order.only_here));
+    engine.retirements.push_back(Retiring { heir, asked, ..Retiring::new(gone, order.disposal) });
+    engine.storage().work.schedule(Task::Retire);
+    Ok(())
+}
+
+/// A broker was retired elsewhere. No operator was told what waits here, so that becomes dead letters.
+pub(crate) fn follow_retirement(engine: &mut Engine, id: BrokerId, name_lives: bool) {
+    let links = &engine.state().links;
+    let name = links.rosters.name_of(id);
+    let has_name = !name_lives && links.rosters.is_retired(&name) && !links.is_connected(&name);
+    let gone = Gone { name, ids: vec![id], has_name };
+    engine.retirements.push_back(Retiring::new(gone, Some(Disposal::DeadLetters)));
+    engine.storage().work.schedule(Task::Retire);
+}
+
+/// Does a piece of the first retirement; whether there is more to do.
+pub(crate) fn go_on_retiring(engine: &mut Engine) -> bool {
+    let Some(mut retiring) = engine.retirements.pop_front() else { return false };
+    match (dispose_some(&mut engine.broker, &mut retiring), retiring.asked) {
+        (Ok(true), _) => engine.retirements.push_front(retiring),
+        (Ok(false), _) => finish_retiring(engine, retiring),
+        (Err(refusal), Some((reply, _))) => engine.storage().work.answer_operator(reply, Err(refusal)),
+        (Err(refusal), None) => {
+            tracing::error!(broker = %retiring.gone.name, error = %refusal, "messages for a retired broker stay");
+        }
+    }
+    if engine.retirements.is_empty() {
+        engine.storage().work.schedule(Task::Talk);
+    }
+    !engine.retirements.is_empty()
+}
+
+/// Counts some of the messages that wait, and disposes of them; whether there are more.
+fn dispose_some(broker: &mut Broker, retiring: &mut Retiring) -> Result<bool, Refusal> {
+    let Retiring { gone, disposal, heir, rescue, scan, view, .. } = retiring;
+    let links = &mut broker.storage.state.links;
+    if gone.ids.iter().any(|id| links.is_there(*id)) || (gone.has_name && links.is_connected(&gone.name)) {
+        let text = format!("broker '{}' has come back, and gets what still waits for it", gone.name);
+        return Err(Refusal::new(Code::IllegalState, &gone.name, text));
+    }
+    if disposal.is_some() && gather(broker, gone, rescue) {
+        return Ok(true);
+    }
+    let mut looks = AT_ONCE;
+    for (queue, id, reason) in waiting_for(&broker.storage.state, gone, scan, &mut looks) {
+        *match reason {
+            Reason::Publication => &mut view.publications,
+            Reason::Addressed => &mut view.messages,
+            Reason::Joined => &mut view.events,
+            Reason::InDoubt => &mut view.in_doubt,
+            Reason::Passing => &mut view.passing,
+        } += 1;
+        let Some((event, disposal)) = kept::event_in(&broker.storage.state, queue, id).zip(disposal.as_ref())
+        else {
+            continue;
         };
-        if order.disposal.is_some() {
-            if !self.state().has_rosters() {
-                let text = "a broker can be retired only at level 2: upgrade all members of this cluster";
-                return Err(Refusal::new(Code::IllegalState, gone.name, text));
-            }
-            self.state().check_disk(&gone.name)?;
+        if reason == Reason::Passing {
+            let to = event.destination().map(|to| to.broker.clone()).unwrap_or_default();
+            let way = sender::transmission_queue(&mut broker.storage, &format!("{WAY_QUEUE}{to}"))?;
+            stranded::readdress(broker, queue, &event, &to, Some(way))?;
+        } else if heir.is_some_and(|heir| redirect(broker, queue, &event, reason, heir)) {
+            view.redirected += 1;
+        } else if matches!(disposal, Disposal::Discard(most) if view.discarded < *most) {
+            view.discarded += 1;
+            broker.take_out(queue, &[id], Removal::Purged);
+        } else {
+            dead_letter_for(broker, gone, queue, &event, reason)?;
+            view.dead_lettered += 1;
         }
-        let asked = Some((reply, order.only_here));
-        self.retirements.push_back(Retiring { heir, asked, ..Retiring::new(gone, order.disposal) });
-        self.storage().work.schedule(Task::Retire);
-        Ok(())
+        broker.storage.work.end_long_step();
     }
+    Ok(looks == 0)
+}
 
-    /// A broker was retired elsewhere. No operator was told what waits here, so that becomes dead letters.
-    pub(crate) fn follow_retirement(&mut self, id: BrokerId, name_lives: bool) {
-        let links = &self.state().links;
-        let name = links.rosters.name_of(id);
-        let has_name = !name_lives && links.rosters.is_retired(&name) && !links.is_connected(&name);
-        let gone = Gone { name, ids: vec![id], has_name };
-        self.retirements.push_back(Retiring::new(gone, Some(Disposal::DeadLetters)));
-        self.storage().work.schedule(Task::Retire);
+/// Brings some of what is meant for a broker into the queues where it waits; whether there is more.
+fn gather(here: &mut Broker, gone: &Gone, rescue: &mut Rescue) -> bool {
+    let joins: Vec<JoinKey> = joins_to(&here.storage.state, gone).map(|join| join.key).collect();
+    if joins.into_iter().any(|join| kept::catch_up(here, join)) {
+        return true;
     }
-
-    /// Does a piece of the first retirement; whether there is more to do.
-    pub(crate) fn go_on_retiring(&mut self) -> bool {
-        let Some(mut retiring) = self.retirements.pop_front() else { return false };
-        match (self.dispose_some(&mut retiring), retiring.asked) {
-            (Ok(true), _) => self.retirements.push_front(retiring),
-            (Ok(false), _) => self.finish_retiring(retiring),
-            (Err(refusal), Some((reply, _))) => self.storage().work.answer_operator(reply, Err(refusal)),
-            (Err(refusal), None) => {
-                tracing::error!(broker = %retiring.gone.name, error = %refusal, "messages for a retired broker stay");
-            }
-        }
-        if self.retirements.is_empty() {
-            self.storage().work.schedule(Task::Talk);
-        }
-        !self.retirements.is_empty()
+    let ways =
+        kept::topic_join(&here.storage.state, &gone.name).filter(|_| gone.has_name).map(|join| join.key);
+    if ways
+        .and_then(|join| flow::joins::queue_of(&here.storage.state, join))
+        .is_some_and(|it| kept::rescue(here, it, rescue))
+    {
+        return true;
     }
+    kept::review_repeats(here, |_, broker| gone.ids.contains(&broker));
+    false
+}
 
-    /// Counts some of the messages that wait, and disposes of them; whether there are more.
-    fn dispose_some(&mut self, retiring: &mut Retiring) -> Result<bool, Refusal> {
-        let Retiring { gone, disposal, heir, rescue, scan, view, .. } = retiring;
-        let links = &mut self.broker.storage.state.links;
-        if gone.ids.iter().any(|id| links.is_there(*id)) || (gone.has_name && links.is_connected(&gone.name))
-        {
-            let text = format!("broker '{}' has come back, and gets what still waits for it", gone.name);
-            return Err(Refusal::new(Code::IllegalState, &gone.name, text));
-        }
-        if disposal.is_some() && self.gather(gone, rescue) {
-            return Ok(true);
-        }
-        let mut looks = AT_ONCE;
-        for (queue, id, reason) in self.state().waiting_for(gone, scan, &mut looks) {
-            *match reason {
-                Reason::Publication => &mut view.publications,
-                Reason::Addressed => &mut view.messages,
-                Reason::Joined => &mut view.events,
-                Reason::InDoubt => &mut view.in_doubt,
-                Reason::Passing => &mut view.passing,
-            } += 1;
-            let Some((event, disposal)) = self.state().event_in(queue, id).zip(disposal.as_ref()) else {
-                continue;
-            };
-            if reason == Reason::Passing {
-                let to = event.destination().map(|to| to.broker.clone()).unwrap_or_default();
-                let way = self.storage().transmission_queue(&format!("{WAY_QUEUE}{to}"))?;
-                self.broker.readdress(queue, &event, &to, Some(way))?;
-            } else if heir.is_some_and(|heir| self.redirect(queue, &event, reason, heir)) {
-                view.redirected += 1;
-            } else if matches!(disposal, Disposal::Discard(most) if view.discarded < *most) {
-                view.discarded += 1;
-                self.broker.take_out(queue, &[id], Removal::Purged);
-            } else {
-                self.dead_letter_for(gone, queue, &event, reason)?;
-                view.dead_lettered += 1;
-            }
-            self.storage().work.end_long_step();
-        }
-        Ok(looks == 0)
+/// Nothing waits any more that was not counted.
+fn finish_retiring(engine: &mut Engine, Retiring { gone, disposal, heir, asked, view, .. }: Retiring) {
+    let mut view = retirement_view(engine.state(), &gone, view);
+    view.retired = disposal.is_some();
+    if view.retired {
+        forget(&mut engine.broker, &gone, heir.is_some());
+        let RetirementView { redirected, discarded, dead_lettered, .. } = view;
+        tracing::warn!(broker = %gone.name, redirected, discarded, dead_lettered, "a broker is retired");
     }
-
-    /// Brings some of what is meant for a broker into the queues where it waits; whether there is more.
-    fn gather(&mut self, gone: &Gone, rescue: &mut Rescue) -> bool {
-        let joins: Vec<JoinKey> = self.state().joins_to(gone).map(|join| join.key).collect();
-        if joins.into_iter().any(|join| self.broker.catch_up(join)) {
-            return true;
+    let Some((reply, only_here)) = asked else { return };
+    if view.retired {
+        for link in std::mem::take(&mut view.links) {
+            let is_free = configure::check_changeable(engine.state(), Noun::Link, &link).is_ok();
+            if is_free {
+                definitions::undefine(engine, Noun::Link, &link);
+            }
+            (if is_free { &mut view.links_deleted } else { &mut view.links }).push(link);
         }
-        let ways = self.state().topic_join(&gone.name).filter(|_| gone.has_name).map(|join| join.key);
-        if ways.and_then(|join| self.state().queue_of(join)).is_some_and(|it| self.broker.rescue(it, rescue))
-        {
-            return true;
+        for &id in gone.ids.iter().filter(|_| !only_here) {
+            let term = engine.state().links.rosters.all[&id].term;
+            roster::set_term(engine.storage(), id, term | 1);
         }
-        self.broker.review_repeats(|_, broker| gone.ids.contains(&broker));
-        false
-    }
-
-    /// Nothing waits any more that was not counted.
-    fn finish_retiring(&mut self, Retiring { gone, disposal, heir, asked, view, .. }: Retiring) {
-        let mut view = self.state().retirement_view(&gone, view);
-        view.retired = disposal.is_some();
-        if view.retired {
-            self.forget(&gone, heir.is_some());
-            let RetirementView { redirected, discarded, dead_lettered, .. } = view;
-            tracing::warn!(broker = %gone.name, redirected, discarded, dead_lettered, "a broker is retired");
-        }
-        let Some((reply, only_here)) = asked else { return };
-        if view.retired {
-            for link in std::mem::take(&mut view.links) {
-                let is_free = self.state().check_changeable(Noun::Link, &link).is_ok();
-                if is_free {
-                    self.undefine(Noun::Link, &link);
-                }
-                (if is_free { &mut view.links_deleted } else { &mut view.links }).push(link);
-            }
-            for &id in gone.ids.iter().filter(|_| !only_here) {
-                let term = self.state().links.rosters.all[&id].term;
-                self.storage().set_term(id, term | 1);
-            }
-            if let Some(heir) = heir.filter(|_| gone.has_name) {
-                self.storage().pass_name(&gone.name, heir);
-            }
-        }
-        self.storage().work.answer_operator(reply, Ok(Response::Retirement(Box::new(view))));
-    }
-
-    /// Whether a message goes to the successor.
-    fn redirect(&mut self, queue: StoreKey, event: &StoredEvent, reason: Reason, heir: BrokerId) -> bool {
-        match reason {
-            Reason::Publication if self.state().is_wanted_at(heir, event) => {
-                let kept = self.storage().keep_for(heir);
-                self.broker.copy_publication(event, kept, None);
-                self.broker.take_out(queue, &[event.id], Removal::Forwarded);
-                self.broker.storage.state.topics.receipts.note_cut(heir);
-                true
-            }
-            Reason::Addressed => {
-                let name = self.state().links.rosters.name_of(heir);
-                self.broker.readdress(queue, event, &name, None).is_ok()
-            }
-            // The join follows the name, and its queue with it.
-            Reason::Joined => heir != BrokerId(self.state().broker_id),
-            Reason::Publication | Reason::InDoubt | Reason::Passing => false,
+        if let Some(heir) = heir.filter(|_| gone.has_name) {
+            roster::pass_name(engine.storage(), &gone.name, heir);
         }
     }
+    engine.storage().work.answer_operator(reply, Ok(Response::Retirement(Box::new(view))));
+}
 
-    fn dead_letter_for(
-        &mut self,
-        gone: &Gone,
-        queue: StoreKey,
-        event: &StoredEvent,
-        reason: Reason,
-    ) -> Result<(), Refusal> {
-        let (state, name) = (self.state(), &gone.name);
-        let topic = topic_of(event).map(|topic| format!("topic://{}", state.topics.abroad.inward(topic)));
-        let dest = topic.or_else(|| event.destination().map(|to| to.store.clone()));
-        let dest = dest.unwrap_or_else(|| state.stores[queue].name.to_string());
-        let doubt = if reason == Reason::InDoubt { ", and may have got this message before" } else { "" };
-        let (text, component) = (format!("broker '{name}' was retired{doubt}"), format!("broker:{name}"));
-        let cause =
-            Cause { code: Code::BrokerRetired, text, component, named_object: None, annotations: None };
-        let letters = self.storage().dead_letter_queue();
-        if !self.broker.store_dead_letter(letters, queue, event, &dest, &cause) {
-            let text = format!(
-                "the dead-letter queue has no room for all that waits for broker '{name}': make room, and retire it again"
-            );
-            return Err(Refusal::new(Code::QueueFull, name.clone(), text));
+/// Whether a message goes to the successor.
+fn redirect(
+    broker: &mut Broker,
+    queue: StoreKey,
+    event: &StoredEvent,
+    reason: Reason,
+    heir: BrokerId,
+) -> bool {
+    match reason {
+        Reason::Publication if kept::is_wanted_at(&broker.storage.state, heir, event) => {
+            let kept = kept::keep_for(&mut broker.storage, heir);
+            kept::copy_publication(broker, event, kept, None);
+            broker.take_out(queue, &[event.id], Removal::Forwarded);
+            broker.storage.state.topics.receipts.note_cut(heir);
+            true
         }
-        self.broker.take_out(queue, &[event.id], Removal::DeadLettered);
-        Ok(())
-    }
-
-    /// Ends the filters of a broker, and the joins that were made for its subscribers.
-    fn forget(&mut self, gone: &Gone, is_redirected: bool) {
-        for &id in &gone.ids {
-            for filter in
-                self.state().links.rosters.all.get(&id).map(|it| it.filters.clone()).unwrap_or_default()
-            {
-                self.storage().end_filter(id, &filter);
-                self.storage().work.end_long_step();
-            }
-            if let Some(&queue) = self.state().queues.get(kept_queue(id).as_str()) {
-                self.broker.end_keeping(id, queue);
-            }
+        Reason::Addressed => {
+            let name = broker.storage.state.links.rosters.name_of(heir);
+            stranded::readdress(broker, queue, event, &name, None).is_ok()
         }
-        if !gone.has_name {
-            return;
-        }
-        self.storage().end_ways_of(&gone.name);
-        let state = self.state();
-        let is_over = |join: &&Join| {
-            join.interested.is_some() && (!is_redirected || Some(join.source) == state.topics.log)
-        };
-        for join in state.joins_to(gone).filter(is_over).map(|join| join.key).collect::<Vec<_>>() {
-            self.broker.end_join(join);
-        }
+        // The join follows the name, and its queue with it.
+        Reason::Joined => heir != BrokerId(broker.storage.state.broker_id),
+        Reason::Publication | Reason::InDoubt | Reason::Passing => false,
     }
 }
 
-impl State {
-    /// The broker that a name or an id means, if it may be retired.
-    fn gone(&mut self, name: &str) -> Result<Gone, Refusal> {
-        check_broker_name(name)?;
-        let (own, links) = (BrokerId(self.broker_id), &mut self.links);
-        let named = links.rosters.all.iter().filter(|(_, roster)| roster.name == name);
-        let mut ids: Vec<BrokerId> = named.map(|(id, _)| *id).collect();
-        ids.retain(|id| *id != own && !links.is_there(*id));
-        let is_linked =
-            links.is_connected(name) || links.network.as_mut().is_some_and(|it| it.broker(name).is_some());
-        let gone = Gone { name: name.to_owned(), ids, has_name: !is_linked && name != self.settings.name };
-        let text = if let Some(now) = self.links.rosters.renamed(name).filter(|_| gone.ids.is_empty()) {
-            format!("'{name}' leads to broker '{now}', which gets what waits for that name")
-        } else if gone.ids.is_empty() && !gone.has_name {
-            format!("broker '{name}' is running and linked: stop it before you retire it")
-        } else if gone.ids.is_empty() && !self.knows_name(&gone) {
-            let text =
-                format!("broker {} has never heard of a broker '{}'", self.settings.name, shorten(name));
-            return Err(Refusal::new(Code::UnknownBroker, shorten(name), text));
-        } else {
-            return Ok(gone);
+fn dead_letter_for(
+    broker: &mut Broker,
+    gone: &Gone,
+    queue: StoreKey,
+    event: &StoredEvent,
+    reason: Reason,
+) -> Result<(), Refusal> {
+    let (state, name) = (&broker.storage.state, &gone.name);
+    let topic = topic_of(event).map(|topic| format!("topic://{}", state.topics.abroad.inward(topic)));
+    let dest = topic.or_else(|| event.destination().map(|to| to.store.clone()));
+    let dest = dest.unwrap_or_else(|| state.stores[queue].name.to_string());
+    let doubt = if reason == Reason::InDoubt { ", and may have got this message before" } else { "" };
+    let (text, component) = (format!("broker '{name}' was retired{doubt}"), format!("broker:{name}"));
+    let cause = Cause { code: Code::BrokerRetired, text, component, named_object: None, annotations: None };
+    let letters = broker.storage.dead_letter_queue();
+    if !broker.store_dead_letter(letters, queue, event, &dest, &cause) {
+        let text = format!(
+            "the dead-letter queue has no room for all that waits for broker '{name}': make room, and retire it again"
+        );
+        return Err(Refusal::new(Code::QueueFull, name.clone(), text));
+    }
+    broker.take_out(queue, &[event.id], Removal::DeadLettered);
+    Ok(())
+}
+
+/// Ends the filters of a broker, and the joins that were made for its subscribers.
+fn forget(broker: &mut Broker, gone: &Gone, is_redirected: bool) {
+    for &id in &gone.ids {
+        for filter in
+            broker.storage.state.links.rosters.all.get(&id).map(|it| it.filters.clone()).unwrap_or_default()
+        {
+            roster::end_filter(&mut broker.storage, id, &filter);
+            broker.storage.work.end_long_step();
+        }
+        if let Some(&queue) = broker.storage.state.queues.get(kept_queue(id).as_str()) {
+            kept::end_keeping(broker, id, queue);
+        }
+    }
+    if !gone.has_name {
+        return;
+    }
+    distant::end_ways_of(&mut broker.storage, &gone.name);
+    let state = &broker.storage.state;
+    let is_over =
+        |join: &&Join| join.interested.is_some() && (!is_redirected || Some(join.source) == state.fanout.log);
+    for join in joins_to(state, gone).filter(is_over).map(|join| join.key).collect::<Vec<_>>() {
+        broker.end_join(join);
+    }
+}
+
+/// The broker that a name or an id means, if it may be retired.
+fn gone(state: &mut State, name: &str) -> Result<Gone, Refusal> {
+    check_broker_name(name)?;
+    let (own, links) = (BrokerId(state.broker_id), &mut state.links);
+    let named = links.rosters.all.iter().filter(|(_, roster)| roster.name == name);
+    let mut ids: Vec<BrokerId> = named.map(|(id, _)| *id).collect();
+    ids.retain(|id| *id != own && !links.is_there(*id));
+    let is_linked =
+        links.is_connected(name) || links.network.as_mut().is_some_and(|it| it.broker(name).is_some());
+    let gone = Gone { name: name.to_owned(), ids, has_name: !is_linked && name != state.settings.name };
+    let text = if let Some(now) = state.links.rosters.renamed(name).filter(|_| gone.ids.is_empty()) {
+        format!("'{name}' leads to broker '{now}', which gets what waits for that name")
+    } else if gone.ids.is_empty() && !gone.has_name {
+        format!("broker '{name}' is running and linked: stop it before you retire it")
+    } else if gone.ids.is_empty() && !knows_name(state, &gone) {
+        let text = format!("broker {} has never heard of a broker '{}'", state.settings.name, shorten(name));
+        return Err(Refusal::new(Code::UnknownBroker, shorten(name), text));
+    } else {
+        return Ok(gone);
+    };
+    Err(Refusal::new(Code::IllegalState, name, text))
+}
+
+/// Whether something here refers to a broker that has no roster.
+fn knows_name(state: &State, gone: &Gone) -> bool {
+    let name = gone.name.as_str();
+    let has_queue = state.queues.get(name).is_some_and(|key| state.stores[*key].is_transmission());
+    let has_way = state.links.lead_to(name) || state.links.ways.contains_key(name);
+    has_queue || has_way || state.topics.distant.awaits(name) || joins_to(state, gone).next().is_some()
+}
+
+/// The broker that is to get the messages of a retired one.
+fn successor(state: &mut State, name: &str, gone: &Gone) -> Result<BrokerId, Refusal> {
+    let there = state.links.network.as_mut().and_then(|network| network.broker(name));
+    let mut known = state.links.rosters.all.iter();
+    let known = known.find(|(id, it)| it.name == name && !it.is_retired() && !gone.ids.contains(id));
+    there.or(known.map(|(id, _)| *id)).ok_or_else(|| {
+        let (own, name) = (&state.settings.name, shorten(name));
+        let text =
+            format!("broker {own} knows no other broker '{name}' that could get the messages: link it first");
+        Refusal::new(Code::UnknownBroker, name, text)
+    })
+}
+
+/// The joins that lead to a broker, or keep publications for it.
+fn joins_to<'a>(state: &'a State, gone: &'a Gone) -> impl Iterator<Item = &'a Join> {
+    state.joins.values().filter(|join| match join.keeps_for {
+        Some(id) => gone.ids.contains(&id),
+        None => {
+            let to = state.destination_away(&join.settings).and_then(|to| to.broker);
+            gone.has_name && to.as_ref() == Some(&gone.name)
+        }
+    })
+}
+
+/// The next messages that wait here for a broker, among so many. A publication that waits in several queues counts once.
+fn waiting_for(
+    state: &State,
+    gone: &Gone,
+    scan: &mut Scan,
+    looks: &mut usize,
+) -> Vec<(StoreKey, EventId, Reason)> {
+    let (mut waiting, counted) = (Vec::new(), &mut scan.counted);
+    let joined: BTreeMap<StoreKey, &Join> = joins_to(state, gone)
+        .filter_map(|join| Some((flow::joins::queue_of(state, join.key)?, join)))
+        .collect();
+    let flows = state.links.outflows.values().filter(|flow| gone.has_name && *flow.to == *gone.name);
+    let in_doubt: BTreeMap<_, _> = flows.map(|flow| (flow.key, flow.queue)).collect();
+    let kept = gone.ids.iter().filter_map(|id| state.queues.get(kept_queue(*id).as_str()));
+    let others = state.queues.iter().filter(|(name, _)| gone.has_name && kept_for(name).is_none());
+    for &key in kept.chain(others.map(|(_, key)| key)) {
+        let store = state.stores.peek(key);
+        let Some(store) =
+            store.filter(|it| it.is_transmission() || in_doubt.values().any(|queue| *queue == key))
+        else {
+            continue;
         };
-        Err(Refusal::new(Code::IllegalState, name, text))
-    }
-
-    /// Whether something here refers to a broker that has no roster.
-    fn knows_name(&self, gone: &Gone) -> bool {
-        let name = gone.name.as_str();
-        let has_queue = self.queues.get(name).is_some_and(|key| self.stores[*key].is_transmission());
-        let has_way = self.links.lead_to(name) || self.links.ways.contains_key(name);
-        has_queue || has_way || self.topics.distant.awaits(name) || self.joins_to(gone).next().is_some()
-    }
-
-    /// The broker that is to get the messages of a retired one.
-    fn successor(&mut self, name: &str, gone: &Gone) -> Result<BrokerId, Refusal> {
-        let there = self.links.network.as_mut().and_then(|network| network.broker(name));
-        let mut known = self.links.rosters.all.iter();
-        let known = known.find(|(id, it)| it.name == name && !it.is_retired() && !gone.ids.contains(id));
-        there.or(known.map(|(id, _)| *id)).ok_or_else(|| {
-            let (own, name) = (&self.settings.name, shorten(name));
-            let text = format!(
-                "broker {own} knows no other broker '{name}' that could get the messages: link it first"
-            );
-            Refusal::new(Code::UnknownBroker, name, text)
-        })
-    }
-
-    /// The joins that lead to a broker, or keep publications for it.
-    fn joins_to<'a>(&'a self, gone: &'a Gone) -> impl Iterator<Item = &'a Join> {
-        self.joins.values().filter(|join| match join.keeps_for {
-            Some(id) => gone.ids.contains(&id),
-            None => {
-                let to = self.destination_away(&join.settings).and_then(|to| to.broker);
-                gone.has_name && to.as_ref() == Some(&gone.name)
-            }
-        })
-    }
-
-    /// The next messages that wait here for a broker, among so many. A publication that waits in several queues counts once.
-    fn waiting_for(
-        &self,
-        gone: &Gone,
-        scan: &mut Scan,
-        looks: &mut usize,
-    ) -> Vec<(StoreKey, EventId, Reason)> {
-        let (mut waiting, counted) = (Vec::new(), &mut scan.counted);
-        let joined: BTreeMap<StoreKey, &Join> =
-            self.joins_to(gone).filter_map(|join| Some((self.queue_of(join.key)?, join))).collect();
-        let flows = self.links.outflows.values().filter(|flow| gone.has_name && *flow.to == *gone.name);
-        let in_doubt: BTreeMap<_, _> = flows.map(|flow| (flow.key, flow.queue)).collect();
-        let kept = gone.ids.iter().filter_map(|id| self.queues.get(kept_queue(*id).as_str()));
-        let others = self.queues.iter().filter(|(name, _)| gone.has_name && kept_for(name).is_none());
-        for &key in kept.chain(others.map(|(_, key)| key)) {
-            let store = self.stores.peek(key);
-            let Some(store) =
-                store.filter(|it| it.is_transmission() || in_doubt.values().any(|queue| *queue == key))
-            else {
-                continue;
-            };
-            let join = joined.get(&key);
-            let is_of_topics =
-                self.join_of(key).is_some_and(|join| Some(self.joins[&join].source) == self.topics.log);
-            let is_kept = kept_for(&store.name).is_some();
-            if store.name.starts_with(REPEAT_QUEUE) || (is_of_topics && join.is_none()) {
-                continue;
-            }
-            let unkept = if is_of_topics { self.unkept_filters(&gone.name) } else { Vec::new() };
-            let next = scan.next.entry(Arc::clone(&store.name)).or_default();
-            for entry in store.log.from(*next).take(*looks) {
-                (*next, *looks) = (entry.event.id + 1, *looks - 1);
-                let (event, to) = (&entry.event, entry.event.destination().map(|to| &to.broker));
-                let reason = match entry.hold {
-                    _ if is_kept || is_of_topics => {
-                        let matches = |filter: &String| {
-                            topic_of(event).is_some_and(|it| {
-                                postroad_topics::matches(filter, &self.topics.abroad.inward(it))
-                            })
-                        };
-                        let is_its = is_kept
-                            || gone.ids.iter().any(|id| self.is_wanted_at(*id, event))
-                            || unkept.iter().any(matches);
-                        if !is_its
-                            || (!is_kept && counted.judge(store.origin_of(event)) == Verdict::Duplicate)
-                        {
-                            continue;
-                        }
-                        counted.take(store.origin_of(event), self.now.wall, &DedupeSettings::default());
-                        Reason::Publication
+        let join = joined.get(&key);
+        let is_of_topics = flow::joins::join_of(state, key)
+            .is_some_and(|join| Some(state.joins[&join].source) == state.fanout.log);
+        let is_kept = kept_for(&store.name).is_some();
+        if store.name.starts_with(REPEAT_QUEUE) || (is_of_topics && join.is_none()) {
+            continue;
+        }
+        let unkept = if is_of_topics { distant::unkept_filters(state, &gone.name) } else { Vec::new() };
+        let next = scan.next.entry(Arc::clone(&store.name)).or_default();
+        for entry in store.log.from(*next).take(*looks) {
+            (*next, *looks) = (entry.event.id + 1, *looks - 1);
+            let (event, to) = (&entry.event, entry.event.destination().map(|to| &to.broker));
+            let reason = match entry.hold {
+                _ if is_kept || is_of_topics => {
+                    let matches = |filter: &String| {
+                        topic_of(event).is_some_and(|it| {
+                            postroad_topics::matches(filter, &state.topics.abroad.inward(it))
+                        })
+                    };
+                    let is_its = is_kept
+                        || gone.ids.iter().any(|id| kept::is_wanted_at(state, *id, event))
+                        || unkept.iter().any(matches);
+                    if !is_its || (!is_kept && counted.judge(store.origin_of(event)) == Verdict::Duplicate) {
+                        continue;
                     }
-                    Hold::Given(flow) if in_doubt.contains_key(&flow) => Reason::InDoubt,
-                    Hold::Given(_) => continue,
-                    _ if join.is_some() => Reason::Joined,
-                    _ if !store.is_transmission() || self.join_of(key).is_some() => continue,
-                    _ if to == Some(&gone.name) => Reason::Addressed,
-                    _ if to.is_some() && *store.name == *gone.name => Reason::Passing,
-                    _ => continue,
-                };
-                waiting.push((key, event.id, reason));
-            }
+                    counted.take(store.origin_of(event), state.now.wall, &DedupeSettings::default());
+                    Reason::Publication
+                }
+                Hold::Given(flow) if in_doubt.contains_key(&flow) => Reason::InDoubt,
+                Hold::Given(_) => continue,
+                _ if join.is_some() => Reason::Joined,
+                _ if !store.is_transmission() || flow::joins::join_of(state, key).is_some() => continue,
+                _ if to == Some(&gone.name) => Reason::Addressed,
+                _ if to.is_some() && *store.name == *gone.name => Reason::Passing,
+                _ => continue,
+            };
+            waiting.push((key, event.id, reason));
         }
-        waiting
     }
+    waiting
+}
 
-    fn retirement_view(&self, gone: &Gone, counts: RetirementView) -> RetirementView {
-        let defined = self.joins_to(gone).filter(|join| join.interested.is_none());
-        RetirementView {
-            broker: self.settings.name.clone(),
-            name: gone.name.clone(),
-            links: self.links.named_where(|link| gone.has_name && link.neighbour_name() == Some(&gone.name)),
-            joins: defined.map(|join| join.name.clone()).collect(),
-            ..counts
-        }
+fn retirement_view(state: &State, gone: &Gone, counts: RetirementView) -> RetirementView {
+    let defined = joins_to(state, gone).filter(|join| join.interested.is_none());
+    RetirementView {
+        broker: state.settings.name.clone(),
+        name: gone.name.clone(),
+        links: state.links.named_where(|link| gone.has_name && link.neighbour_name() == Some(&gone.name)),
+        joins: defined.map(|join| join.name.clone()).collect(),
+        ..counts
     }
+}
 
-    /// The brokers that are away, and for whose subscribers messages wait here.
-    pub(super) fn absent_brokers(&self) -> Vec<AbsentView> {
-        let kept = self.kept_queues().into_iter().filter(|(id, _)| self.topics.receipts.is_away(*id));
-        let kept = kept.map(|(id, queue)| (self.links.rosters.name_of(id), queue));
-        let left = self.joins.values().filter(|join| join.keeps_for.is_none()).filter_map(|join| {
-            let to = join.interested.as_deref().filter(|to| !self.links.may_lead_to(to))?;
-            Some((to.to_owned(), self.queue_of(join.key)?))
-        });
-        let mut all = BTreeMap::<String, AbsentView>::new();
-        for (name, queue) in kept.chain(left) {
-            let log = &self.stores[queue].log;
-            let Some(oldest) = log.first().map(|entry| entry.event.arrived) else { continue };
-            let view = all.entry(name.clone()).or_insert(AbsentView { name, waiting: 0, oldest });
-            (view.waiting, view.oldest) = (view.waiting + log.len(), view.oldest.min(oldest));
-        }
-        all.into_values().collect()
+/// The brokers that are away, and for whose subscribers messages wait here.
+pub(super) fn absent_brokers(state: &State) -> Vec<AbsentView> {
+    let kept = kept::kept_queues(state).into_iter().filter(|(id, _)| state.topics.receipts.is_away(*id));
+    let kept = kept.map(|(id, queue)| (state.links.rosters.name_of(id), queue));
+    let left = state.joins.values().filter(|join| join.keeps_for.is_none()).filter_map(|join| {
+        let to = join.interested.as_deref().filter(|to| !state.links.may_lead_to(to))?;
+        Some((to.to_owned(), flow::joins::queue_of(state, join.key)?))
+    });
+    let mut all = BTreeMap::<String, AbsentView>::new();
+    for (name, queue) in kept.chain(left) {
+        let log = &state.stores[queue].log;
+        let Some(oldest) = log.first().map(|entry| entry.event.arrived) else { continue };
+        let view = all.entry(name.clone()).or_insert(AbsentView { name, waiting: 0, oldest });
+        (view.waiting, view.oldest) = (view.waiting + log.len(), view.oldest.min(oldest));
     }
+    all.into_values().collect()
 }

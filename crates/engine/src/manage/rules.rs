@@ -2,8 +2,10 @@
 //! there is one (DLH-1). The first rule that matches is tried, then the next one; a dead letter that no rule takes away stays.
 
 use crate::admin::Resend;
+use crate::broker::Broker;
 use crate::client::consume::parse_selector;
 use crate::engine::Engine;
+use crate::manage::dead_letters;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -71,114 +73,109 @@ impl Rules {
     }
 }
 
-impl Engine {
-    /// Applies the rules to dead letters that are new, or due for another try; whether there are more.
-    pub(crate) fn apply_rules(&mut self) -> bool {
-        let name = self.state().settings.dead_letter_queue.clone();
-        let Some(&queue) = self.state().queues.get(&*name).filter(|_| !self.rules.all.is_empty()) else {
-            return false;
-        };
-        if self.state().is_half_applied {
-            return false;
-        }
-        self.rules.follow(queue);
-        for _ in 0..AT_ONCE {
-            if self.storage().work.is_step_long() {
-                return true;
-            }
-            let now = self.state().now.mono;
-            let first_due = self.rules.due.first().copied();
-            let due = first_due.filter(|&(due, _)| due <= now).map(|(_, id)| id);
-            let log = self.state().store(queue).map(|store| &store.log);
-            let new = || log?.first_from(self.rules.next).map(|entry| entry.event.id);
-            let Some(id) = due.or_else(new) else {
-                if let Some((due, _)) = first_due {
-                    self.storage().work.wake_at(due, Task::ApplyRules);
-                }
-                return false;
-            };
-            if !self.broker.load_or_wait(queue, id, Task::ApplyRules) {
-                return false;
-            }
-            self.apply_rules_to(queue, id, now);
-        }
-        true
+/// Applies the rules to dead letters that are new, or due for another try; whether there are more.
+pub(crate) fn apply_rules(engine: &mut Engine) -> bool {
+    let name = engine.state().settings.dead_letter_queue.clone();
+    let Some(&queue) = engine.state().queues.get(&*name).filter(|_| !engine.rules.all.is_empty()) else {
+        return false;
+    };
+    if engine.state().is_half_applied {
+        return false;
     }
-
-    fn apply_rules_to(&mut self, queue: StoreKey, id: EventId, now: u64) {
-        let (mut at, mut tries) = self.rules.take(id);
-        let Some(entry) = self.state().store(queue).and_then(|store| store.log.get(id)) else { return };
-        if entry.hold.is_out() {
-            return self.rules.wait(id, (at, tries), now.saturating_add(AGAIN_MS));
+    engine.rules.follow(queue);
+    for _ in 0..AT_ONCE {
+        if engine.storage().work.is_step_long() {
+            return true;
         }
-        let event = entry.event.clone();
-        // Messages that an application put there have no dead-letter header, and no rule applies to them.
-        let Some(died) = event.extra.as_ref().and_then(|extra| extra.dead.as_ref()).map(|dead| dead.time)
-        else {
-            return;
+        let now = engine.state().now.mono;
+        let first_due = engine.rules.due.first().copied();
+        let due = first_due.filter(|&(due, _)| due <= now).map(|(_, id)| id);
+        let log = engine.state().store(queue).map(|store| &store.log);
+        let new = || log?.first_from(engine.rules.next).map(|entry| entry.event.id);
+        let Some(id) = due.or_else(new) else {
+            if let Some((due, _)) = first_due {
+                engine.storage().work.wake_at(due, Task::ApplyRules);
+            }
+            return false;
         };
-        while let Some(rule) = self.rules.all.get(at) {
-            if !self.state().matches(rule, &event) {
-                (at, tries) = (at + 1, 0);
-                continue;
-            }
-            let rule = rule.settings.clone();
-            let age = self.state().now.wall.saturating_sub(died);
-            if rule.action == DeadLetterAction::Retry && tries == 0 && age < rule.interval {
-                // At once it would fail as it has just failed, again and again.
-                return self.rules.wait(id, (at, 0), now.saturating_add(rule.interval - age));
-            }
-            let Err(refusal) = self.apply_rule(queue, &event, &rule) else { return };
-            tries += 1;
-            if tries < rule.attempts {
-                return self.rules.wait(id, (at, tries), now.saturating_add(rule.interval));
-            }
-            tracing::info!(event = id, action = ?rule.action, error = %refusal, "a rule could not be applied to a dead letter");
+        if !engine.broker.load_or_wait(queue, id, Task::ApplyRules) {
+            return false;
+        }
+        apply_rules_to(engine, queue, id, now);
+    }
+    true
+}
+
+fn apply_rules_to(engine: &mut Engine, queue: StoreKey, id: EventId, now: u64) {
+    let (mut at, mut tries) = engine.rules.take(id);
+    let Some(entry) = engine.state().store(queue).and_then(|store| store.log.get(id)) else { return };
+    if entry.hold.is_out() {
+        return engine.rules.wait(id, (at, tries), now.saturating_add(AGAIN_MS));
+    }
+    let event = entry.event.clone();
+    // Messages that an application put there have no dead-letter header, and no rule applies to them.
+    let Some(died) = event.extra.as_ref().and_then(|extra| extra.dead.as_ref()).map(|dead| dead.time) else {
+        return;
+    };
+    while let Some(rule) = engine.rules.all.get(at) {
+        if !matches(engine.state(), rule, &event) {
             (at, tries) = (at + 1, 0);
+            continue;
         }
-    }
-
-    fn apply_rule(
-        &mut self,
-        queue: StoreKey,
-        event: &StoredEvent,
-        rule: &DeadLetterRule,
-    ) -> Result<(), Refusal> {
-        match rule.action {
-            DeadLetterAction::Retry => self.resend_one(queue, event, &Resend::Retry),
-            DeadLetterAction::Forward => self.resend_one(queue, event, &Resend::Forward(rule.to.clone())),
-            DeadLetterAction::Return => self.resend_one(queue, event, &Resend::Return),
-            DeadLetterAction::Discard => {
-                self.broker.take_out(queue, &[event.id], Removal::Purged);
-                tracing::info!(event = event.id, "a dead letter was deleted, as a rule says");
-                Ok(())
-            }
-            DeadLetterAction::Keep => Ok(()),
+        let rule = rule.settings.clone();
+        let age = engine.state().now.wall.saturating_sub(died);
+        if rule.action == DeadLetterAction::Retry && tries == 0 && age < rule.interval {
+            // At once it would fail as it has just failed, again and again.
+            return engine.rules.wait(id, (at, 0), now.saturating_add(rule.interval - age));
         }
+        let Err(refusal) = apply_rule(&mut engine.broker, queue, &event, &rule) else { return };
+        tries += 1;
+        if tries < rule.attempts {
+            return engine.rules.wait(id, (at, tries), now.saturating_add(rule.interval));
+        }
+        tracing::info!(event = id, action = ?rule.action, error = %refusal, "a rule could not be applied to a dead letter");
+        (at, tries) = (at + 1, 0);
     }
 }
 
-impl Storage {
-    /// Something came to a dead-letter queue: rules may be for it.
-    pub(crate) fn note_dead_letter(&mut self) {
-        if !self.state.settings.dead_letter_rules.is_empty() {
-            self.work.schedule(Task::ApplyRules);
+fn apply_rule(
+    broker: &mut Broker,
+    queue: StoreKey,
+    event: &StoredEvent,
+    rule: &DeadLetterRule,
+) -> Result<(), Refusal> {
+    match rule.action {
+        DeadLetterAction::Retry => dead_letters::resend_one(broker, queue, event, &Resend::Retry),
+        DeadLetterAction::Forward => {
+            dead_letters::resend_one(broker, queue, event, &Resend::Forward(rule.to.clone()))
         }
+        DeadLetterAction::Return => dead_letters::resend_one(broker, queue, event, &Resend::Return),
+        DeadLetterAction::Discard => {
+            broker.take_out(queue, &[event.id], Removal::Purged);
+            tracing::info!(event = event.id, "a dead letter was deleted, as a rule says");
+            Ok(())
+        }
+        DeadLetterAction::Keep => Ok(()),
     }
 }
 
-impl State {
-    fn matches(&self, rule: &Rule, event: &StoredEvent) -> bool {
-        let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
-        let was_forbidden = dead.is_some_and(|dead| {
-            [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str())
-        });
-        if was_forbidden && rule.settings.action == DeadLetterAction::Retry {
-            // A retry has the broker's rights, so only an operator may decide on it.
-            return false;
-        }
-        let message = self.bodies.get(event.body);
-        let matches = |when: &Selector| message.is_some_and(|message| when.matches(&View { message, event }));
-        rule.when.as_ref().is_none_or(matches)
+/// Something came to a dead-letter queue: rules may be for it.
+pub(crate) fn note_dead_letter(storage: &mut Storage) {
+    if !storage.state.settings.dead_letter_rules.is_empty() {
+        storage.work.schedule(Task::ApplyRules);
     }
+}
+
+fn matches(state: &State, rule: &Rule, event: &StoredEvent) -> bool {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    let was_forbidden = dead.is_some_and(|dead| {
+        [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str())
+    });
+    if was_forbidden && rule.settings.action == DeadLetterAction::Retry {
+        // A retry has the broker's rights, so only an operator may decide on it.
+        return false;
+    }
+    let message = state.bodies.get(event.body);
+    let matches = |when: &Selector| message.is_some_and(|message| when.matches(&View { message, event }));
+    rule.when.as_ref().is_none_or(matches)
 }

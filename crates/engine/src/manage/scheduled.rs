@@ -2,7 +2,8 @@
 
 use super::excerpt::Budget;
 use crate::admin::{Page, Response, StoreKind};
-use crate::engine::Engine;
+use crate::broker::Broker;
+use crate::manage::{stores, views};
 use crate::storage::Storage;
 use postroad_model::id::WallMs;
 use postroad_model::refusal::{Code, Refusal};
@@ -11,53 +12,48 @@ use postroad_record::Unscheduling;
 /// Messages of one page at most.
 const PAGE_ITEMS: usize = 256;
 
-impl Engine {
-    /// A page of them, in the order in which their time comes.
-    pub(super) fn list_scheduled(
-        &self,
-        kind: StoreKind,
-        name: &str,
-        page: &Page,
-    ) -> Result<Response, Refusal> {
-        let key = self.state().store_key(kind, name)?;
-        let (mut place, limit) = (begin(page, name)?, page.limit.clamp(1, PAGE_ITEMS));
-        let (mut items, mut budget) = (Vec::new(), Budget::page());
-        let Some(store) = self.state().store(key) else {
-            return Ok(Response::Scheduled { items, next: None });
-        };
-        for (number, scheduled) in store.schedule.after(place) {
-            let message = self.broker.look_at(scheduled.event.body);
-            let is_over = message.is_none() && self.broker.is_page_over(scheduled.event.body);
-            if items.len() == limit || budget.is_spent() || is_over {
-                return Ok(Response::Scheduled { items, next: Some(format!("{}-{}", place.0, place.1)) });
-            }
-            let view = self.state().scheduled_view(number, scheduled, message);
-            budget.spend(view.bytes(), view.size);
-            items.push(view);
-            place = (scheduled.at, number);
+/// A page of them, in the order in which their time comes.
+pub(super) fn list_scheduled(
+    broker: &Broker,
+    kind: StoreKind,
+    name: &str,
+    page: &Page,
+) -> Result<Response, Refusal> {
+    let key = stores::store_key(&broker.storage.state, kind, name)?;
+    let (mut place, limit) = (begin(page, name)?, page.limit.clamp(1, PAGE_ITEMS));
+    let (mut items, mut budget) = (Vec::new(), Budget::page());
+    let Some(store) = broker.storage.state.store(key) else {
+        return Ok(Response::Scheduled { items, next: None });
+    };
+    for (number, scheduled) in store.schedule.after(place) {
+        let message = broker.look_at(scheduled.event.body);
+        let is_over = message.is_none() && broker.is_page_over(scheduled.event.body);
+        if items.len() == limit || budget.is_spent() || is_over {
+            return Ok(Response::Scheduled { items, next: Some(format!("{}-{}", place.0, place.1)) });
         }
-        Ok(Response::Scheduled { items, next: None })
+        let view = views::scheduled_view(&broker.storage.state, number, scheduled, message);
+        budget.spend(view.bytes(), view.size);
+        items.push(view);
+        place = (scheduled.at, number);
     }
+    Ok(Response::Scheduled { items, next: None })
 }
 
-impl Storage {
-    /// Cancels one of them.
-    pub(super) fn cancel_scheduled(
-        &mut self,
-        kind: StoreKind,
-        name: &str,
-        number: u64,
-    ) -> Result<Response, Refusal> {
-        let key = self.state.store_key(kind, name)?;
-        if self.state.store(key).is_none_or(|store| store.schedule.get(number).is_none()) {
-            let text = format!(
-                "no message of '{name}' waits under the number {number}: it is stored, or was cancelled"
-            );
-            return Err(Refusal::new(Code::ScheduledNotFound, name, text));
-        }
-        self.unschedule(key, &[number], Unscheduling::Cancelled);
-        Ok(Response::Cancelled { number })
+/// Cancels one of them.
+pub(super) fn cancel_scheduled(
+    storage: &mut Storage,
+    kind: StoreKind,
+    name: &str,
+    number: u64,
+) -> Result<Response, Refusal> {
+    let key = stores::store_key(&storage.state, kind, name)?;
+    if storage.state.store(key).is_none_or(|store| store.schedule.get(number).is_none()) {
+        let text =
+            format!("no message of '{name}' waits under the number {number}: it is stored, or was cancelled");
+        return Err(Refusal::new(Code::ScheduledNotFound, name, text));
     }
+    storage.unschedule(key, &[number], Unscheduling::Cancelled);
+    Ok(Response::Cancelled { number })
 }
 
 /// A page's cursor, as an earlier page gave it: the time and the number of its last message.

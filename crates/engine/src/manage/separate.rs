@@ -2,34 +2,33 @@
 
 use crate::admin::Response;
 use crate::engine::Engine;
+use crate::manage::{joins, links};
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::refusal::Refusal;
 use postroad_record::Record;
 
-impl Engine {
-    /// Makes this another broker than the one whose data was copied: it gets an id of its own. Whatever would bring its messages
-    /// to other brokers is stopped, because the original sends the same ones.
-    pub(super) fn separate(&mut self) -> Result<Response, Refusal> {
-        let id = self.storage().work.new_uid().0;
-        self.storage().record(Record::BrokerCreated { id }, true);
-        let running = |definition: &Definition| matches!(definition, Definition::Link(link) if link.enabled);
-        let links = self.state().definitions.iter().filter(|((noun, _), _)| *noun == Noun::Link);
-        let links: Vec<String> = links
-            .filter(|(_, defined)| running(&defined.definition))
-            .map(|((_, name), _)| name.clone())
-            .collect();
-        for link in &links {
-            self.enable_link(link, false)?;
-        }
-        let joins =
-            self.state().joins.values().filter(|join| join.interested.is_none() && join.settings.enabled);
-        let joins: Vec<String> = joins
-            .filter(|join| self.state().destination_away(&join.settings).is_some())
-            .map(|join| join.name.clone())
-            .collect();
-        for join in &joins {
-            self.enable_join(join, false)?;
-        }
-        Ok(Response::Separated { links, joins })
+/// Makes this another broker than the one whose data was copied: it gets an id of its own. Whatever would bring its messages
+/// to other brokers is stopped, because the original sends the same ones.
+pub(super) fn separate(engine: &mut Engine) -> Result<Response, Refusal> {
+    let id = engine.storage().work.new_uid().0;
+    engine.storage().record(Record::BrokerCreated { id }, true);
+    let running = |definition: &Definition| matches!(definition, Definition::Link(link) if link.enabled);
+    let links = engine.state().definitions.iter().filter(|((noun, _), _)| *noun == Noun::Link);
+    let links: Vec<String> = links
+        .filter(|(_, defined)| running(&defined.definition))
+        .map(|((_, name), _)| name.clone())
+        .collect();
+    for link in &links {
+        links::enable_link(engine, link, false)?;
     }
+    let joins =
+        engine.state().joins.values().filter(|join| join.interested.is_none() && join.settings.enabled);
+    let joins: Vec<String> = joins
+        .filter(|join| engine.state().destination_away(&join.settings).is_some())
+        .map(|join| join.name.clone())
+        .collect();
+    for join in &joins {
+        joins::enable_join(&mut engine.broker, join, false)?;
+    }
+    Ok(Response::Separated { links, joins })
 }

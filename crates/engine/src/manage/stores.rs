@@ -1,12 +1,16 @@
 //! Channels and queues for operators (DEL-4, FWD-3).
 
 use crate::admin::{Response, Selection, StoreKind, StoreView};
+use crate::broker::Broker;
 use crate::client::consume::parse_selector;
-use crate::engine::Engine;
+use crate::link::flow;
+use crate::manage;
+use crate::manage::{configure, definitions, views};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::state::apply::first_id;
 use crate::store::Store;
+use crate::topic::abroad;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::{EventId, JobKey, JoinKey, StoreKey};
@@ -17,234 +21,223 @@ use postroad_model::suggest::{did_you_mean, nearest_in};
 use postroad_record::{MadeBy, Record, StoreDefinition, Work};
 use std::ops::Bound;
 
-impl Engine {
-    pub(super) fn put_channel(
-        &mut self,
-        name: &str,
-        settings: ChannelSettings,
-        made_by: MadeBy,
-    ) -> Result<Response, Refusal> {
-        let name = normalise_channel_name(name);
-        check_channel_name(&name)?;
-        settings.check(&name)?;
-        check_dead_event_store(&name, settings.dead_event_store.as_deref())?;
-        let key = self.state().channels.get(name.as_str()).copied();
-        let was_topic = self.state().is_network_topic(&name);
-        let mut response = self.put_store(key, &name, StoreDefinition::Channel(settings), made_by)?;
-        if was_topic && let Response::Store(view) = &mut response {
-            view.warnings.push(State::closed_warning(&name));
-        }
-        Ok(response)
+pub(super) fn put_channel(
+    broker: &mut Broker,
+    name: &str,
+    settings: ChannelSettings,
+    made_by: MadeBy,
+) -> Result<Response, Refusal> {
+    let name = normalise_channel_name(name);
+    check_channel_name(&name)?;
+    settings.check(&name)?;
+    check_dead_event_store(&name, settings.dead_event_store.as_deref())?;
+    let key = broker.storage.state.channels.get(name.as_str()).copied();
+    let was_topic = abroad::is_network_topic(&broker.storage.state, &name);
+    let mut response = put_store(broker, key, &name, StoreDefinition::Channel(settings), made_by)?;
+    if was_topic && let Response::Store(view) = &mut response {
+        view.warnings.push(abroad::closed_warning(&name));
     }
-
-    /// An operator's queue. With `force` also beside a channel of that name, whose clients then reach the queue.
-    pub(super) fn put_queue_asked(
-        &mut self,
-        name: &str,
-        settings: QueueSettings,
-        force: bool,
-    ) -> Result<Response, Refusal> {
-        if !force {
-            self.state().check_diverts_nobody(name)?;
-        }
-        self.put_queue(name, settings, MadeBy::Operator)
-    }
-
-    pub(super) fn put_queue(
-        &mut self,
-        name: &str,
-        settings: QueueSettings,
-        made_by: MadeBy,
-    ) -> Result<Response, Refusal> {
-        check_queue_name(name)?;
-        settings.check(name)?;
-        check_dead_event_store(name, settings.dead_event_store.as_deref())?;
-        let key = self.state().queues.get(name).copied();
-        if key.is_none() {
-            self.state().check_name_is_free(name, None)?;
-        }
-        self.put_store(key, name, StoreDefinition::Queue(settings), made_by)
-    }
-
-    fn put_store(
-        &mut self,
-        key: Option<StoreKey>,
-        name: &str,
-        definition: StoreDefinition,
-        made_by: MadeBy,
-    ) -> Result<Response, Refusal> {
-        let Some(key) = key else {
-            self.state().check_disk(name)?;
-            let key = self.storage().create_store(name, definition, made_by, true);
-            return self.store_response(key, true);
-        };
-        let store = &self.state().stores[key];
-        let held = store.definition();
-        if first_id(&held) != first_id(&definition) && store.last_id() + 1 != first_id(&held) {
-            let text = format!("first_event_id of '{name}' can't change after its first event");
-            return Err(Refusal::new(Code::BadValue, name, text));
-        }
-        check_stays_transmission(store, &definition)?;
-        check_begin(store, first_id(&held), first_id(&definition))?;
-        // An operator who changes a setting does not take the thing away from the file.
-        let stays = store.made_by == MadeBy::Configuration && made_by == MadeBy::Operator;
-        let made_by = if stays { store.made_by } else { made_by };
-        if held != definition && stays {
-            self.state().check_changeable(noun_of(store), name)?;
-        }
-        if held != definition || store.made_by != made_by {
-            self.storage().record(Record::StoreAltered { store: key, definition, made_by }, true);
-            self.reconsider(key);
-        }
-        self.store_response(key, false)
-    }
-
-    /// New settings of a store act at once on what waits for it.
-    fn reconsider(&mut self, key: StoreKey) {
-        self.storage().room_in(key);
-        self.storage().refit_queues_of_joins(key);
-        let is_queue = self.state().store(key).is_some_and(Store::is_queue);
-        if is_queue {
-            self.broker.look_again_everywhere(key);
-        }
-        self.storage().work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });
-        self.storage().work.schedule(Task::Expire(key));
-        self.storage().work.schedule(Task::Evict(key));
-    }
-
-    pub(super) fn show_store(&self, kind: StoreKind, name: &str) -> Result<Response, Refusal> {
-        self.store_response(self.state().store_key(kind, name)?, false)
-    }
-
-    fn store_response(&self, key: StoreKey, created: bool) -> Result<Response, Refusal> {
-        let store = self.state().store(key).ok_or_else(|| gone("store"))?;
-        let differs = self.state().differences_of(noun_of(store), &store.name);
-        Ok(Response::Store(Box::new(StoreView { differs, ..self.store_view(store, created) })))
-    }
-
-    pub(super) fn list_stores(&self, kind: StoreKind, after: Option<&str>, limit: usize) -> Response {
-        let names = match kind {
-            StoreKind::Queue => &self.state().queues,
-            StoreKind::Channel => &self.state().channels,
-        };
-        let wanted =
-            names.range::<str, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        let stores = wanted
-            .filter_map(|(_, &key)| self.state().store(key))
-            .filter(|store| !State::is_temporary(store));
-        Response::Stores { items: self.store_views(&stores.take(limit).collect::<Vec<_>>()) }
-    }
-
-    pub(super) fn delete_store(
-        &mut self,
-        kind: StoreKind,
-        name: &str,
-        cascade: bool,
-        force: bool,
-        discard: bool,
-    ) -> Result<Response, Refusal> {
-        let key = self.state().store_key(kind, name)?;
-        let in_use = match kind {
-            StoreKind::Queue => Code::QueueInUse,
-            StoreKind::Channel => Code::ChannelInUse,
-        };
-        let joins = self.state().joins_at(key);
-        let defined = joins.iter().filter_map(|join| self.state().joins.get(join));
-        let names: Vec<&str> =
-            defined.filter(|join| join.interested.is_none()).map(|join| join.name.as_str()).collect();
-        if !names.is_empty() && !cascade {
-            let text =
-                format!("'{name}' takes part in joins ({}): delete them first, or cascade", names.join(", "));
-            return Err(Refusal::new(in_use, name, text));
-        }
-        let consumers = self.state().consumers_of(key).len();
-        if consumers > 0 && !force && !cascade {
-            let ending = if consumers == 1 { "" } else { "s" };
-            let text = format!("'{name}' has {consumers} consumer{ending}: stop them first, or force");
-            return Err(Refusal::new(in_use, name, text));
-        }
-        let store = &self.state().stores[key];
-        let name = store.name.to_string();
-        if !discard {
-            check_empty(self.state(), store)?;
-        }
-        self.state().check_changeable(noun_of(store), &name)?;
-        for join in joins.iter().filter_map(|join| self.state().joins.get(join)) {
-            self.state().check_changeable(Noun::Join, &join.name)?;
-        }
-        if !discard {
-            check_forwarded(self.state(), &name, &joins)?;
-        }
-        super::deleted::delete(&mut self.broker, key, joins);
-        Ok(Response::Deleted { name })
-    }
-
-    /// Removes events that are there now; what a queue's consumers hold stays. The answer comes when it is done.
-    pub(super) fn purge_store(
-        &mut self,
-        reply: u64,
-        kind: StoreKind,
-        name: &str,
-        selection: Selection,
-    ) -> Result<Option<Response>, Refusal> {
-        let key = self.state().store_key(kind, name)?;
-        parse_selector(selection.filter.as_deref())?;
-        let store = &self.state().stores[key];
-        let (from, to) = selection_range(&selection, &store.name)?;
-        let filter = selection.filter.filter(|text| !text.trim().is_empty());
-        // Scheduled messages have no event id yet, and can't be chosen by their content.
-        let whole = selection.from.is_none() && selection.to.is_none() && filter.is_none();
-        let scheduled = if whole { store.schedule.last_number() } else { 0 };
-        let (to, durable) = (to.min(store.last_id()), !store.in_memory);
-        let repeats =
-            |join: &&JoinKey| self.state().joins.get(join).is_some_and(|j| j.settings.propagate_purge);
-        let joins = store.joins_out.iter().filter(repeats).copied().collect();
-        // The events keep their ids in the queues of shared objects.
-        let on_channel = self.state().objects.values().filter(|object| object.store == key);
-        let shared: Vec<StoreKey> =
-            on_channel.filter_map(|object| self.state().backlogs.get(&object.key)).copied().collect();
-        for store in shared {
-            let durable = self.state().store(store).is_some_and(|store| !store.in_memory);
-            let (job, filter) = (JobKey(self.state().next_job), filter.clone());
-            let work = Work::Purge { store, from, to, filter, joins: Vec::new() };
-            self.storage().record(Record::JobStarted { job, work }, durable);
-        }
-        self.broker.begin_purge(
-            reply,
-            Work::Purge { store: key, from, to, filter, joins },
-            durable,
-            scheduled,
-        )
-    }
+    Ok(response)
 }
 
-impl State {
-    pub(super) fn store_key(&self, kind: StoreKind, name: &str) -> Result<StoreKey, Refusal> {
-        let found = match kind {
-            StoreKind::Queue => self.queues.get(name),
-            StoreKind::Channel => self.channels.get(normalise_channel_name(name).as_str()),
-        };
-        found.copied().ok_or_else(|| {
-            let (code, kind, names) = match kind {
-                StoreKind::Queue => (Code::UnknownQueue, "queue", &self.queues),
-                StoreKind::Channel => (Code::ChannelNotFound, "channel", &self.channels),
-            };
-            let hint = did_you_mean(nearest_in(names, name));
-            Refusal::new(
-                code,
-                name,
-                format!("there is no {kind} '{name}' on broker {}{hint}", self.settings.name),
-            )
-        })
+/// An operator's queue. With `force` also beside a channel of that name, whose clients then reach the queue.
+pub(super) fn put_queue_asked(
+    broker: &mut Broker,
+    name: &str,
+    settings: QueueSettings,
+    force: bool,
+) -> Result<Response, Refusal> {
+    if !force {
+        views::check_diverts_nobody(&broker.storage.state, name)?;
     }
+    put_queue(broker, name, settings, MadeBy::Operator)
+}
 
-    /// The joins that read from a store or write to it.
-    fn joins_at(&self, key: StoreKey) -> Vec<JoinKey> {
-        let at = |join: &&crate::join::Join| {
-            join.source == key || self.find_destination(&join.settings) == Some(key)
-        };
-        self.joins.values().filter(at).map(|join| join.key).collect()
+pub(super) fn put_queue(
+    broker: &mut Broker,
+    name: &str,
+    settings: QueueSettings,
+    made_by: MadeBy,
+) -> Result<Response, Refusal> {
+    check_queue_name(name)?;
+    settings.check(name)?;
+    check_dead_event_store(name, settings.dead_event_store.as_deref())?;
+    let key = broker.storage.state.queues.get(name).copied();
+    if key.is_none() {
+        definitions::check_name_is_free(&broker.storage.state, name, None)?;
     }
+    put_store(broker, key, name, StoreDefinition::Queue(settings), made_by)
+}
+
+fn put_store(
+    broker: &mut Broker,
+    key: Option<StoreKey>,
+    name: &str,
+    definition: StoreDefinition,
+    made_by: MadeBy,
+) -> Result<Response, Refusal> {
+    let Some(key) = key else {
+        broker.storage.state.check_disk(name)?;
+        let key = broker.storage.create_store(name, definition, made_by, true);
+        return store_response(broker, key, true);
+    };
+    let store = &broker.storage.state.stores[key];
+    let held = store.definition();
+    if first_id(&held) != first_id(&definition) && store.last_id() + 1 != first_id(&held) {
+        let text = format!("first_event_id of '{name}' can't change after its first event");
+        return Err(Refusal::new(Code::BadValue, name, text));
+    }
+    check_stays_transmission(store, &definition)?;
+    check_begin(store, first_id(&held), first_id(&definition))?;
+    // An operator who changes a setting does not take the thing away from the file.
+    let stays = store.made_by == MadeBy::Configuration && made_by == MadeBy::Operator;
+    let made_by = if stays { store.made_by } else { made_by };
+    if held != definition && stays {
+        configure::check_changeable(&broker.storage.state, noun_of(store), name)?;
+    }
+    if held != definition || store.made_by != made_by {
+        broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
+        reconsider(broker, key);
+    }
+    store_response(broker, key, false)
+}
+
+/// New settings of a store act at once on what waits for it.
+fn reconsider(broker: &mut Broker, key: StoreKey) {
+    broker.storage.room_in(key);
+    flow::joins::refit_queues_of_joins(&mut broker.storage, key);
+    let is_queue = broker.storage.state.store(key).is_some_and(Store::is_queue);
+    if is_queue {
+        broker.look_again_everywhere(key);
+    }
+    broker.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });
+    broker.storage.work.schedule(Task::Expire(key));
+    broker.storage.work.schedule(Task::Evict(key));
+}
+
+pub(super) fn show_store(broker: &Broker, kind: StoreKind, name: &str) -> Result<Response, Refusal> {
+    store_response(broker, store_key(&broker.storage.state, kind, name)?, false)
+}
+
+fn store_response(broker: &Broker, key: StoreKey, created: bool) -> Result<Response, Refusal> {
+    let store = broker.storage.state.store(key).ok_or_else(|| gone("store"))?;
+    let differs = configure::differences_of(&broker.storage.state, noun_of(store), &store.name);
+    Ok(Response::Store(Box::new(StoreView { differs, ..views::store_view(broker, store, created) })))
+}
+
+pub(super) fn list_stores(broker: &Broker, kind: StoreKind, after: Option<&str>, limit: usize) -> Response {
+    let names = match kind {
+        StoreKind::Queue => &broker.storage.state.queues,
+        StoreKind::Channel => &broker.storage.state.channels,
+    };
+    let wanted = names.range::<str, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+    let stores = wanted
+        .filter_map(|(_, &key)| broker.storage.state.store(key))
+        .filter(|store| !manage::is_temporary(store));
+    Response::Stores { items: views::store_views(broker, &stores.take(limit).collect::<Vec<_>>()) }
+}
+
+pub(super) fn delete_store(
+    broker: &mut Broker,
+    kind: StoreKind,
+    name: &str,
+    cascade: bool,
+    force: bool,
+    discard: bool,
+) -> Result<Response, Refusal> {
+    let key = store_key(&broker.storage.state, kind, name)?;
+    let in_use = match kind {
+        StoreKind::Queue => Code::QueueInUse,
+        StoreKind::Channel => Code::ChannelInUse,
+    };
+    let joins = joins_at(&broker.storage.state, key);
+    let defined = joins.iter().filter_map(|join| broker.storage.state.joins.get(join));
+    let names: Vec<&str> =
+        defined.filter(|join| join.interested.is_none()).map(|join| join.name.as_str()).collect();
+    if !names.is_empty() && !cascade {
+        let text =
+            format!("'{name}' takes part in joins ({}): delete them first, or cascade", names.join(", "));
+        return Err(Refusal::new(in_use, name, text));
+    }
+    let consumers = broker.storage.state.consumers_of(key).len();
+    if consumers > 0 && !force && !cascade {
+        let ending = if consumers == 1 { "" } else { "s" };
+        let text = format!("'{name}' has {consumers} consumer{ending}: stop them first, or force");
+        return Err(Refusal::new(in_use, name, text));
+    }
+    let store = &broker.storage.state.stores[key];
+    let name = store.name.to_string();
+    if !discard {
+        check_empty(&broker.storage.state, store)?;
+    }
+    configure::check_changeable(&broker.storage.state, noun_of(store), &name)?;
+    for join in joins.iter().filter_map(|join| broker.storage.state.joins.get(join)) {
+        configure::check_changeable(&broker.storage.state, Noun::Join, &join.name)?;
+    }
+    if !discard {
+        check_forwarded(&broker.storage.state, &name, &joins)?;
+    }
+    super::deleted::delete(broker, key, joins);
+    Ok(Response::Deleted { name })
+}
+
+/// Removes events that are there now; what a queue's consumers hold stays. The answer comes when it is done.
+pub(super) fn purge_store(
+    broker: &mut Broker,
+    reply: u64,
+    kind: StoreKind,
+    name: &str,
+    selection: Selection,
+) -> Result<Option<Response>, Refusal> {
+    let key = store_key(&broker.storage.state, kind, name)?;
+    parse_selector(selection.filter.as_deref())?;
+    let store = &broker.storage.state.stores[key];
+    let (from, to) = selection_range(&selection, &store.name)?;
+    let filter = selection.filter.filter(|text| !text.trim().is_empty());
+    // Scheduled messages have no event id yet, and can't be chosen by their content.
+    let whole = selection.from.is_none() && selection.to.is_none() && filter.is_none();
+    let scheduled = if whole { store.schedule.last_number() } else { 0 };
+    let (to, durable) = (to.min(store.last_id()), !store.in_memory);
+    let repeats =
+        |join: &&JoinKey| broker.storage.state.joins.get(join).is_some_and(|j| j.settings.propagate_purge);
+    let joins = store.joins_out.iter().filter(repeats).copied().collect();
+    // The events keep their ids in the queues of shared objects.
+    let on_channel = broker.storage.state.objects.values().filter(|object| object.store == key);
+    let shared: Vec<StoreKey> =
+        on_channel.filter_map(|object| broker.storage.state.backlogs.get(&object.key)).copied().collect();
+    for store in shared {
+        let durable = broker.storage.state.store(store).is_some_and(|store| !store.in_memory);
+        let (job, filter) = (JobKey(broker.storage.state.next_job), filter.clone());
+        let work = Work::Purge { store, from, to, filter, joins: Vec::new() };
+        broker.storage.record(Record::JobStarted { job, work }, durable);
+    }
+    broker.begin_purge(reply, Work::Purge { store: key, from, to, filter, joins }, durable, scheduled)
+}
+
+pub(super) fn store_key(state: &State, kind: StoreKind, name: &str) -> Result<StoreKey, Refusal> {
+    let found = match kind {
+        StoreKind::Queue => state.queues.get(name),
+        StoreKind::Channel => state.channels.get(normalise_channel_name(name).as_str()),
+    };
+    found.copied().ok_or_else(|| {
+        let (code, kind, names) = match kind {
+            StoreKind::Queue => (Code::UnknownQueue, "queue", &state.queues),
+            StoreKind::Channel => (Code::ChannelNotFound, "channel", &state.channels),
+        };
+        let hint = did_you_mean(nearest_in(names, name));
+        Refusal::new(
+            code,
+            name,
+            format!("there is no {kind} '{name}' on broker {}{hint}", state.settings.name),
+        )
+    })
+}
+
+/// The joins that read from a store or write to it.
+fn joins_at(state: &State, key: StoreKey) -> Vec<JoinKey> {
+    let at =
+        |join: &&crate::join::Join| join.source == key || state.find_destination(&join.settings) == Some(key);
+    state.joins.values().filter(at).map(|join| join.key).collect()
 }
 
 /// First and last id of a selection.
@@ -290,7 +283,7 @@ fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
 
 /// Refuses to delete joins whose events wait for a link: their channel may not have them any more.
 fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
-    let waiting: u64 = joins.iter().map(|&join| state.waits_for_link(join)).sum();
+    let waiting: u64 = joins.iter().map(|&join| flow::joins::waits_for_link(state, join)).sum();
     if waiting == 0 {
         return Ok(());
     }

@@ -2,16 +2,20 @@
 //! and a topic object of the same name (STR-1).
 
 use crate::admin::StoreKind;
+use crate::broker::Broker;
 use crate::client::consume::parse_selector;
-use crate::engine::Engine;
 use crate::link::apply::Defined;
+use crate::manage::{configure, definitions, stores};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use postroad_model::definition::AuthoritySettings;
+use crate::topic;
+use crate::topic::mq::command;
+use crate::topic::{abroad, deliver, settings};
 use postroad_model::definition::{
-    BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, StreamSettings, TopicSettings,
+    AuthoritySettings, BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, StreamSettings,
+    TopicSettings,
 };
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::QueueSettings;
@@ -23,189 +27,184 @@ const ROOTS: [&str; 3] = [BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT];
 /// Topics that a warning names.
 const NAMED: usize = 3;
 
-impl Engine {
-    /// Makes or alters a definition, with all that follows from it at once; whether it is new.
-    pub(super) fn define(
-        &mut self,
-        name: &str,
-        definition: Definition,
-        made_by: MadeBy,
-    ) -> Result<bool, Refusal> {
-        match definition {
-            Definition::Stream(settings) => self.make_stream(name, settings, made_by),
-            Definition::Subscription(settings) => {
-                parse_selector(settings.selector.as_deref())?;
-                let definition = Definition::Subscription(settings.clone());
-                definition.check(name)?;
-                self.state().check_no_topic(&settings.to)?;
-                let created = self.storage().define(name, definition, made_by)?;
-                self.broker.follow_subscription(name, &settings, made_by);
-                Ok(created)
-            }
-            other => {
-                let is_about_rights =
-                    matches!(other, Definition::Authority(_) | Definition::Topic(_) | Definition::User(_));
-                let is_user = matches!(other, Definition::User(_));
-                let created = self.storage().define(name, other, made_by)?;
-                // A new user has no connections yet, and devices get theirs by the thousand.
-                if is_about_rights && !(is_user && created) {
-                    self.broker.review_consumers();
-                }
-                Ok(created)
-            }
+/// Makes or alters a definition, with all that follows from it at once; whether it is new.
+pub(super) fn define(
+    broker: &mut Broker,
+    name: &str,
+    definition: Definition,
+    made_by: MadeBy,
+) -> Result<bool, Refusal> {
+    match definition {
+        Definition::Stream(settings) => make_stream(broker, name, settings, made_by),
+        Definition::Subscription(settings) => {
+            parse_selector(settings.selector.as_deref())?;
+            let definition = Definition::Subscription(settings.clone());
+            definition.check(name)?;
+            deliver::check_no_topic(&broker.storage.state, &settings.to)?;
+            let created = definitions::define(&mut broker.storage, name, definition, made_by)?;
+            topic::subscribe::follow_subscription(broker, name, &settings, made_by);
+            Ok(created)
         }
-    }
-
-    fn make_stream(
-        &mut self,
-        name: &str,
-        StreamSettings { topic_string }: StreamSettings,
-        made_by: MadeBy,
-    ) -> Result<bool, Refusal> {
-        let object = self.state().definitions.get(&(Noun::Topic, name.to_owned()));
-        let topic = match object.map(|object| &object.definition) {
-            Some(Definition::Topic(topic)) if topic_string.is_empty() => topic.clone(),
-            Some(Definition::Topic(topic)) => TopicSettings { topic_string, ..topic.clone() },
-            _ => TopicSettings { topic_string, ..TopicSettings::default() },
-        };
-        // All of it is refused, or none.
-        self.state().check_topic_object(name, &topic)?;
-        self.state().check_stream(name, topic.string_of(name))?;
-        let queue = self.state().queue_settings(name).cloned();
-        let created = queue.as_ref().is_none_or(|queue| !queue.stream);
-        let queue = QueueSettings { stream: true, ..queue.unwrap_or_default() };
-        self.put_queue(name, queue, made_by)?;
-        self.storage().define(name, Definition::Topic(topic), made_by)?;
-        Ok(created)
-    }
-
-    /// Ends a stream: its topic object goes, and its queue if it is empty. Else that is an ordinary one from now on.
-    pub(super) fn end_stream(&mut self, name: &str) {
-        self.storage().record(Record::Undefined { noun: Noun::Topic, name: name.to_owned() }, true);
-        let Ok(key) = self.state().store_key(StoreKind::Queue, name) else { return };
-        let Some(store) = self.state().store(key) else { return };
-        if store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() {
-            self.broker.delete_store_now(key);
-            return;
-        }
-        let made_by = store.made_by;
-        if let Some(queue) = store.queue() {
-            let settings = QueueSettings { stream: false, ..queue.settings.clone() };
-            let definition = StoreDefinition::Queue(settings);
-            self.storage().record(Record::StoreAltered { store: key, definition, made_by }, true);
-            self.storage().work.schedule(Task::Dispatch(key));
+        other => {
+            let is_about_rights =
+                matches!(other, Definition::Authority(_) | Definition::Topic(_) | Definition::User(_));
+            let is_user = matches!(other, Definition::User(_));
+            let created = definitions::define(&mut broker.storage, name, other, made_by)?;
+            // A new user has no connections yet, and devices get theirs by the thousand.
+            if is_about_rights && !(is_user && created) {
+                broker.review_consumers();
+            }
+            Ok(created)
         }
     }
 }
 
-impl Storage {
-    /// A topic object was made or is gone: topics are looked up by their strings, and commands may have waited for it.
-    pub(crate) fn file_topic_object(
-        &mut self,
-        (noun, name): &(Noun, String),
-        definition: Option<&Definition>,
-    ) {
-        if *noun != Noun::Topic {
-            return;
-        }
-        let has_scope = |of: &Definition| matches!(of, Definition::Topic(topic) if topic.scope.is_some());
-        let before = self.state.definitions.get(&(*noun, name.clone())).map(|known| &known.definition);
-        if !self.work.replaying && before.into_iter().chain(definition).any(has_scope) {
-            self.state.tell_all_topics();
-            self.tell_topics_soon();
-        }
-        self.state.topics.objects.retain(|_, object| object != name);
-        self.file_topic_string(name, definition);
-        self.renew_streams();
-    }
+fn make_stream(
+    broker: &mut Broker,
+    name: &str,
+    StreamSettings { topic_string }: StreamSettings,
+    made_by: MadeBy,
+) -> Result<bool, Refusal> {
+    let object = broker.storage.state.definitions.get(&(Noun::Topic, name.to_owned()));
+    let topic = match object.map(|object| &object.definition) {
+        Some(Definition::Topic(topic)) if topic_string.is_empty() => topic.clone(),
+        Some(Definition::Topic(topic)) => TopicSettings { topic_string, ..topic.clone() },
+        _ => TopicSettings { topic_string, ..TopicSettings::default() },
+    };
+    // All of it is refused, or none.
+    settings::check_topic_object(&broker.storage.state, name, &topic)?;
+    settings::check_stream(&broker.storage.state, name, topic.string_of(name))?;
+    let queue = configure::queue_settings(&broker.storage.state, name).cloned();
+    let created = queue.as_ref().is_none_or(|queue| !queue.stream);
+    let queue = QueueSettings { stream: true, ..queue.unwrap_or_default() };
+    stores::put_queue(broker, name, queue, made_by)?;
+    definitions::define(&mut broker.storage, name, Definition::Topic(topic), made_by)?;
+    Ok(created)
+}
 
-    fn file_topic_string(&mut self, name: &str, definition: Option<&Definition>) {
-        if let Some(Definition::Topic(settings)) = definition
-            && !settings.string_of(name).is_empty()
-        {
-            self.state.topics.objects.insert(settings.string_of(name).to_owned(), name.to_owned());
-            if let Some(&queue) = self.state.queues.get(name) {
-                self.work.schedule(Task::Dispatch(queue));
-            }
+/// Ends a stream: its topic object goes, and its queue if it is empty. Else that is an ordinary one from now on.
+pub(super) fn end_stream(broker: &mut Broker, name: &str) {
+    broker.storage.record(Record::Undefined { noun: Noun::Topic, name: name.to_owned() }, true);
+    let Ok(key) = stores::store_key(&broker.storage.state, StoreKind::Queue, name) else { return };
+    let Some(store) = broker.storage.state.store(key) else { return };
+    if store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() {
+        broker.delete_store_now(key);
+        return;
+    }
+    let made_by = store.made_by;
+    if let Some(queue) = store.queue() {
+        let settings = QueueSettings { stream: false, ..queue.settings.clone() };
+        let definition = StoreDefinition::Queue(settings);
+        broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
+        broker.storage.work.schedule(Task::Dispatch(key));
+    }
+}
+
+/// A topic object was made or is gone: topics are looked up by their strings, and commands may have waited for it.
+pub(crate) fn file_topic_object(
+    storage: &mut Storage,
+    (noun, name): &(Noun, String),
+    definition: Option<&Definition>,
+) {
+    if *noun != Noun::Topic {
+        return;
+    }
+    let has_scope = |of: &Definition| matches!(of, Definition::Topic(topic) if topic.scope.is_some());
+    let before = storage.state.definitions.get(&(*noun, name.clone())).map(|known| &known.definition);
+    if !storage.work.replaying && before.into_iter().chain(definition).any(has_scope) {
+        abroad::tell_all_topics(&mut storage.state);
+        abroad::tell_topics_soon(storage);
+    }
+    storage.state.topics.objects.retain(|_, object| object != name);
+    file_topic_string(storage, name, definition);
+    abroad::renew_streams(storage);
+}
+
+fn file_topic_string(storage: &mut Storage, name: &str, definition: Option<&Definition>) {
+    if let Some(Definition::Topic(settings)) = definition
+        && !settings.string_of(name).is_empty()
+    {
+        storage.state.topics.objects.insert(settings.string_of(name).to_owned(), name.to_owned());
+        if let Some(&queue) = storage.state.queues.get(name) {
+            storage.work.schedule(Task::Dispatch(queue));
         }
     }
 }
 
-impl State {
-    /// The settings of a stream.
-    pub(super) fn stream_settings(&self, name: &str) -> Option<StreamSettings> {
-        let exists = name == DEFAULT_STREAM || self.is_stream(name);
-        let topic_string = self.string_of_stream(name).unwrap_or_default().to_owned();
-        exists.then_some(StreamSettings { topic_string })
-    }
+/// The settings of a stream.
+pub(super) fn stream_settings(state: &State, name: &str) -> Option<StreamSettings> {
+    let exists = name == DEFAULT_STREAM || settings::is_stream(state, name);
+    let topic_string = command::string_of_stream(state, name).unwrap_or_default().to_owned();
+    exists.then_some(StreamSettings { topic_string })
+}
 
-    /// Definitions that are not kept as such: streams, and the topic objects of the root.
-    pub(super) fn implied(&self, noun: Noun, name: &str) -> Option<Defined> {
-        let definition = match noun {
-            Noun::Stream => Definition::Stream(self.stream_settings(name)?),
-            Noun::Topic if ROOTS.contains(&name) => Definition::Topic(TopicSettings::default()),
-            _ => return None,
-        };
-        let queue = self.queues.get(name).and_then(|key| self.store(*key)).filter(|_| noun == Noun::Stream);
-        Some(Defined { definition, made_by: queue.map_or(MadeBy::Broker, |queue| queue.made_by) })
-    }
+/// Definitions that are not kept as such: streams, and the topic objects of the root.
+pub(super) fn implied(state: &State, noun: Noun, name: &str) -> Option<Defined> {
+    let definition = match noun {
+        Noun::Stream => Definition::Stream(stream_settings(state, name)?),
+        Noun::Topic if ROOTS.contains(&name) => Definition::Topic(TopicSettings::default()),
+        _ => return None,
+    };
+    let queue = state.queues.get(name).and_then(|key| state.store(*key)).filter(|_| noun == Noun::Stream);
+    Some(Defined { definition, made_by: queue.map_or(MadeBy::Broker, |queue| queue.made_by) })
+}
 
-    /// All of them, by name.
-    pub(super) fn all_implied(&self, noun: Noun) -> BTreeMap<String, Defined> {
-        let mut names: Vec<String> = match noun {
-            Noun::Stream => {
-                let queues = self.queues.values().filter_map(|key| self.store(*key));
-                let streams = queues.filter(|store| store.queue().is_some_and(|queue| queue.settings.stream));
-                streams.map(|store: &Store| store.name.to_string()).collect()
-            }
-            _ => ROOTS.map(str::to_owned).to_vec(),
-        };
-        if noun == Noun::Stream {
-            names.retain(|name| name != postroad_model::definition::CONTROL_QUEUE);
-            names.push(DEFAULT_STREAM.to_owned());
+/// All of them, by name.
+pub(super) fn all_implied(state: &State, noun: Noun) -> BTreeMap<String, Defined> {
+    let mut names: Vec<String> = match noun {
+        Noun::Stream => {
+            let queues = state.queues.values().filter_map(|key| state.store(*key));
+            let streams = queues.filter(|store| store.queue().is_some_and(|queue| queue.settings.stream));
+            streams.map(|store: &Store| store.name.to_string()).collect()
         }
-        names.into_iter().filter_map(|name| Some((name.clone(), self.implied(noun, &name)?))).collect()
+        _ => ROOTS.map(str::to_owned).to_vec(),
+    };
+    if noun == Noun::Stream {
+        names.retain(|name| name != postroad_model::definition::CONTROL_QUEUE);
+        names.push(DEFAULT_STREAM.to_owned());
     }
+    names.into_iter().filter_map(|name| Some((name.clone(), implied(state, noun, &name)?))).collect()
+}
 
-    /// Warnings about a stream or a topic object (STR-5, STR-8, AU-5).
-    pub(super) fn topic_warnings(&self, noun: Noun, name: &str) -> Vec<String> {
-        if let Some(AuthoritySettings { topic, .. }) = self.plain(name).filter(|_| noun == Noun::Authority) {
-            let is_known = topic.is_empty()
-                || self.string_of_object(topic).is_some()
-                || self.channels.contains_key(topic.as_str());
-            let text = format!(
-                "the entry has no effect: no topic object or channel is named '{topic}'. Make one with 'postroad topic create'"
-            );
-            return Vec::from_iter((!is_known).then_some(text));
-        }
-        if noun == Noun::Topic {
-            let is_ignored = matches!(name, DEFAULT_STREAM | DEFAULT_SUBPOINT)
-                && self.string_of_object(name) == Some("")
-                && self.definitions.contains_key(&(noun, name.to_owned()));
-            let text = format!(
-                "settings of '{name}' have no effect: delete it, and create it again with a topic string"
-            );
-            return Vec::from_iter(is_ignored.then_some(text));
-        }
-        if noun != Noun::Stream || name == DEFAULT_STREAM {
-            return Vec::new();
-        }
-        let Some(string) = self.string_of_stream(name) else {
-            let text =
-                "incomplete: missing topic object. Its commands wait until 'postroad topic create' makes one";
-            return vec![text.to_owned()];
-        };
-        let topics: Vec<&str> = self.strangers(string).collect();
-        if topics.is_empty() {
-            return Vec::new();
-        }
-        let named =
-            topics.iter().take(NAMED).map(|topic| format!("'{topic}'")).collect::<Vec<_>>().join(", ");
-        let more = if topics.len() > NAMED { " and others" } else { "" };
-        vec![format!(
-            "collision: programs that do not use the stream publish to {} topics below '{string}' ({named}{more}), and its \
-             subscribers get that. Remedy: delete the stream, and create it again with another topic string",
-            topics.len()
-        )]
+/// Warnings about a stream or a topic object (STR-5, STR-8, AU-5).
+pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<String> {
+    if let Some(AuthoritySettings { topic, .. }) =
+        configure::plain(state, name).filter(|_| noun == Noun::Authority)
+    {
+        let is_known = topic.is_empty()
+            || settings::string_of_object(state, topic).is_some()
+            || state.channels.contains_key(topic.as_str());
+        let text = format!(
+            "the entry has no effect: no topic object or channel is named '{topic}'. Make one with 'postroad topic create'"
+        );
+        return Vec::from_iter((!is_known).then_some(text));
     }
+    if noun == Noun::Topic {
+        let is_ignored = matches!(name, DEFAULT_STREAM | DEFAULT_SUBPOINT)
+            && settings::string_of_object(state, name) == Some("")
+            && state.definitions.contains_key(&(noun, name.to_owned()));
+        let text = format!(
+            "settings of '{name}' have no effect: delete it, and create it again with a topic string"
+        );
+        return Vec::from_iter(is_ignored.then_some(text));
+    }
+    if noun != Noun::Stream || name == DEFAULT_STREAM {
+        return Vec::new();
+    }
+    let Some(string) = command::string_of_stream(state, name) else {
+        let text =
+            "incomplete: missing topic object. Its commands wait until 'postroad topic create' makes one";
+        return vec![text.to_owned()];
+    };
+    let topics: Vec<&str> = settings::strangers(state, string).collect();
+    if topics.is_empty() {
+        return Vec::new();
+    }
+    let named = topics.iter().take(NAMED).map(|topic| format!("'{topic}'")).collect::<Vec<_>>().join(", ");
+    let more = if topics.len() > NAMED { " and others" } else { "" };
+    vec![format!(
+        "collision: programs that do not use the stream publish to {} topics below '{string}' ({named}{more}), and its \
+         subscribers get that. Remedy: delete the stream, and create it again with another topic string",
+        topics.len()
+    )]
 }

@@ -3,9 +3,10 @@
 use super::excerpt::Excerpt;
 use super::network::unserved;
 use crate::admin::{DeadLetterView, EventView, ScheduledView, SettingsView, StoreKind, StoreView};
+use crate::broker::Broker;
 use crate::channel::named_object::made_by_text;
 use crate::client::redelivery::Tries;
-use crate::engine::Engine;
+use crate::manage::network;
 use crate::state::State;
 use crate::store::event_log::Entry;
 use crate::store::schedule::Scheduled;
@@ -28,138 +29,138 @@ pub(super) struct Deliveries {
     pub(super) limit: Option<u32>,
 }
 
-impl Engine {
-    pub(super) fn store_view(&self, store: &Store, created: bool) -> StoreView {
-        self.view_of(store, created, STRANDED_LOOKS)
-    }
+pub(super) fn store_view(broker: &Broker, store: &Store, created: bool) -> StoreView {
+    view_of(broker, store, created, STRANDED_LOOKS)
+}
 
-    /// Several stores.
-    pub(super) fn store_views(&self, stores: &[&Store]) -> Vec<StoreView> {
-        let looks = STRANDED_LOOKS / stores.len().max(1);
-        stores.iter().map(|store| self.view_of(store, false, looks)).collect()
-    }
+/// Several stores.
+pub(super) fn store_views(broker: &Broker, stores: &[&Store]) -> Vec<StoreView> {
+    let looks = STRANDED_LOOKS / stores.len().max(1);
+    stores.iter().map(|store| view_of(broker, store, false, looks)).collect()
+}
 
-    fn view_of(&self, store: &Store, created: bool, looks: usize) -> StoreView {
-        let (kind, settings, in_delivery) = match &store.kind {
-            Kind::Queue(queue) => {
-                (StoreKind::Queue, SettingsView::Queue(queue.settings.clone()), queue.delivered)
-            }
-            Kind::Channel(channel) => {
-                let readers = channel.readers.all.iter().filter_map(|&r| self.state().readers.get(r));
-                let held = readers.map(crate::channel::reader::Reader::delivered).sum();
-                (StoreKind::Channel, SettingsView::Channel(channel.settings.clone()), held)
-            }
-        };
-        StoreView {
-            name: store.name.to_string(),
-            kind,
-            created,
-            store_uid: store.uid.to_string(),
-            made_by: made_by_text(store.made_by),
-            settings,
-            depth: store.log.len(),
-            bytes: store.bytes,
-            first_event_id: store.log.first().map_or(0, |entry| entry.event.id),
-            last_event_id: store.last_id(),
-            consumers: self.broker.clients.consumer_count(store),
-            in_delivery,
-            stranded: self.broker.stranded(store.key, looks),
-            scheduled: store.schedule.len(),
-            blocked: store.queue().map_or(store.stuck_expired.len(), |queue| queue.blocked.len()),
-            jobs: self.state().job_views(|job| job.store() == Some(store.key)),
-            differs: Vec::new(),
-            warnings: self.state().warnings_about(store, kind),
-            counters: store.counters.clone(),
+fn view_of(broker: &Broker, store: &Store, created: bool, looks: usize) -> StoreView {
+    let (kind, settings, in_delivery) = match &store.kind {
+        Kind::Queue(queue) => {
+            (StoreKind::Queue, SettingsView::Queue(queue.settings.clone()), queue.delivered)
         }
-    }
-
-    pub(super) fn event_view(&self, store: &Store, entry: &Entry, deliveries: &Deliveries) -> EventView {
-        let event = &entry.event;
-        let extra = event.extra.as_deref();
-        let mut excerpt = Excerpt::of(self.broker.look_at(event.body));
-        let dead_letter =
-            extra.and_then(|e| e.dead.as_deref()).map(|dead| dead_letter_view(dead, &mut excerpt));
-        let origin = store.origin_of(event);
-        EventView {
-            id: event.id,
-            arrived: event.arrived,
-            expires: event.expires,
-            priority: event.priority,
-            durable: event.durable,
-            in_delivery: deliveries.under_way,
-            delivery_count: deliveries.tries.failed,
-            counted_attempts: deliveries.tries.counted,
-            max_attempts: deliveries.limit,
-            origin: format!("{}:{}", origin.store, origin.event),
-            hop_budget: extra.and_then(|e| e.hops_left),
-            size: self.state().bodies.size(event.body),
-            destination: event.destination().map(|to| format!("{}@{}", to.store, to.broker)),
-            dead_letter,
-            archive_duplicate: extra.is_some_and(|e| e.archive_duplicate),
-            message_id: excerpt.message_id,
-            properties: excerpt.properties,
-            body: excerpt.body,
-            cut: excerpt.cut,
+        Kind::Channel(channel) => {
+            let readers = channel.readers.all.iter().filter_map(|&r| broker.storage.state.readers.get(r));
+            let held = readers.map(crate::channel::reader::Reader::delivered).sum();
+            (StoreKind::Channel, SettingsView::Channel(channel.settings.clone()), held)
         }
+    };
+    StoreView {
+        name: store.name.to_string(),
+        kind,
+        created,
+        store_uid: store.uid.to_string(),
+        made_by: made_by_text(store.made_by),
+        settings,
+        depth: store.log.len(),
+        bytes: store.bytes,
+        first_event_id: store.log.first().map_or(0, |entry| entry.event.id),
+        last_event_id: store.last_id(),
+        consumers: broker.clients.consumer_count(store),
+        in_delivery,
+        stranded: broker.stranded(store.key, looks),
+        scheduled: store.schedule.len(),
+        blocked: store.queue().map_or(store.stuck_expired.len(), |queue| queue.blocked.len()),
+        jobs: broker.storage.state.job_views(|job| job.store() == Some(store.key)),
+        differs: Vec::new(),
+        warnings: warnings_about(&broker.storage.state, store, kind),
+        counters: store.counters.clone(),
     }
 }
 
-impl State {
-    /// A new queue would take the messages of clients that send to a channel of its name without a kind (ADR-2, ADR-6).
-    pub(super) fn check_diverts_nobody(&self, name: &str) -> Result<(), Refusal> {
-        if self.queues.contains_key(name) || !self.channels.contains_key(name) {
-            return Ok(());
-        }
-        let text = format!(
-            "the channel '{name}' exists: clients that send to '{name}' would reach the new queue and not the channel. \
-             Choose another name, or force it"
-        );
-        Err(Refusal::new(Code::NameTaken, name, text))
+pub(super) fn event_view(
+    broker: &Broker,
+    store: &Store,
+    entry: &Entry,
+    deliveries: &Deliveries,
+) -> EventView {
+    let event = &entry.event;
+    let extra = event.extra.as_deref();
+    let mut excerpt = Excerpt::of(broker.look_at(event.body));
+    let dead_letter = extra.and_then(|e| e.dead.as_deref()).map(|dead| dead_letter_view(dead, &mut excerpt));
+    let origin = store.origin_of(event);
+    EventView {
+        id: event.id,
+        arrived: event.arrived,
+        expires: event.expires,
+        priority: event.priority,
+        durable: event.durable,
+        in_delivery: deliveries.under_way,
+        delivery_count: deliveries.tries.failed,
+        counted_attempts: deliveries.tries.counted,
+        max_attempts: deliveries.limit,
+        origin: format!("{}:{}", origin.store, origin.event),
+        hop_budget: extra.and_then(|e| e.hops_left),
+        size: broker.storage.state.bodies.size(event.body),
+        destination: event.destination().map(|to| format!("{}@{}", to.store, to.broker)),
+        dead_letter,
+        archive_duplicate: extra.is_some_and(|e| e.archive_duplicate),
+        message_id: excerpt.message_id,
+        properties: excerpt.properties,
+        body: excerpt.body,
+        cut: excerpt.cut,
     }
+}
 
-    fn warnings_about(&self, store: &Store, kind: StoreKind) -> Vec<String> {
-        let is_unserved = self.is_unserved(store).then(|| unserved(&store.name, store.log.len()));
-        self.shares_its_name(store, kind).into_iter().chain(is_unserved).collect()
+/// A new queue would take the messages of clients that send to a channel of its name without a kind (ADR-2, ADR-6).
+pub(super) fn check_diverts_nobody(state: &State, name: &str) -> Result<(), Refusal> {
+    if state.queues.contains_key(name) || !state.channels.contains_key(name) {
+        return Ok(());
     }
+    let text = format!(
+        "the channel '{name}' exists: clients that send to '{name}' would reach the new queue and not the channel. \
+         Choose another name, or force it"
+    );
+    Err(Refusal::new(Code::NameTaken, name, text))
+}
 
-    /// A queue and a channel may have one name, but then an address without a kind means the queue (ADR-2, ADR-6).
-    fn shares_its_name(&self, store: &Store, kind: StoreKind) -> Option<String> {
-        let name = &store.name;
-        match kind {
-            StoreKind::Queue => self.channels.contains_key(name).then(|| {
-                format!(
-                    "the channel '{name}' exists too: clients that send to '{name}' reach this queue, not the channel"
-                )
-            }),
-            StoreKind::Channel => self.queues.contains_key(name).then(|| {
-                format!(
-                    "the queue '{name}' exists too: clients that send to '{name}' reach the queue, not this channel"
-                )
-            }),
-        }
+fn warnings_about(state: &State, store: &Store, kind: StoreKind) -> Vec<String> {
+    let is_unserved = network::is_unserved(state, store).then(|| unserved(&store.name, store.log.len()));
+    shares_its_name(state, store, kind).into_iter().chain(is_unserved).collect()
+}
+
+/// A queue and a channel may have one name, but then an address without a kind means the queue (ADR-2, ADR-6).
+fn shares_its_name(state: &State, store: &Store, kind: StoreKind) -> Option<String> {
+    let name = &store.name;
+    match kind {
+        StoreKind::Queue => state.channels.contains_key(name).then(|| {
+            format!(
+                "the channel '{name}' exists too: clients that send to '{name}' reach this queue, not the channel"
+            )
+        }),
+        StoreKind::Channel => state.queues.contains_key(name).then(|| {
+            format!(
+                "the queue '{name}' exists too: clients that send to '{name}' reach the queue, not this channel"
+            )
+        }),
     }
+}
 
-    pub(super) fn scheduled_view(
-        &self,
-        number: u64,
-        scheduled: &Scheduled,
-        message: Option<&Message>,
-    ) -> ScheduledView {
-        let event = &scheduled.event;
-        let excerpt = Excerpt::of(message);
-        ScheduledView {
-            number,
-            due: scheduled.due,
-            taken: event.arrived,
-            expires: event.expires,
-            priority: event.priority,
-            durable: event.durable,
-            size: self.bodies.size(event.body),
-            message_id: excerpt.message_id,
-            properties: excerpt.properties,
-            body: excerpt.body,
-            cut: excerpt.cut,
-        }
+pub(super) fn scheduled_view(
+    state: &State,
+    number: u64,
+    scheduled: &Scheduled,
+    message: Option<&Message>,
+) -> ScheduledView {
+    let event = &scheduled.event;
+    let excerpt = Excerpt::of(message);
+    ScheduledView {
+        number,
+        due: scheduled.due,
+        taken: event.arrived,
+        expires: event.expires,
+        priority: event.priority,
+        durable: event.durable,
+        size: state.bodies.size(event.body),
+        message_id: excerpt.message_id,
+        properties: excerpt.properties,
+        body: excerpt.body,
+        cut: excerpt.cut,
     }
 }
 

@@ -2,7 +2,6 @@
 //! that one old message does not hold the disk space of thousands ("the journal").
 
 use crate::broker::Broker;
-use crate::engine::Engine;
 use crate::scheduler::Task;
 use postroad_model::id::BodyId;
 use std::collections::BTreeSet;
@@ -20,30 +19,16 @@ pub(crate) struct Compaction {
     fits: bool,
 }
 
-impl Engine {
-    /// Writes the messages that are still held in these segments again, bit by bit, so that after the next
-    /// [`Engine::snapshot`] nothing needs the segments any more. Not before those that are being cleared are done with: a
-    /// set that each snapshot replaces would be begun again and again, and never come to its end.
-    pub fn clear_segments(&mut self, segments: BTreeSet<u64>) {
-        self.begin_compaction(segments, false);
-    }
-
-    /// The same for a segment whose messages fit into the room that a full disk has left. Any other compaction ends when the disk
-    /// is full.
-    pub fn clear_segment_on_full_disk(&mut self, segment: u64) {
-        self.begin_compaction(BTreeSet::from([segment]), true);
-    }
-
-    fn begin_compaction(&mut self, segments: BTreeSet<u64>, fits: bool) {
-        let running = &mut self.broker.reads.compaction;
+impl Broker {
+    /// Begins to clear segments, unless others are being cleared.
+    pub(crate) fn begin_compaction(&mut self, segments: BTreeSet<u64>, fits: bool) {
+        let running = &mut self.reads.compaction;
         if !segments.is_empty() && (running.segments.is_empty() || (fits && !running.fits)) {
             *running = Compaction { segments, at: BodyId(0), fits };
-            self.storage().work.schedule(Task::Compact);
+            self.storage.work.schedule(Task::Compact);
         }
     }
-}
 
-impl Broker {
     /// Moves some messages; whether there is more to do.
     pub(crate) fn compact(&mut self) -> bool {
         if self.storage.state.disk_full && !self.reads.compaction.fits {

@@ -5,15 +5,12 @@ use crate::admin::Request;
 use crate::broker::Broker;
 use crate::command::Loaded;
 use crate::effect::{Effect, Step, Wanted};
-use crate::engine::Engine;
 use crate::message::Reads;
 use crate::message::bodies::Sight;
 use crate::scheduler::Task;
 use crate::state::State;
-use bytes::Bytes;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_model::message::Message;
-use postroad_record::FramePlace;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -34,7 +31,7 @@ const PAGE_WAITS: (usize, u64) = (64, 256 * 1024);
 #[derive(Debug, Default)]
 pub(crate) struct Loading {
     /// Asked for, and not sent out yet.
-    asked: VecDeque<BodyId>,
+    pub(crate) asked: VecDeque<BodyId>,
     /// Messages that are being read.
     reading: BTreeMap<BodyId, Wanted>,
     /// Bytes of it.
@@ -48,13 +45,13 @@ pub(crate) struct Loading {
     /// Work that goes through a backlog, the latest last.
     readings: Vec<Reading>,
     /// Messages that an operator's request would have looked at, had they been in memory.
-    missed: RefCell<Vec<BodyId>>,
+    pub(crate) missed: RefCell<Vec<BodyId>>,
     /// Requests that wait for messages, by the numbers of their answers.
-    requests: BTreeMap<u64, Request>,
+    pub(crate) requests: BTreeMap<u64, Request>,
     /// Requests whose messages are in memory now, by the numbers of their answers.
-    complete: Vec<u64>,
+    pub(crate) complete: Vec<u64>,
     /// A request is carried out again: it makes do with what is in memory now.
-    retrying: bool,
+    pub(crate) retrying: bool,
 }
 
 impl Loading {
@@ -75,73 +72,6 @@ struct Reading {
     from: EventId,
     /// Up to here it asked, exclusive.
     to: EventId,
-}
-
-impl Engine {
-    /// Carries out an operator's request, and answers it unless it is answered later.
-    pub(crate) fn take_request(&mut self, reply: u64, request: Request) {
-        let looks = matches!(
-            request,
-            Request::BrowseStore { .. }
-                | Request::BrowseObject { .. }
-                | Request::Console(crate::admin::ConsoleRequest::Publications { .. })
-                | Request::ListScheduled { .. }
-                | Request::Resend { .. }
-        );
-        let again = (looks && !self.broker.reads.loading.retrying).then(|| request.clone());
-        let result = self.administer(reply, request);
-        let missed = std::mem::take(&mut *self.broker.reads.loading.missed.borrow_mut());
-        if let (Some(request), false) = (again, missed.is_empty()) {
-            for body in missed {
-                self.broker.reads.loading.asked.push_back(body);
-                self.broker.reads.wait_for(body, Task::Request(reply));
-            }
-            self.broker.reads.loading.requests.insert(reply, request);
-            return;
-        }
-        if let Some(result) = result {
-            self.storage().work.answer_operator(reply, result);
-        }
-    }
-
-    /// Carries out the requests again whose messages are in memory now. They have changed nothing yet, so they need not wait
-    /// for their turn.
-    pub(crate) fn retry_requests(&mut self) {
-        while let Some(reply) = self.broker.reads.loading.complete.pop() {
-            if let Some(request) = self.broker.reads.loading.requests.remove(&reply) {
-                self.broker.reads.loading.retrying = true;
-                self.take_request(reply, request);
-                self.broker.reads.loading.retrying = false;
-            }
-            self.broker.had_its_turn(Task::Request(reply));
-            self.storage().work.commit();
-        }
-    }
-
-    /// The bytes of a message, if they are in memory.
-    #[must_use]
-    pub fn message_in_memory(&self, body: BodyId) -> Option<Bytes> {
-        self.state().bodies.get(body).map(|message| message.bytes().clone())
-    }
-
-    /// The place of a message in the journal, if it has one.
-    #[must_use]
-    pub fn message_on_disk(&self, body: BodyId) -> Option<Wanted> {
-        let bodies = &self.state().bodies;
-        Some(Wanted { body, place: bodies.whereabouts(body)?.1?, length: bodies.size(body).try_into().ok()? })
-    }
-
-    /// The payload of this step lies here in the journal. Call it for every step, in order, once it was appended.
-    pub fn placed(&mut self, step: Step, place: FramePlace) {
-        self.broker.storage.state.bodies.placed(step, place);
-    }
-
-    /// Every step up to this one is durable.
-    pub fn became_durable(&mut self, step: Step) {
-        self.broker.storage.state.bodies.became_durable(step);
-        self.broker.storage.work.became_durable(step);
-        self.broker.note_spilled(step);
-    }
 }
 
 impl Broker {
@@ -346,7 +276,7 @@ impl State {
 }
 
 impl Reads {
-    fn wait_for(&mut self, body: BodyId, task: Task) {
+    pub(crate) fn wait_for(&mut self, body: BodyId, task: Task) {
         let waiting = self.loading.waiting.entry(body).or_default();
         if !waiting.contains(&task) {
             waiting.push(task);

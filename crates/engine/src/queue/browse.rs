@@ -5,11 +5,11 @@ use crate::client::consumer::Source;
 use crate::client::deliver::DeliveredFrom;
 use crate::command::ConsumerKey;
 use crate::effect::{Annotations, Delivery, Effect};
+use crate::hooks;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Entry;
-use crate::topic::copy::first_name;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
@@ -125,7 +125,7 @@ impl State {
         let channel = (!store.is_queue()).then(|| (store.name.clone(), event.id));
         let origin = store.expose_origin().then(|| {
             let origin = store.origin_of(event);
-            let name = extra.and_then(|e| self.origin_name(e)).unwrap_or_else(|| store.name.clone());
+            let name = extra.and_then(|e| hooks::origin_name(self, e)).unwrap_or_else(|| store.name.clone());
             (self.origin_place(extra), name, origin.event)
         });
         let skipped = match from {
@@ -145,11 +145,6 @@ impl State {
         }
     }
 
-    /// The store where an event began, as this broker would name it.
-    fn origin_name(&self, extra: &Extra) -> Option<Arc<str>> {
-        first_name(extra).map(|name| self.topics.abroad.inward(name))
-    }
-
     /// The broker whose store an event's origin names.
     fn origin_place(&self, extra: Option<&Extra>) -> Arc<str> {
         let from = extra.and_then(|extra| extra.transit.as_ref()?.from.as_ref());
@@ -159,7 +154,7 @@ impl State {
     /// The same for a publication that a filter matched: the channel is the one from which it came, if it is from one.
     fn topic_annotations(&self, event: &StoredEvent) -> Annotations {
         let Some(extra) = event.extra.as_deref() else { return Annotations::default() };
-        let from = self.origin_name(extra).zip(extra.origin);
+        let from = hooks::origin_name(self, extra).zip(extra.origin);
         Annotations {
             origin: from.map(|(store, origin)| (self.origin_place(Some(extra)), store, origin.event)),
             topic: extra.topic.clone(),

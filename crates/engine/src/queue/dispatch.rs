@@ -6,7 +6,7 @@ use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::collections::slots::Slots;
 use crate::command::ConsumerKey;
-use crate::link::flow::send;
+use crate::hooks;
 use crate::message::bodies::{Bodies, Sight};
 use crate::queue::Queue;
 use crate::queue::groups::{GroupChange, Groups};
@@ -176,7 +176,7 @@ impl Broker {
             return;
         }
         let here = queue.rings.all().map(|consumer| consumers[consumer].window(state.settings.max_window));
-        let routes = queue.routes.open().map(|route| state.links.window_of(&consumers[route]));
+        let routes = queue.routes.open().map(|route| hooks::window_of(state, &consumers[route]));
         let mut windows = here.chain(routes).peekable();
         let are_all_idle = windows.peek().is_some() && windows.all(|window| window > 0);
         drop(windows);
@@ -211,7 +211,7 @@ impl Broker {
             Sight::Here => {
                 self.read_on(key, id, EventId::MAX, Task::Dispatch(key));
                 match self.clients.consumers[choice.consumer].flow {
-                    Some(flow) => *left -= send::give(self, key, choice, flow, *left),
+                    Some(flow) => *left -= hooks::give_to_neighbour(self, key, choice, flow, *left),
                     None => self.deliver_from_queue(key, choice),
                 }
             }
@@ -228,7 +228,7 @@ impl Broker {
         let queue = store.expect_queue();
         let Some(first) = queue.ready.first() else { return Found::Nothing };
         if queue.routes.compete && !only_here && !queue.settings.exclusive {
-            return self.choose_among_all(key, tries);
+            return hooks::choose_among_all(self, key, tries);
         }
         let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
         let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.settings.exclusive);
@@ -248,7 +248,11 @@ impl Broker {
             }
         }
         // Mostly no other broker has consumers for it.
-        if only_here || queue.routes.are_closed() { Found::Nothing } else { self.choose_route(key, tries) }
+        if only_here || queue.routes.are_closed() {
+            Found::Nothing
+        } else {
+            hooks::choose_route(self, key, tries)
+        }
     }
 
     /// A queue's consumer may have window now, or none any more.

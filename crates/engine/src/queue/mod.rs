@@ -8,11 +8,11 @@ pub(crate) mod outcome;
 pub(crate) mod ready;
 pub(crate) mod rings;
 pub(crate) mod routes;
-pub(crate) mod stays;
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
 use crate::effect::Effect;
+use crate::hooks;
 use crate::queue::groups::Groups;
 use crate::queue::ready::{PRIORITIES, Ready};
 use crate::queue::rings::Rings;
@@ -253,7 +253,7 @@ impl Broker {
             };
             let may_go = || {
                 let event = &store.log[id].event;
-                let wanted = || self.storage.state.brokers_that_want(key, event);
+                let wanted = || hooks::brokers_that_want(&self.storage.state, key, event);
                 // A message that was addressed to this broker stays here.
                 has_remote
                     && event.destination().is_none()
@@ -367,7 +367,7 @@ impl Store {
         entry.hold = Hold::Delivered;
         // Mostly no message came from another broker.
         if !self.came_from.is_empty()
-            && let Some(from) = State::came_from(entry.event.extra.as_deref())
+            && let Some(from) = hooks::came_from(entry.event.extra.as_deref())
             && let Some(arrived) = self.came_from.get_mut(&from)
         {
             arrived.with_consumers += 1;
@@ -377,7 +377,7 @@ impl Store {
     /// The neighbour that a message came from.
     fn neighbour_of(&self, entry: &Entry) -> Option<BrokerId> {
         // Mostly none has.
-        if self.came_from.is_empty() { None } else { State::came_from(entry.event.extra.as_deref()) }
+        if self.came_from.is_empty() { None } else { hooks::came_from(entry.event.extra.as_deref()) }
     }
 
     fn unlist(&mut self, id: EventId, hold: Hold, priority: u8, from: Option<BrokerId>) {

@@ -53,7 +53,7 @@ impl<'a> Reporter<'a> {
         if asked.asks(feedback.kind()).is_none() {
             return;
         }
-        let queue = self.broker.storage.report_queue();
+        let queue = report_queue(&mut self.broker.storage);
         let expires = match feedback {
             // The report would expire at once.
             Feedback::Expired => 0,
@@ -99,7 +99,7 @@ impl<'a> Reporter<'a> {
             }
             _ => return,
         };
-        let events: Vec<StoredEvent> = store.events_that_ask(ids.iter().copied(), feedback.kind()).collect();
+        let events: Vec<StoredEvent> = events_that_ask(store, ids.iter().copied(), feedback.kind()).collect();
         for event in events {
             self.owe(&event, event.report_options(), feedback.clone());
         }
@@ -123,7 +123,7 @@ impl<'a> Reporter<'a> {
         }
         ids.sort_unstable();
         ids.dedup();
-        let events: Vec<StoredEvent> = store.events_that_ask(ids.into_iter(), ReportOn::Delivery).collect();
+        let events: Vec<StoredEvent> = events_that_ask(store, ids.into_iter(), ReportOn::Delivery).collect();
         for event in events {
             self.owe(&event, event.report_options(), Feedback::Delivered);
         }
@@ -227,57 +227,55 @@ impl<'a> Reporter<'a> {
     }
 }
 
-impl Storage {
-    /// The queue of messages that reports are to be made of, made with the first one. Clients can't address it.
-    fn report_queue(&mut self) -> StoreKey {
-        if let Some(&queue) = self.state.queues.get(QUEUE) {
-            return queue;
-        }
-        let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
-        self.create_store(QUEUE, StoreDefinition::Queue(settings), MadeBy::Broker, true)
+/// The queue of messages that reports are to be made of, made with the first one. Clients can't address it.
+fn report_queue(storage: &mut Storage) -> StoreKey {
+    if let Some(&queue) = storage.state.queues.get(QUEUE) {
+        return queue;
     }
+    let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
+    storage.create_store(QUEUE, StoreDefinition::Queue(settings), MadeBy::Broker, true)
+}
 
-    /// After a start: reports that were due before are sent now.
-    pub(crate) fn resume_reports(&mut self) {
-        if self.state.queues.contains_key(QUEUE) {
-            self.work.schedule(Task::Report);
-        }
+/// After a start: reports that were due before are sent now.
+pub(crate) fn resume_reports(storage: &mut Storage) {
+    if storage.state.queues.contains_key(QUEUE) {
+        storage.work.schedule(Task::Report);
     }
 }
 
-impl State {
-    /// Takes out of the facts of a new event that its arrival is to be reported, if it reaches its destination here; the
-    /// options as they were then. A queue reports it once, also if the message moves on to consumers at other brokers; of
-    /// the channels that store a publication each does (RPT-5, RPT-6).
-    pub(crate) fn take_arrival_report(&self, key: StoreKey, extra: &mut Arc<Extra>) -> Option<ReportOptions> {
-        let asked = extra.report;
-        asked.asks(ReportOn::Arrival)?;
-        let is_aside = extra.dead.is_some() || extra.feedback.is_some() || extra.archived;
-        let store = self.store(key).filter(|store| !is_aside && !store.is_transmission())?;
-        if store.is_queue() {
-            Arc::make_mut(extra).report = asked.without(ReportOn::Arrival);
-        }
-        Some(asked)
+/// Takes out of the facts of a new event that its arrival is to be reported, if it reaches its destination here; the
+/// options as they were then. A queue reports it once, also if the message moves on to consumers at other brokers; of
+/// the channels that store a publication each does (RPT-5, RPT-6).
+pub(crate) fn take_arrival_report(
+    state: &State,
+    key: StoreKey,
+    extra: &mut Arc<Extra>,
+) -> Option<ReportOptions> {
+    let asked = extra.report;
+    asked.asks(ReportOn::Arrival)?;
+    let is_aside = extra.dead.is_some() || extra.feedback.is_some() || extra.archived;
+    let store = state.store(key).filter(|store| !is_aside && !store.is_transmission())?;
+    if store.is_queue() {
+        Arc::make_mut(extra).report = asked.without(ReportOn::Arrival);
     }
+    Some(asked)
 }
 
-impl Store {
-    /// Those of the events whose senders want to hear this of them. Dead letters and reports are nobody's business any more.
-    fn events_that_ask(
-        &self,
-        ids: impl Iterator<Item = EventId>,
-        on: ReportOn,
-    ) -> impl Iterator<Item = StoredEvent> {
-        let events = ids.filter_map(|id| self.log.get(id)).map(|entry| &entry.event);
-        let asks = move |event: &&StoredEvent| {
-            let extra = event.extra.as_deref();
-            extra.is_some_and(|extra| {
-                extra.report.asks(on).is_some()
-                    && extra.dead.is_none()
-                    && extra.feedback.is_none()
-                    && !extra.archived
-            })
-        };
-        events.filter(asks).cloned()
-    }
+/// Those of the events whose senders want to hear this of them. Dead letters and reports are nobody's business any more.
+fn events_that_ask(
+    store: &Store,
+    ids: impl Iterator<Item = EventId>,
+    on: ReportOn,
+) -> impl Iterator<Item = StoredEvent> {
+    let events = ids.filter_map(|id| store.log.get(id)).map(|entry| &entry.event);
+    let asks = move |event: &&StoredEvent| {
+        let extra = event.extra.as_deref();
+        extra.is_some_and(|extra| {
+            extra.report.asks(on).is_some()
+                && extra.dead.is_none()
+                && extra.feedback.is_none()
+                && !extra.archived
+        })
+    };
+    events.filter(asks).cloned()
 }

@@ -1,15 +1,14 @@
 //! The step under way with its records and effects, and the tasks and timers that wait for their turn.
 
 pub(crate) mod budget;
-pub(crate) mod costly;
 pub(crate) mod output;
 
 use crate::admin::Response;
 use crate::channel::reader::ReaderKey;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::{Effect, Step};
-use crate::link::LinkKey;
 use crate::scheduler::output::{Output, StepBytes};
+use crate::state::LinkKey;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Refusal;
 use postroad_record::Encoder;

@@ -2,118 +2,118 @@
 
 use crate::channel::reader::ReaderKey;
 use crate::scheduler::Task;
-use crate::session::{Filter, Session, Sessions, memory_of};
+use crate::session;
+use crate::session::{Filter, Session, Sessions, groups, memory_of};
 use crate::state::State;
 use crate::storage::Storage;
+use crate::topic::abroad;
 use postroad_model::id::ObjectKey;
 use postroad_record::{FilterOptions, Owner, Record, SessionChange, SessionKey};
 
-impl Storage {
-    pub(crate) fn apply_session(&mut self, key: SessionKey, change: SessionChange, durable: bool) {
-        match change {
-            SessionChange::Begun { client, user, expiry } => {
-                let sessions = &mut self.state.sessions;
-                sessions.next = sessions.next.max(key.0.saturating_add(1));
-                sessions.by_client.insert(client.clone(), key);
-                let session = sessions.all.entry(key).or_default();
-                (session.client, session.user, session.expiry) = (client, user, expiry);
-                (session.left, session.on_disk) = (0, durable);
+pub(crate) fn apply_session(storage: &mut Storage, key: SessionKey, change: SessionChange, durable: bool) {
+    match change {
+        SessionChange::Begun { client, user, expiry } => {
+            let sessions = &mut storage.state.sessions;
+            sessions.next = sessions.next.max(key.0.saturating_add(1));
+            sessions.by_client.insert(client.clone(), key);
+            let session = sessions.all.entry(key).or_default();
+            (session.client, session.user, session.expiry) = (client, user, expiry);
+            (session.left, session.on_disk) = (0, durable);
+        }
+        SessionChange::Ended => {
+            let sessions = &mut storage.state.sessions;
+            if let Some(session) = sessions.all.remove(&key) {
+                sessions.by_client.remove(&session.client);
+                sessions.due.remove(&(session.watched, key));
+                sessions.bytes -= session.bytes();
+                sessions.no_local -= session.filters.values().filter(|held| held.options.no_local).count();
+                sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
             }
-            SessionChange::Ended => {
-                let sessions = &mut self.state.sessions;
-                if let Some(session) = sessions.all.remove(&key) {
-                    sessions.by_client.remove(&session.client);
-                    sessions.due.remove(&(session.watched, key));
-                    sessions.bytes -= session.bytes();
-                    sessions.no_local -=
-                        session.filters.values().filter(|held| held.options.no_local).count();
-                    sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
-                }
-            }
-            SessionChange::Subscribed { filter, options } => self.add_filter(key, &filter, options),
-            SessionChange::Unsubscribed { filter } => self.drop_filter(key, &filter),
-            other => {
-                if let Some(session) = self.state.sessions.all.get_mut(&key) {
-                    self.state.sessions.bytes -= session.bytes();
-                    session.apply(other);
-                    self.state.sessions.bytes += session.bytes();
-                }
+        }
+        SessionChange::Subscribed { filter, options } => add_filter(storage, key, &filter, options),
+        SessionChange::Unsubscribed { filter } => drop_filter(storage, key, &filter),
+        other => {
+            if let Some(session) = storage.state.sessions.all.get_mut(&key) {
+                storage.state.sessions.bytes -= session.bytes();
+                session.apply(other);
+                storage.state.sessions.bytes += session.bytes();
             }
         }
     }
+}
 
-    fn add_filter(&mut self, key: SessionKey, filter: &str, options: FilterOptions) {
-        let Some(session) = self.state.sessions.all.get_mut(&key) else { return };
-        let before = session.filters.remove(filter);
-        let since = before.map_or(0, |before| before.since);
-        session.filters.insert(filter.to_owned(), Filter { options, since });
-        let no_local = &mut self.state.sessions.no_local;
-        *no_local = *no_local + usize::from(options.no_local)
-            - usize::from(before.is_some_and(|before| before.options.no_local));
-        if before.is_none() {
-            self.state.sessions.bytes += memory_of(filter);
-            self.file_session_filter(key, filter, true);
-        }
+fn add_filter(storage: &mut Storage, key: SessionKey, filter: &str, options: FilterOptions) {
+    let Some(session) = storage.state.sessions.all.get_mut(&key) else { return };
+    let before = session.filters.remove(filter);
+    let since = before.map_or(0, |before| before.since);
+    session.filters.insert(filter.to_owned(), Filter { options, since });
+    let no_local = &mut storage.state.sessions.no_local;
+    *no_local = *no_local + usize::from(options.no_local)
+        - usize::from(before.is_some_and(|before| before.options.no_local));
+    if before.is_none() {
+        storage.state.sessions.bytes += memory_of(filter);
+        file_session_filter(storage, key, filter, true);
     }
+}
 
-    fn drop_filter(&mut self, key: SessionKey, filter: &str) {
-        let session = self.state.sessions.all.get_mut(&key);
-        let Some(before) = session.and_then(|session| session.filters.remove(filter)) else { return };
-        self.state.sessions.no_local -= usize::from(before.options.no_local);
-        self.state.sessions.bytes -= memory_of(filter);
-        self.file_session_filter(key, filter, false);
+fn drop_filter(storage: &mut Storage, key: SessionKey, filter: &str) {
+    let session = storage.state.sessions.all.get_mut(&key);
+    let Some(before) = session.and_then(|session| session.filters.remove(filter)) else { return };
+    storage.state.sessions.no_local -= usize::from(before.options.no_local);
+    storage.state.sessions.bytes -= memory_of(filter);
+    file_session_filter(storage, key, filter, false);
+}
+
+/// Publications look for the reader of a session by this filter, or do so no more.
+fn file_session_filter(storage: &mut Storage, key: SessionKey, filter: &str, begins: bool) {
+    let Some(session) = storage.state.sessions.all.get(&key) else { return };
+    let Some(object) =
+        session::session_object(&storage.state, session).and_then(|key| storage.state.objects.get(&key))
+    else {
+        return;
+    };
+    let (reader, durable) = (object.reader, object.settings.persistent);
+    file_one(storage, filter, reader, begins, durable);
+}
+
+fn file_one(storage: &mut Storage, filter: &str, reader: ReaderKey, begins: bool, durable: bool) {
+    if super::is_elsewhere(filter) {
+        return;
     }
-
-    /// Publications look for the reader of a session by this filter, or do so no more.
-    fn file_session_filter(&mut self, key: SessionKey, filter: &str, begins: bool) {
-        let Some(session) = self.state.sessions.all.get(&key) else { return };
-        let Some(object) = self.state.session_object(session).and_then(|key| self.state.objects.get(&key))
-        else {
-            return;
-        };
-        let (reader, durable) = (object.reader, object.settings.persistent);
-        self.file_one(filter, reader, begins, durable);
+    if let Some(reader) = storage.state.readers.get_mut(reader) {
+        // Its user may have less of this filter than of the others.
+        reader.cleared = None;
     }
-
-    fn file_one(&mut self, filter: &str, reader: ReaderKey, begins: bool, durable: bool) {
-        if super::is_elsewhere(filter) {
-            return;
-        }
-        if let Some(reader) = self.state.readers.get_mut(reader) {
-            // Its user may have less of this filter than of the others.
-            reader.cleared = None;
-        }
-        let filters = &mut self.state.topics.filters;
-        let changed = if begins { filters.insert(filter, reader) } else { filters.remove(filter, &reader) };
-        if changed {
-            self.note_topics(filter, begins, durable);
-        }
+    let filters = &mut storage.state.fanout.filters;
+    let changed = if begins { filters.insert(filter, reader) } else { filters.remove(filter, &reader) };
+    if changed {
+        abroad::note_topics(storage, filter, begins, durable);
     }
+}
 
-    /// The object of a session begins or ends, with all filters that the session has.
-    pub(crate) fn file_session(&mut self, object: ObjectKey, begins: bool) {
-        let Some(object) = self.state.objects.get(&object) else { return };
-        let (reader, durable) = (object.reader, object.settings.persistent);
-        let Owner::Client(client) = &object.owner else { return };
-        let sessions = &self.state.sessions;
-        let session = sessions.by_client.get(client).and_then(|key| sessions.all.get(key));
-        let filters: Vec<String> =
-            session.map(|session| session.filters.keys().cloned().collect()).unwrap_or_default();
-        for filter in filters {
-            self.file_one(&filter, reader, begins, durable);
-        }
+/// The object of a session begins or ends, with all filters that the session has.
+pub(crate) fn file_session(storage: &mut Storage, object: ObjectKey, begins: bool) {
+    let Some(object) = storage.state.objects.get(&object) else { return };
+    let (reader, durable) = (object.reader, object.settings.persistent);
+    let Owner::Client(client) = &object.owner else { return };
+    let sessions = &storage.state.sessions;
+    let session = sessions.by_client.get(client).and_then(|key| sessions.all.get(key));
+    let filters: Vec<String> =
+        session.map(|session| session.filters.keys().cloned().collect()).unwrap_or_default();
+    for filter in filters {
+        file_one(storage, &filter, reader, begins, durable);
     }
+}
 
-    /// After a restart no client of before is there any more.
-    pub(crate) fn resume_sessions(&mut self) {
-        if self.state.review_groups() {
-            self.work.schedule(Task::Sessions);
-        }
-        let Sessions { all, found, .. } = &mut self.state.sessions;
-        *found = all.keys().copied().collect();
-        if !found.is_empty() {
-            self.work.schedule(Task::Sessions);
-        }
+/// After a restart no client of before is there any more.
+pub(crate) fn resume_sessions(storage: &mut Storage) {
+    if groups::review_groups(&mut storage.state) {
+        storage.work.schedule(Task::Sessions);
+    }
+    let Sessions { all, found, .. } = &mut storage.state.sessions;
+    *found = all.keys().copied().collect();
+    if !found.is_empty() {
+        storage.work.schedule(Task::Sessions);
     }
 }
 
@@ -165,11 +165,9 @@ impl Session {
     }
 }
 
-impl State {
-    /// The sessions that are on disk, for a checkpoint; behind the named objects.
-    pub(crate) fn visit_sessions(&self, visit: &mut dyn FnMut(Record)) {
-        for (&key, session) in self.sessions.all.iter().filter(|(_, session)| session.on_disk) {
-            session.visit(key, visit);
-        }
+/// The sessions that are on disk, for a checkpoint; behind the named objects.
+pub(crate) fn visit_sessions(state: &State, visit: &mut dyn FnMut(Record)) {
+    for (&key, session) in state.sessions.all.iter().filter(|(_, session)| session.on_disk) {
+        session.visit(key, visit);
     }
 }

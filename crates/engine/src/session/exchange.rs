@@ -3,14 +3,14 @@
 use crate::command::{ConnId, ConsumerKey, ProducerKey, Settlement};
 use crate::effect::Effect;
 use crate::session::SessionEvent;
-use crate::session::keeper::SessionKeeper;
+use crate::session::manager::SessionManager;
 use postroad_model::message::Incoming;
 use postroad_record::{SessionChange, SessionKey};
 
 /// Packet ids that a session may have open also while the memory for clients is used up.
 const FEW_OPEN: usize = 64;
 
-impl SessionKeeper<'_> {
+impl SessionManager<'_> {
     /// Takes a message, unless its packet id is open with the same checksum: then it is a repeated one. A client that has
     /// lost its memory uses open packet ids for other messages.
     pub(super) fn publish(

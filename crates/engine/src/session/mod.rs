@@ -12,16 +12,16 @@
 //! - `groups`: shared subscriptions that last as long as a session of theirs;
 //! - `apply`: records.
 
-mod apply;
+pub(crate) mod apply;
 mod exchange;
-mod groups;
-mod keeper;
-mod subscribe;
+pub(crate) mod groups;
+pub(crate) mod manager;
+pub(crate) mod subscribe;
 
+pub(crate) use crate::session::manager::SessionManager;
 pub(crate) use groups::Group;
-pub(crate) use keeper::SessionKeeper;
 pub(crate) use postroad_engine_api::{
-    Granted, OpenSession, SESSION_LINK, SessionAsk, SessionEvent, Subscription, is_elsewhere,
+    Granted, OpenSession, SESSION_LINK, SessionEvent, SessionRequest, Subscription, is_elsewhere,
 };
 
 use crate::command::{ConnId, ConsumerKey};
@@ -174,22 +174,20 @@ impl Session {
     }
 }
 
-impl State {
-    /// The filters of a client's session.
-    pub(crate) fn session_filters(&self, owner: &Owner) -> Option<&FilterMap<Filter>> {
-        let Owner::Client(client) = owner else { return None };
-        Some(&self.sessions.all.get(self.sessions.by_client.get(client)?)?.filters)
-    }
+/// The filters of a client's session.
+pub(crate) fn session_filters<'a>(state: &'a State, owner: &Owner) -> Option<&'a FilterMap<Filter>> {
+    let Owner::Client(client) = owner else { return None };
+    Some(&state.sessions.all.get(state.sessions.by_client.get(client)?)?.filters)
+}
 
-    /// False if an operator has deleted the queue of a session. Then its client has to subscribe again, and its id is free.
-    fn is_whole(&self, session: &Session) -> bool {
-        self.session_object(session).is_some() || session.filters.keys().all(|filter| is_elsewhere(filter))
-    }
+/// False if an operator has deleted the queue of a session. Then its client has to subscribe again, and its id is free.
+fn is_whole(state: &State, session: &Session) -> bool {
+    session_object(state, session).is_some() || session.filters.keys().all(|filter| is_elsewhere(filter))
+}
 
-    /// The named object of a client's session, if that has subscriptions.
-    fn session_object(&self, session: &Session) -> Option<ObjectKey> {
-        let owner = Owner::Client(session.client.clone());
-        let durable = self.find_durable(&owner, OBJECT);
-        durable.or_else(|| self.find_volatile(&owner, OBJECT))
-    }
+/// The named object of a client's session, if that has subscriptions.
+fn session_object(state: &State, session: &Session) -> Option<ObjectKey> {
+    let owner = Owner::Client(session.client.clone());
+    let durable = state.find_durable(&owner, OBJECT);
+    durable.or_else(|| state.find_volatile(&owner, OBJECT))
 }

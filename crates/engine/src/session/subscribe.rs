@@ -2,11 +2,12 @@
 
 use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
-use crate::session::keeper::SessionKeeper;
-use crate::session::{Filter, OBJECT, Session};
-use crate::session::{Granted, SESSION_LINK, SessionEvent, Subscription};
+use crate::session;
+use crate::session::manager::SessionManager;
+use crate::session::{Filter, Granted, OBJECT, SESSION_LINK, Session, SessionEvent, Subscription};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
+use crate::topic::{retained, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
@@ -22,7 +23,7 @@ const UNKEPT: u64 = 10_000;
 /// The same in bytes.
 const UNKEPT_BYTES: u64 = 16 << 20;
 
-impl SessionKeeper<'_> {
+impl SessionManager<'_> {
     pub(super) fn subscribe(
         &mut self,
         (conn, key): (ConnId, SessionKey),
@@ -71,10 +72,10 @@ impl SessionKeeper<'_> {
         check_topic_filter(filter, settings.max_topic_bytes, settings.max_levels)?;
         let address = Address { kind: Some(Kind::Topic), name: filter.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Receive)?;
-        self.state().topics_to_subscribe(filter)?;
+        settings::topics_to_subscribe(self.state(), filter)?;
         let wants_retained = *retained && (is_new || !only_if_new);
         if wants_retained {
-            self.broker.charge_retained(conn, filter)?;
+            retained::charge_retained(self.broker, conn, filter)?;
         }
         self.make_queue((conn, key), filter)?;
         self.change(key, change);
@@ -91,7 +92,7 @@ impl SessionKeeper<'_> {
     /// The id of the next publication, if earlier ones are stored that a session may yet look at, now or after a restart.
     fn behind_stored(&mut self, key: SessionKey) -> Option<EventId> {
         let state = self.state();
-        let object = state.objects.get(&state.session_object(state.sessions.all.get(&key)?)?)?;
+        let object = state.objects.get(&session::session_object(state, state.sessions.all.get(&key)?)?)?;
         let log = state.store(object.store)?;
         log.log.first_from(object.begin).map(|_| log.next_id)
     }
@@ -135,7 +136,7 @@ impl SessionKeeper<'_> {
 
     pub(super) fn queue_of(&mut self, key: SessionKey) -> Option<StoreKey> {
         let state = self.state();
-        let object = state.session_object(state.sessions.all.get(&key)?)?;
+        let object = session::session_object(state, state.sessions.all.get(&key)?)?;
         state.backlogs.get(&object).copied()
     }
 
@@ -157,8 +158,8 @@ impl SessionKeeper<'_> {
     fn add_retained(&mut self, key: SessionKey, queue: StoreKey, filter: &str) -> Option<(EventId, EventId)> {
         let user = self.session(key)?.user.clone();
         let storage = &mut self.broker.storage;
-        let ids: Vec<EventId> = storage.state.retained(filter).collect();
-        let log = storage.state.topics.retained_log()?;
+        let ids: Vec<EventId> = retained::retained(&storage.state, filter).collect();
+        let log = storage.state.fanout.retained?;
         let mut added = None;
         for id in ids {
             let Some(entry) = storage.state.store(log).and_then(|log| log.log.get(id)) else { continue };
@@ -179,38 +180,36 @@ impl SessionKeeper<'_> {
     }
 }
 
-impl State {
-    /// Whether a session is to have a publication on a topic that one of its filters matches. Nothing is kept for a client that is
-    /// away which it would get at most once.
-    pub(crate) fn session_wants(&self, object: ObjectKey, event: &StoredEvent) -> bool {
-        let Some(extra) = event.extra.as_deref() else { return false };
-        let topic = extra.topic.as_deref().unwrap_or_default();
-        let Some(Owner::Client(client)) = self.objects.get(&object).map(|object| &object.owner) else {
-            return false;
-        };
-        let sessions = &self.sessions;
-        let Some(session) = sessions.by_client.get(client).and_then(|key| sessions.all.get(key)) else {
-            return false;
-        };
-        if !event.durable && (session.conn.is_none() || self.is_too_slow(session, object)) {
-            return false;
-        }
-        let is_own = extra.client_id() == Some(client.as_str());
-        let wants = |Filter { options, since }| {
-            since <= event.id && !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
-        };
-        session.wants_all(event.id, is_own) || session.filters.matching(topic).any(wants)
+/// Whether a session is to have a publication on a topic that one of its filters matches. Nothing is kept for a client that is
+/// away which it would get at most once.
+pub(crate) fn session_wants(state: &State, object: ObjectKey, event: &StoredEvent) -> bool {
+    let Some(extra) = event.extra.as_deref() else { return false };
+    let topic = extra.topic.as_deref().unwrap_or_default();
+    let Some(Owner::Client(client)) = state.objects.get(&object).map(|object| &object.owner) else {
+        return false;
+    };
+    let sessions = &state.sessions;
+    let Some(session) = sessions.by_client.get(client).and_then(|key| sessions.all.get(key)) else {
+        return false;
+    };
+    if !event.durable && (session.conn.is_none() || is_too_slow(state, session, object)) {
+        return false;
     }
+    let is_own = extra.client_id() == Some(client.as_str());
+    let wants = |Filter { options, since }| {
+        since <= event.id && !(is_own && options.no_local) && (session.conn.is_some() || options.qos > 0)
+    };
+    session.wants_all(event.id, is_own) || session.filters.matching(topic).any(wants)
+}
 
-    /// Whether so many messages wait for a client that those of QoS 0 are left out.
-    fn is_too_slow(&self, session: &Session, object: ObjectKey) -> bool {
-        let (waiting, bytes) = self.backlog(object).map_or((0, 0), |queue| (queue.log.len(), queue.bytes));
-        let is_slow = waiting >= UNKEPT || bytes >= UNKEPT_BYTES;
-        if is_slow && !session.drops.replace(true) {
-            tracing::warn!(client = %session.client, waiting, "a client reads too slowly: messages of QoS 0 for it are dropped");
-        }
-        is_slow
+/// Whether so many messages wait for a client that those of QoS 0 are left out.
+fn is_too_slow(state: &State, session: &Session, object: ObjectKey) -> bool {
+    let (waiting, bytes) = state.backlog(object).map_or((0, 0), |queue| (queue.log.len(), queue.bytes));
+    let is_slow = waiting >= UNKEPT || bytes >= UNKEPT_BYTES;
+    if is_slow && !session.drops.replace(true) {
+        tracing::warn!(client = %session.client, waiting, "a client reads too slowly: messages of QoS 0 for it are dropped");
     }
+    is_slow
 }
 
 impl Session {

@@ -8,10 +8,13 @@ use crate::channel::reader::{Attempts, Position, Reader, Who};
 use crate::effect::Step;
 use crate::engine::Engine;
 use crate::join::Join;
+use crate::link::routing;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, Store};
+use crate::topic::abroad;
+use crate::{link, session};
 use postroad_model::id::{BodyId, EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::PublishKey;
 use postroad_record::{
@@ -123,7 +126,9 @@ impl Storage {
             Record::Body { .. } => {}
             Record::Stored { store, event } => self.apply_stored(store, event, durable),
             Record::Removed { store, ids, why, kept } => self.state.apply_removed(store, &ids, (why, kept)),
-            Record::Given { flow, number, event } => self.state.apply_given(flow, number, event, durable),
+            Record::Given { flow, number, event } => {
+                link::apply::apply_given(&mut self.state, flow, number, event, durable)
+            }
             Record::Taken { inflow, number } => self.state.links.apply_taken(inflow, number, durable),
             Record::Attempted { place, event, failed, counted } => {
                 self.apply_attempted(place, event, failed, counted);
@@ -144,7 +149,9 @@ impl Storage {
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
-            Record::Session { session, change } => self.apply_session(session, change, durable),
+            Record::Session { session, change } => {
+                session::apply::apply_session(self, session, change, durable)
+            }
             schedule @ (Record::Scheduled { .. }
             | Record::Unscheduled { .. }
             | Record::NumbersReserved { .. }) => self.apply_schedule(schedule, durable),
@@ -191,7 +198,7 @@ impl Storage {
             | Record::FlowEnded { .. }
             | Record::Answered { .. }
             | Record::InflowMade { .. }
-            | Record::InflowEnded { .. }) => self.apply_link(link, durable),
+            | Record::InflowEnded { .. }) => link::apply::apply_link(self, link, durable),
         }
     }
 
@@ -214,17 +221,17 @@ impl Storage {
                 let is_stream = created.queue().is_some_and(|queue| queue.settings.stream);
                 self.state.insert_store(created);
                 if is_stream {
-                    self.renew_streams();
+                    abroad::renew_streams(self);
                 }
-                self.note_channel(store);
+                routing::interest::note_channel(self, store);
             }
             Record::StoreAltered { store, definition, made_by } => {
                 let takes_commands = self.state.takes_commands(store);
                 self.state.alter_store(store, definition, made_by);
                 if takes_commands != self.state.takes_commands(store) {
-                    self.renew_streams();
+                    abroad::renew_streams(self);
                 }
-                self.note_channel(store);
+                routing::interest::note_channel(self, store);
             }
             Record::StoreDeleted { store } => {
                 self.end_timers(store);
@@ -272,7 +279,7 @@ impl Storage {
         self.state.jobs.retain(|_, job| job.store() != Some(key));
         self.state.insert_store(*store);
         if self.state.takes_commands(key) {
-            self.renew_streams();
+            abroad::renew_streams(self);
         }
     }
 
@@ -539,7 +546,7 @@ impl State {
             self.stores.insert(store);
             return;
         }
-        if self.topics.adopt(&store) {
+        if self.fanout.adopt(&store) {
             self.stores.insert(store);
             return;
         }

@@ -1,6 +1,7 @@
 //! Applying records to the events of a store, and to the indexes over them (`apply`).
 
 use crate::effect::Step;
+use crate::link::routing::demand;
 use crate::queue::ready::{PRIORITIES, Ready};
 use crate::state::State;
 use crate::storage::Storage;
@@ -45,7 +46,9 @@ impl Storage {
     /// Adds an event that may take much memory, or have thousands of copies. `next` was the store's next id.
     #[inline(never)]
     fn push_weighed(&mut self, key: StoreKey, entry: Entry, next: EventId) {
-        self.state.topics.note_stored(key, &entry.event);
+        if self.state.fanout.retained == Some(key) {
+            self.state.topics.note_stored(&entry.event);
+        }
         self.state.note_sender(key, &entry.event);
         let store = &mut self.state.stores[key];
         let gap = entry.event.id.checked_sub(next);
@@ -111,7 +114,9 @@ impl State {
             store.durable_next = store.durable_next.max(behind);
         }
         for PagedEvent { event, .. } in &events {
-            self.topics.note_stored(key, event);
+            if self.fanout.retained == Some(key) {
+                self.topics.note_stored(event);
+            }
             self.note_sender(key, event);
         }
         let Some(store) = self.store_mut(key) else { return };
@@ -180,7 +185,9 @@ impl State {
         let Some(store) = self.store_mut(key) else { return false };
         let Some(entry) = store.log.remove(id) else { return false };
         if store.is_hidden {
-            self.topics.note_removed(key, &entry.event);
+            if self.fanout.retained == Some(key) {
+                self.topics.note_removed(&entry.event);
+            }
         }
         let Some(store) = self.stores.get_mut(key) else { return false };
         let given = if let Hold::Given(flow) = entry.hold { Some(flow) } else { None };
@@ -321,7 +328,7 @@ impl Store {
             queue.count_level(event.priority, true);
         }
         self.asked_for_reports |= event.report_options().needs_reply_to();
-        if let Some(broker) = State::came_from(event.extra.as_deref()) {
+        if let Some(broker) = demand::came_from(event.extra.as_deref()) {
             self.came_from.entry(broker).or_default().held += 1;
         }
     }
@@ -329,7 +336,7 @@ impl Store {
     /// Takes an event that is in the log no more out of the indexes.
     fn leave_indexes(&mut self, event: &StoredEvent) {
         self.stuck_expired.remove(&event.id);
-        if let Some(broker) = State::came_from(event.extra.as_deref())
+        if let Some(broker) = demand::came_from(event.extra.as_deref())
             && let Some(arrived) = self.came_from.get_mut(&broker)
         {
             arrived.held -= 1;

@@ -7,11 +7,16 @@ use crate::client::consumer::Source;
 use crate::command::{ConsumerKey, ProducerKey};
 use crate::effect::Effect;
 use crate::engine::Engine;
+use crate::link::flow::sender;
+use crate::link::routing;
+use crate::link::routing::{demand, gossip};
+use crate::manage::rules;
 use crate::manage::rules::Rules;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::{report, session};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{BrokerSettings, QueueSettings};
@@ -44,8 +49,8 @@ impl Engine {
         // A broker that was restored from an old copy must not seem older to its neighbours than it was.
         let incarnation = (self.state().links.incarnation + 1).max(started);
         self.storage().record(Record::Begun { incarnation }, true);
-        self.broker.storage.state.make_network();
-        self.broker.storage.state.find_made_queues();
+        gossip::make_network(&mut self.broker.storage.state);
+        demand::find_made_queues(&mut self.broker.storage.state);
         self.storage().dead_letter_queue();
         if std::mem::take(&mut self.broker.storage.state.crashed) {
             self.storage().suspect_deliveries();
@@ -85,8 +90,8 @@ impl Broker {
         let joins: Vec<JoinKey> = store.joins_out.iter().chain(&store.archives_out).copied().collect();
         // Temporary stores go by the thousand, and each look at all objects would take as long as there are any.
         let has_objects = store.channel().is_some_and(|channel| channel.readers.objects > 0);
-        self.storage.note_channel(key);
-        self.storage.withdraw_demand(key);
+        routing::interest::note_channel(&mut self.storage, key);
+        demand::withdraw_demand(&mut self.storage, key);
         self.storage.abandon_jobs(&name, |job| job.store() == Some(key));
         joins.into_iter().for_each(|join| self.end_join(join));
         if has_objects {
@@ -100,7 +105,7 @@ impl Broker {
             // The links that are thrown out now must not end a temporary queue a second time.
             store.temporary = None;
         }
-        self.end_flows(key);
+        sender::end_flows(self, key);
         for consumer in self.storage.state.consumers_of(key) {
             let text = format!("'{name}' was deleted");
             self.throw_out(consumer, Refusal::new(Code::Deleted, name.clone(), text));
@@ -181,11 +186,11 @@ impl Storage {
             self.work.schedule(Task::Due(key));
             self.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });
         }
-        self.wake_links();
+        sender::wake_links(self);
         self.work.schedule(Task::LapseAll);
-        self.resume_sessions();
-        self.resume_reports();
-        self.note_dead_letter();
+        session::apply::resume_sessions(self);
+        report::resume_reports(self);
+        rules::note_dead_letter(self);
         let jobs: Vec<JobKey> = self.state.jobs.keys().copied().collect();
         for job in jobs {
             self.work.schedule(Task::Job(job));

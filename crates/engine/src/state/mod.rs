@@ -11,6 +11,7 @@ pub(crate) mod snapshot;
 
 use crate::access::Access;
 use crate::admin::StoreCounters;
+use crate::channel::fanout::Fanout;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::channel::reader::Reader;
 use crate::collections::interner::Alike;
@@ -36,6 +37,10 @@ use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The number of a link while the broker runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LinkKey(pub(crate) u32);
 
 /// The durable state of a broker, with what follows from it.
 #[derive(Debug)]
@@ -71,7 +76,9 @@ pub(crate) struct State {
     pub(crate) other_names: usize,
     /// Users, and what they may do.
     pub(crate) access: Access,
-    /// Filters, topic objects and retained publications.
+    /// Which readers want which topics.
+    pub(crate) fanout: Fanout,
+    /// Topic objects, retained publications, and the interest of other brokers.
     pub(crate) topics: Topics,
     /// Sessions of clients that speak MQTT.
     pub(crate) sessions: Sessions,
@@ -134,6 +141,7 @@ impl State {
             definitions: BTreeMap::new(),
             other_names: 0,
             access: Access::default(),
+            fanout: Fanout::default(),
             topics: Topics::default(),
             sessions: Sessions::default(),
             definitions_changed: 0,

@@ -1,10 +1,10 @@
 //! Replaying a journal that has holes. Records may refer to things whose own records are lost, and the end of a thing may be lost.
 //! Each record is fitted to the state before it is applied, and what does not fit is written down.
 
+use crate::channel::fanout::{RETAINED, TOPICS};
 use crate::engine::Engine;
 use crate::state::State;
 use crate::store::Store;
-use crate::topic::{RETAINED, TOPICS};
 use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings};
 use postroad_record::{

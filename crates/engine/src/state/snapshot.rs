@@ -6,7 +6,9 @@ use crate::effect::Wanted;
 use crate::engine::Engine;
 use crate::join::Join;
 use crate::link::peer::connect::Login;
+use crate::manage::deleted;
 use crate::message::bodies::SegmentUse;
+use crate::session;
 use crate::state::State;
 use crate::store::job::Job;
 use crate::store::stores::Peek;
@@ -102,14 +104,14 @@ impl State {
             if store.deleted {
                 self.visit_jobs(|job| job.store() == Some(store.key), visit);
             }
-            if store.remembers_on_disk() && !self.is_gone(store) {
+            if store.remembers_on_disk() && !deleted::is_gone(self, store) {
                 visit_memory(store, self.now.wall, visit);
             }
         }
         for object in self.objects.values().filter(|object| object.settings.persistent) {
             visit(object_created(object));
         }
-        self.visit_sessions(visit);
+        session::apply::visit_sessions(self, visit);
         for join in self.joins.values() {
             self.visit_join(join, visit);
         }

@@ -3,8 +3,8 @@
 use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
 use crate::collections::ranges::push_id;
+use crate::hooks;
 use crate::ingest::event::Facts;
-use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -12,8 +12,7 @@ use crate::store::Store;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
 use crate::view::View;
-use postroad_model::id::BodyId;
-use postroad_model::id::{EventId, StoreKey, WallMs};
+use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{IdRange, Record, Removal};
@@ -131,7 +130,7 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let from_neighbours = !store.came_from.is_empty();
         if store.asked_for_reports {
-            Reporter::new(self).left(key, ids, why);
+            hooks::Reporter::new(self).left(key, ids, why);
         }
         let store = &self.storage.state.stores[key];
         // A record for each kind of events: on disk or not, and kept for joins or not.

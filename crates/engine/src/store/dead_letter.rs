@@ -3,9 +3,9 @@
 use crate::broker::Broker;
 use crate::channel::reader::{Pending, ReaderKey};
 use crate::command::ConnId;
+use crate::hooks;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
-use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -148,7 +148,7 @@ impl Broker {
         } else if !self.store_dead_copy(dead_store, source, event, dest, cause) {
             return false;
         }
-        Reporter::new(self).failed(event, cause.code);
+        hooks::Reporter::new(self).failed(event, cause.code);
         true
     }
 
@@ -177,7 +177,7 @@ impl Broker {
         // A neighbour gets the dead letter under its number here.
         self.storage.prove_identity(dead_store);
         let copy = self.store_event(dead_store, event.body, &facts, Some(Arc::new(extra)));
-        self.storage.note_dead_letter();
+        hooks::note_dead_letter(&mut self.storage);
         self.storage.copy_outcome_annotations(
             (source, event.id),
             cause.annotations.as_deref(),
@@ -339,7 +339,7 @@ impl Broker {
         let body = self.storage.state.bodies.next_id();
         self.storage.state.bodies.insert(body, message.message.clone());
         self.store_event(dead_store, body, &facts, Some(Arc::new(extra)));
-        self.storage.note_dead_letter();
+        hooks::note_dead_letter(&mut self.storage);
         true
     }
 }

@@ -213,7 +213,7 @@ impl State {
     /// Bytes of the cold pages with publications, and the store with most of them. Retained ones have a limit of their own.
     fn cold_publications(&self) -> (u64, String) {
         let (mut all, mut largest) = (0, (0, ""));
-        for store in self.stores.awake().filter(|store| Some(store.key) != self.topics.retained_log()) {
+        for store in self.stores.awake().filter(|store| Some(store.key) != self.fanout.retained) {
             if store.weight.has_texts || store.backlog_of.is_some() {
                 let (_, cold) = store.index_bytes();
                 all += cold;
@@ -236,7 +236,7 @@ impl State {
             return Err(self.index_memory.refusal(&store.name));
         }
         let (topic, mut wanting) = (topic.filter(|_| store.is_hidden).unwrap_or(&store.name), Vec::new());
-        self.topics.filters.matches(topic, &mut wanting);
+        self.fanout.filters.matches(topic, &mut wanting);
         let is_refused = |key: &ReaderKey| {
             let reader = &self.readers[*key];
             let waits = |queue| self.stores[queue].has_backlog();

@@ -3,6 +3,7 @@
 
 use crate::admin::{JobView, Response};
 use crate::broker::Broker;
+use crate::hooks;
 use crate::message::bodies::Sight;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -160,7 +161,7 @@ impl Broker {
     /// Does a piece of a job; whether there is more to do.
     pub(crate) fn run_job(&mut self, key: JobKey) -> bool {
         if let Some(&Job { work: Work::Keep { store, until }, .. }) = self.storage.state.jobs.get(&key) {
-            crate::manage::deleted::wait(self, key, store, until);
+            hooks::keep_deleted(self, key, store, until);
             return false;
         }
         if self.storage.state.jobs.get(&key).is_some_and(Job::keeps) {

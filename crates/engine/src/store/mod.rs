@@ -20,6 +20,7 @@ pub(crate) mod temporary;
 pub(crate) mod unused;
 
 use crate::channel::Channel;
+use crate::channel::fanout::{RETAINED, TOPICS};
 use crate::command::{ConnId, ConsumerKey, ProducerKey};
 use crate::effect::Step;
 use crate::message::outcome_annotations::OutcomeAnnotations;
@@ -36,7 +37,6 @@ use crate::store::origins::Origins;
 use crate::store::schedule::Schedule;
 use crate::store::sent_marks::SentMarks;
 use crate::store::temporary::Temporary;
-use crate::topic::{RETAINED, TOPICS};
 use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey, StoreUid, WallMs};
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};

@@ -5,9 +5,9 @@
 
 use crate::broker::Broker;
 use crate::collections::ranges::push_id;
+use crate::hooks;
 use crate::ingest::client::Sent;
 use crate::ingest::event::Facts;
-use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -248,7 +248,7 @@ impl Broker {
         if self.dead_letter_removed(key, &scheduled.event, &cause) {
             self.storage.state.count(key, |c| c.expired_total += 1);
             let event = &scheduled.event;
-            Reporter::new(self).owe(event, event.report_options(), Feedback::Expired);
+            hooks::Reporter::new(self).owe(event, event.report_options(), Feedback::Expired);
             self.storage.unschedule(key, &[number], Unscheduling::Expired);
         } else if let Some(store) = self.storage.state.store_mut(key) {
             tracing::error!(store = %store.name, number, "an expired message can't be dead-lettered: make room there");
@@ -411,8 +411,8 @@ impl State {
 /// The facts that an event keeps of those noted when its message was taken: the same as for a message that is
 /// published now.
 fn extra_when_due(state: &State, store: &Store, extra: Extra) -> Extra {
-    let is_left_out =
-        store.channel().is_some_and(|channel| channel.readers.no_local > 0) || state.has_no_local_topics();
+    let is_left_out = store.channel().is_some_and(|channel| channel.readers.no_local > 0)
+        || hooks::has_no_local_topics(state);
     let is_recognised = store.publisher_dedupe() == PublisherDedupe::MessageId;
     Extra {
         publisher: Extra::publisher_of(extra.sender(), extra.client_id().filter(|_| is_left_out)),

@@ -6,8 +6,7 @@ use crate::command::{
     TxnEnd, TxnNo,
 };
 use crate::effect::{Annotations, Delivery, Effect, Publication, Resolved, Step, Wanted};
-use crate::{Engine, Loaded, Now, OpenSession, ProducerTarget, SessionAsk};
-use crate::{Output, StepBytes};
+use crate::{Engine, Loaded, Now, OpenSession, Output, ProducerTarget, SessionRequest, StepBytes};
 use bytes::Bytes;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
@@ -553,7 +552,7 @@ impl Broker {
     pub(super) fn open_session(&mut self, client: &str, expiry: u32) -> ConnId {
         let conn = ConnId(self.conn(client));
         let open = OpenSession { clean: false, expiry, will: None, stops_when_full: false };
-        self.send(Command::Session { conn, ask: Box::new(SessionAsk::Open(Box::new(open))) });
+        self.send(Command::Session { conn, ask: Box::new(SessionRequest::Open(Box::new(open))) });
         conn
     }
 

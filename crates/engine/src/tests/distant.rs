@@ -8,6 +8,7 @@ use super::links::{define, sent};
 use super::network::Network;
 use super::script::continue_with;
 use crate::admin::Request;
+use crate::topic::kept;
 use crate::{Command, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{Definition, Direction, LinkSettings, Noun};
@@ -38,7 +39,7 @@ fn ways(net: &Network) -> usize {
 fn ways_of(net: &Network, broker: usize) -> usize {
     let mut readers = Vec::new();
     let state = net.brokers[broker].engine.state();
-    state.topics.filters.matches("t/x", &mut readers);
+    state.fanout.filters.matches("t/x", &mut readers);
     state.joins.values().filter(|join| join.keeps_for.is_none() && readers.contains(&join.reader)).count()
 }
 
@@ -209,7 +210,7 @@ fn publications_for_a_neighbour_go_ahead_of_a_burst_for_subscribers_here() {
     publish_without_turn(broker, "topic://t/x", "2001 2002");
     let is_forwarded = |_: &usize| {
         broker.engine.run(broker.now, 64);
-        broker.engine.state().topic_join("b").is_some_and(|join| join.counters.forwarded_total == 3)
+        kept::topic_join(broker.engine.state(), "b").is_some_and(|join| join.counters.forwarded_total == 3)
     };
     let turns = (1..1_000).find(is_forwarded).unwrap();
     assert!(turns <= 12, "{turns} turns");

@@ -3,10 +3,9 @@
 use super::Draft;
 use super::broker::{Broker, Fate, replayed};
 use super::script::{check, check_with, continue_with};
-use crate::Output;
 use crate::admin::{JobView, Page, Request, Response, Selection, StatusView, StoreKind};
 use crate::command::{ConsumerSource, ConsumerSpec};
-use crate::{Command, Engine, Now, ProducerTarget, TemporaryNode};
+use crate::{Command, Engine, Now, Output, ProducerTarget, TemporaryNode};
 use postroad_model::address::Address;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;

@@ -7,6 +7,7 @@ use super::network::Network;
 use super::script::{check_with, continue_with};
 use crate::Command;
 use crate::admin::{Disposal, NetworkRequest, Request, Response, Retirement, RetirementView};
+use crate::topic::kept;
 use crate::topic::kept::AT_ONCE;
 use postroad_model::definition::{LinkSettings, Noun};
 use postroad_model::settings::BrokerSettings;
@@ -73,10 +74,7 @@ fn a_replaced_broker_gets_for_its_own_subscriber_what_it_has_passed_on_before() 
         at(&mut net, 1, "got S = 1 2 3");
         at(&mut net, 2, "got S =");
         assert!(
-            net.brokers[0]
-                .engine
-                .state()
-                .kept_queues()
+            kept::kept_queues(net.brokers[0].engine.state())
                 .iter()
                 .all(|(_, queue)| { net.brokers[0].engine.state().stores[*queue].log.len() == 0 })
         );
@@ -175,8 +173,8 @@ fn the_backlog_of_a_deleted_link_is_rescued_in_pieces() {
     let mut net = with_backlog(all);
     let broker = &mut net.brokers[0];
     // As with publications from before there were rosters, only the way has them.
-    let (_, kept) = broker.engine.state().kept_queues()[0];
-    let ids = broker.engine.state().ids_in(kept);
+    let (_, kept) = kept::kept_queues(broker.engine.state())[0];
+    let ids = kept::ids_in(broker.engine.state(), kept);
     broker.engine.broker.take_out(kept, &ids, postroad_record::Removal::Forwarded);
     let request = Box::new(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() });
     broker.handle(Command::Admin { reply: 0, request });

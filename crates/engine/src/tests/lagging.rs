@@ -4,7 +4,7 @@ use super::ahead::publish_without_turn;
 use super::broker::Broker;
 use super::script::{check, continue_with};
 use crate::admin::{ObjectChange, Request};
-use crate::{Command, ConnId, SessionAsk, Subscription};
+use crate::{Command, ConnId, SessionRequest, Subscription};
 use postroad_model::settings::{FilterBinding, JoinSettings, NamedObjectSettings, ObjectType};
 use postroad_record::FilterOptions;
 
@@ -87,7 +87,7 @@ fn an_object_that_is_moved_forward_stays_there() {
 fn subscribe_without_turn(broker: &mut Broker, conn: ConnId, filter: &str) {
     let (filter, options) = (filter.to_owned(), FilterOptions { qos: 1, ..FilterOptions::default() });
     let wanted = Subscription { filter, options, retained: true, only_if_new: false };
-    let ask = SessionAsk::Subscribe { id: 1, subscriptions: vec![wanted] };
+    let ask = SessionRequest::Subscribe { id: 1, subscriptions: vec![wanted] };
     broker.handle(Command::Session { conn, ask: Box::new(ask) });
 }
 

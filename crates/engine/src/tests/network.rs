@@ -172,11 +172,11 @@ impl Network {
                 self.send(broker, conn, Frame::Detached(attach, forget));
             }
             Effect::Transfer(_) if self.stalled == Some(broker) => self.held.push((broker, effect)),
-            Effect::Tell { .. } if self.stalled == Some(broker) && self.is_mute => {
+            Effect::SendControl { .. } if self.stalled == Some(broker) && self.is_mute => {
                 self.held.push((broker, effect));
             }
             Effect::Transfer(transfer) => self.send(broker, transfer.conn, Frame::Transfers(vec![*transfer])),
-            Effect::Tell { conn, words } => self.send(broker, conn, Frame::Said(words)),
+            Effect::SendControl { conn, words } => self.send(broker, conn, Frame::Said(words)),
             Effect::FlowOpened { conn, link, producer, answer, credit, .. } => {
                 let Some((line, end)) = self.end_of(broker, conn) else { return };
                 let end = &mut self.lines[line].ends[end];
@@ -351,7 +351,7 @@ impl Network {
                 end.links.retain(|_, of| *of != attach);
                 if forget { Command::ForgetFlow { producer } } else { Command::CloseProducer { producer } }
             }
-            Frame::Said(words) => Command::Hear { conn, words },
+            Frame::Said(words) => Command::ControlReceived { conn, words },
             Frame::Opened(attach, answer) => {
                 let links = &self.brokers[broker].engine.broker.storage.state.links;
                 let known = links.attaches.get(&attach).and_then(|flow| links.outflows.get(flow));

@@ -3,11 +3,11 @@
 use super::Draft;
 use super::broker::Broker;
 use super::script::{check, continue_with};
-use crate::{Command, ConnId, OpenSession, SessionAsk, Subscription};
+use crate::{Command, ConnId, OpenSession, SessionRequest, Subscription};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{FilterOptions, Will};
 
-fn ask(broker: &mut Broker, conn: ConnId, ask: SessionAsk) {
+fn ask(broker: &mut Broker, conn: ConnId, ask: SessionRequest) {
     broker.send(Command::Session { conn, ask: Box::new(ask) });
 }
 
@@ -15,7 +15,7 @@ fn ask(broker: &mut Broker, conn: ConnId, ask: SessionAsk) {
 fn keep(broker: &mut Broker, client: &str, filter: &str) -> ConnId {
     let (conn, options) = (broker.open_session(client, 3_600), FilterOptions::default());
     let subscription = Subscription { filter: filter.into(), options, retained: false, only_if_new: false };
-    ask(broker, conn, SessionAsk::Subscribe { id: 1, subscriptions: vec![subscription] });
+    ask(broker, conn, SessionRequest::Subscribe { id: 1, subscriptions: vec![subscription] });
     conn
 }
 
@@ -51,7 +51,7 @@ fn a_group_lasts_from_when_any_member_has_a_lasting_session() {
         continue_with(&mut broker, &join("B", 9));
         let got: Vec<&str> = broker.consumers["B"].got.iter().map(|got| got.text.as_str()).collect();
         assert_eq!(got, ["2", "5", "6"], "{topic}");
-        ask(&mut broker, conn, SessionAsk::Unsubscribe { id: 2, filters: vec![filter] });
+        ask(&mut broker, conn, SessionRequest::Unsubscribe { id: 2, filters: vec![filter] });
         continue_with(&mut broker, "close B\nwait 5000\nview broker named_objects=0");
     }
 }
@@ -85,7 +85,7 @@ fn a_will_that_is_refused_is_a_dead_letter() {
         };
         let open = OpenSession { clean: true, expiry: 0, will: Some(will.into()), stops_when_full: false };
         let conn = ConnId(broker.conn("device"));
-        ask(&mut broker, conn, SessionAsk::Open(Box::new(open)));
+        ask(&mut broker, conn, SessionRequest::Open(Box::new(open)));
         continue_with(&mut broker, &format!("{bars}\ncut device\ngot S =\nstored DLQ = bye"));
         continue_with(&mut broker, &format!("{lifts}\nretry\ngot S = bye"));
     }

@@ -478,7 +478,7 @@ fn a_topic_that_gets_its_channel_later_keeps_what_is_retained_or_delayed() {
 fn publications_keep_their_order_whether_they_skip_the_log_or_not() {
     let mut broker = check("consume A topic://t/# durable=S conn=X\ndetach A\npublish topic://t 1 2");
     let state = broker.engine.state();
-    assert_eq!(state.stores[state.topics.log.unwrap()].counters.stored_total, 0);
+    assert_eq!(state.stores[state.fanout.log.unwrap()].counters.stored_total, 0);
     continue_with(
         &mut broker,
         "begin T
@@ -538,7 +538,10 @@ fn wills_that_wait_leave_room_for_links() {
             stops_when_full: false,
         };
         let (conn, before) = (crate::ConnId(broker.conn("device")), broker.engine.state().sessions.memory());
-        broker.send(crate::Command::Session { conn, ask: Box::new(crate::SessionAsk::Open(Box::new(open))) });
+        broker.send(crate::Command::Session {
+            conn,
+            ask: Box::new(crate::SessionRequest::Open(Box::new(open))),
+        });
         assert_eq!(broker.engine.state().sessions.memory() > before, is_taken);
     }
 }

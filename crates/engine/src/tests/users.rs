@@ -303,7 +303,7 @@ fn a_neighbour_that_is_away_after_a_restart_holds_no_publications_in_the_log() {
     net.brokers[0].ask(Request::SetUsers(Some([("link".into(), Vec::new())].into()))).unwrap();
     continue_with(&mut net.brokers[0], "publish topic://t/x 1");
     let state = net.brokers[0].engine.state();
-    assert_eq!(state.stores[state.topics.log.unwrap()].log.len(), 0);
+    assert_eq!(state.stores[state.fanout.log.unwrap()].log.len(), 0);
     net.apart = false;
     super::detours::pass(&mut net, 40);
     continue_with(&mut net.brokers[1], "got S = 1");

@@ -3,14 +3,16 @@
 //!
 //! Filters are entries of the network's table. This module tells them, and `distant` follows those of others.
 
-use crate::engine::Engine;
+use crate::broker::Broker;
 use crate::join::Join;
 use crate::link::peer::connect::Link;
+use crate::link::routing::switches;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::settings::before_wildcards;
+use crate::topic::{distant, kept, settings};
 use postroad_model::definition::{Crossing, DestinationKind};
 use postroad_model::id::StoreKey;
 use postroad_model::name::shorten;
@@ -130,160 +132,153 @@ impl Abroad {
     }
 }
 
-impl Engine {
-    /// Tells other brokers for which topics there are subscribers here.
-    pub(crate) fn tell_topics(&mut self) {
-        let now = self.state().now.mono;
-        for filter in std::mem::take(&mut self.broker.storage.state.topics.abroad.due) {
-            let wanted = self.state().wants_from_abroad(&filter);
-            let State { topics, links, .. } = &mut self.broker.storage.state;
-            let Some(network) = links.network.as_mut() else { return };
-            for name in topics.abroad.tell(&filter, wanted) {
-                let value = topics.abroad.wanted(&name);
-                network.set(Key::Topic(name.into()), value, now);
+/// Tells other brokers for which topics there are subscribers here.
+pub(crate) fn tell_topics(broker: &mut Broker) {
+    let now = broker.storage.state.now.mono;
+    for filter in std::mem::take(&mut broker.storage.state.topics.abroad.due) {
+        let wanted = wants_from_abroad(&broker.storage.state, &filter);
+        let State { topics, links, .. } = &mut broker.storage.state;
+        let Some(network) = links.network.as_mut() else { return };
+        for name in topics.abroad.tell(&filter, wanted) {
+            let value = topics.abroad.wanted(&name);
+            network.set(Key::Topic(name.into()), value, now);
+        }
+    }
+}
+
+/// A subscription to topics began or ended.
+pub(crate) fn note_topics(storage: &mut Storage, filter: &str, more: bool, durable: bool) {
+    let is_channel = storage.state.channels.contains_key(filter);
+    storage.state.topics.abroad.note(filter, more, durable, is_channel);
+    tell_topics_soon(storage);
+}
+
+/// Subscribers of a channel that first use made came or went: it is a topic like any other.
+pub(crate) fn note_topic_channel(storage: &mut Storage, channel: StoreKey) {
+    let store =
+        storage.state.store(channel).filter(|store| store.made_by == MadeBy::FirstUse && !store.is_queue());
+    if let Some(store) = store.filter(|store| !store.in_memory) {
+        let name = Arc::clone(&store.name);
+        storage.state.topics.abroad.due.insert(name);
+        tell_topics_soon(storage);
+    }
+}
+
+pub(crate) fn tell_topics_soon(storage: &mut Storage) {
+    if !storage.work.replaying && !storage.state.links.table.is_empty() {
+        storage.work.schedule(Task::Talk);
+    }
+}
+
+/// Streams have changed: topics may have other names in the network.
+pub(crate) fn renew_streams(storage: &mut Storage) {
+    let streams = settings::streams(&storage.state)
+        .map(|(name, string)| (name.to_owned(), string.to_owned()))
+        .collect();
+    if storage.state.topics.abroad.streams != streams {
+        distant::file_all_wanted(&mut storage.state, false);
+        storage.state.topics.abroad.streams = streams;
+        distant::file_all_wanted(&mut storage.state, true);
+        tell_all_topics(&mut storage.state);
+        tell_topics_soon(storage);
+    }
+}
+
+/// The first neighbour is there, or streams or scopes have changed: every filter is to be told.
+pub(crate) fn tell_all_topics(state: &mut State) {
+    let made = |store: &&Store| store.made_by == MadeBy::FirstUse && !store.in_memory;
+    let channels = state.channels.values().filter_map(|key| state.store(*key)).filter(made);
+    let channels: Vec<Arc<str>> = channels.map(|store| Arc::clone(&store.name)).collect();
+    let abroad = &mut state.topics.abroad;
+    abroad.due.extend(abroad.subscriptions.keys().chain(abroad.told.keys()).cloned());
+    abroad.due.extend(channels);
+}
+
+/// Refuses a filter that is new here while the table of the network is half full. At its limit links would end.
+pub(super) fn check_room_abroad(state: &State, filter: &str) -> Result<(), Refusal> {
+    let is_crowded =
+        !state.links.table.is_empty() && state.links.network.as_ref().is_some_and(Network::is_crowded);
+    let is_known = || state.topics.abroad.has_filter(filter) || state.channels.contains_key(filter);
+    if !is_crowded || is_known() {
+        return Ok(());
+    }
+    let text = "linked brokers remember too many topic filters, also those that ended within the last minute: use fewer or shorter ones";
+    Err(Refusal::new(Code::LimitReached, shorten(filter), text))
+}
+
+/// Whether a name is a plain topic, with subscribers here or at a linked broker.
+pub(crate) fn is_network_topic(state: &State, name: &str) -> bool {
+    let is_plain = state.channels.get(name).is_none_or(|key| state.stores[*key].made_by == MadeBy::FirstUse);
+    let is_wanted = |network: &Network| network.is_wanted(&Key::Topic(state.topics.abroad.outward(name)));
+    is_plain
+        && (state.topics.abroad.told.contains_key(name)
+            || state.links.network.as_ref().is_some_and(is_wanted))
+}
+
+/// The warning for an operator who has defined a channel for such a topic.
+pub(crate) fn closed_warning(name: &str) -> String {
+    format!(
+        "'{name}' is a topic of linked brokers, and their publications don't reach a defined channel: join it, or set can_send \
+             there and can_receive here"
+    )
+}
+
+/// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.
+pub(crate) fn warn_if_closed(state: &mut State, key: StoreKey) {
+    let store = &state.stores[key];
+    if store.is_queue() || store.made_by == MadeBy::FirstUse || state.links.table.is_empty() {
+        return;
+    }
+    let is_meant = switches::is_switched_on(state, store)
+        || !store.came_from.is_empty()
+        || !settings::goes_abroad(state, &store.name);
+    if !is_meant && state.topics.closed.insert(key) {
+        tracing::warn!(
+            channel = %store.name,
+            "a client subscribes to a topic that is a defined channel: publications of linked brokers reach it only by a join, or \
+             with can_send there and can_receive here"
+        );
+    }
+}
+
+/// Whether subscribers here want publications of other brokers, and whether one of them is durable.
+fn wants_from_abroad(state: &State, filter: &str) -> Interest {
+    if !settings::goes_abroad(state, before_wildcards(filter)) {
+        return Interest::None;
+    }
+    let (all, durable) = state.topics.abroad.subscriptions.get(filter).copied().unwrap_or_default();
+    let channel = state.channels.get(filter).and_then(|key| state.store(*key));
+    let channel = channel.filter(|store| store.made_by == MadeBy::FirstUse && !store.in_memory);
+    let readers = channel.and_then(|store| Some((&store.channel()?.readers, store.joins_out.len())));
+    let read = readers.is_some_and(|(readers, joins)| readers.all.len() > joins);
+    let kept = readers.is_some_and(|(readers, _)| readers.objects > 0);
+    match (all > 0 || read, durable > 0 || kept) {
+        (false, _) => Interest::None,
+        (true, false) => Interest::Volatile,
+        (true, true) => Interest::Durable,
+    }
+}
+
+/// Whether a publication goes to the neighbour of a join that reads `$topics`.
+pub(crate) fn passes_topics(state: &State, join: &Join, event: &StoredEvent) -> bool {
+    let may_leave = event.extra.as_ref().filter(|extra| !extra.is_local);
+    may_leave.and_then(|extra| extra.topic.as_ref()).is_some_and(|topic| {
+        state.fanout.filters.has(topic, &join.reader)
+            && settings::goes_abroad(state, topic)
+            && match join.keeps_for {
+                Some(broker) => may_leave.is_some_and(|extra| kept::enters_here(state, extra, broker)),
+                None => join.interested.as_ref().is_none_or(|to| lets_topic_pass(state, to, topic)),
             }
-        }
-    }
+    })
 }
 
-impl Storage {
-    /// A subscription to topics began or ended.
-    pub(crate) fn note_topics(&mut self, filter: &str, more: bool, durable: bool) {
-        let is_channel = self.state.channels.contains_key(filter);
-        self.state.topics.abroad.note(filter, more, durable, is_channel);
-        self.tell_topics_soon();
-    }
-
-    /// Subscribers of a channel that first use made came or went: it is a topic like any other.
-    pub(crate) fn note_topic_channel(&mut self, channel: StoreKey) {
-        let store =
-            self.state.store(channel).filter(|store| store.made_by == MadeBy::FirstUse && !store.is_queue());
-        if let Some(store) = store.filter(|store| !store.in_memory) {
-            let name = Arc::clone(&store.name);
-            self.state.topics.abroad.due.insert(name);
-            self.tell_topics_soon();
-        }
-    }
-
-    pub(crate) fn tell_topics_soon(&mut self) {
-        if !self.work.replaying && !self.state.links.table.is_empty() {
-            self.work.schedule(Task::Talk);
-        }
-    }
-
-    /// Streams have changed: topics may have other names in the network.
-    pub(crate) fn renew_streams(&mut self) {
-        let streams =
-            self.state.streams().map(|(name, string)| (name.to_owned(), string.to_owned())).collect();
-        if self.state.topics.abroad.streams != streams {
-            self.state.file_all_wanted(false);
-            self.state.topics.abroad.streams = streams;
-            self.state.file_all_wanted(true);
-            self.state.tell_all_topics();
-            self.tell_topics_soon();
-        }
-    }
-}
-
-impl State {
-    /// The first neighbour is there, or streams or scopes have changed: every filter is to be told.
-    pub(crate) fn tell_all_topics(&mut self) {
-        let made = |store: &&Store| store.made_by == MadeBy::FirstUse && !store.in_memory;
-        let channels = self.channels.values().filter_map(|key| self.store(*key)).filter(made);
-        let channels: Vec<Arc<str>> = channels.map(|store| Arc::clone(&store.name)).collect();
-        let abroad = &mut self.topics.abroad;
-        abroad.due.extend(abroad.subscriptions.keys().chain(abroad.told.keys()).cloned());
-        abroad.due.extend(channels);
-    }
-
-    /// Refuses a filter that is new here while the table of the network is half full. At its limit links would end.
-    pub(super) fn check_room_abroad(&self, filter: &str) -> Result<(), Refusal> {
-        let is_crowded =
-            !self.links.table.is_empty() && self.links.network.as_ref().is_some_and(Network::is_crowded);
-        let is_known = || self.topics.abroad.has_filter(filter) || self.channels.contains_key(filter);
-        if !is_crowded || is_known() {
-            return Ok(());
-        }
-        let text = "linked brokers remember too many topic filters, also those that ended within the last minute: use fewer or shorter ones";
-        Err(Refusal::new(Code::LimitReached, shorten(filter), text))
-    }
-
-    /// Whether a name is a plain topic, with subscribers here or at a linked broker.
-    pub(crate) fn is_network_topic(&self, name: &str) -> bool {
-        let is_plain =
-            self.channels.get(name).is_none_or(|key| self.stores[*key].made_by == MadeBy::FirstUse);
-        let is_wanted = |network: &Network| network.is_wanted(&Key::Topic(self.topics.abroad.outward(name)));
-        is_plain
-            && (self.topics.abroad.told.contains_key(name)
-                || self.links.network.as_ref().is_some_and(is_wanted))
-    }
-
-    /// The warning for an operator who has defined a channel for such a topic.
-    pub(crate) fn closed_warning(name: &str) -> String {
-        format!(
-            "'{name}' is a topic of linked brokers, and their publications don't reach a defined channel: join it, or set can_send \
-                 there and can_receive here"
-        )
-    }
-
-    /// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.
-    pub(crate) fn warn_if_closed(&mut self, key: StoreKey) {
-        let store = &self.stores[key];
-        if store.is_queue() || store.made_by == MadeBy::FirstUse || self.links.table.is_empty() {
-            return;
-        }
-        let is_meant =
-            self.is_switched_on(store) || !store.came_from.is_empty() || !self.goes_abroad(&store.name);
-        if !is_meant && self.topics.closed.insert(key) {
-            tracing::warn!(
-                channel = %store.name,
-                "a client subscribes to a topic that is a defined channel: publications of linked brokers reach it only by a join, or \
-                 with can_send there and can_receive here"
-            );
-        }
-    }
-
-    /// Whether subscribers here want publications of other brokers, and whether one of them is durable.
-    fn wants_from_abroad(&self, filter: &str) -> Interest {
-        if !self.goes_abroad(before_wildcards(filter)) {
-            return Interest::None;
-        }
-        let (all, durable) = self.topics.abroad.subscriptions.get(filter).copied().unwrap_or_default();
-        let channel = self.channels.get(filter).and_then(|key| self.store(*key));
-        let channel = channel.filter(|store| store.made_by == MadeBy::FirstUse && !store.in_memory);
-        let readers = channel.and_then(|store| Some((&store.channel()?.readers, store.joins_out.len())));
-        let read = readers.is_some_and(|(readers, joins)| readers.all.len() > joins);
-        let kept = readers.is_some_and(|(readers, _)| readers.objects > 0);
-        match (all > 0 || read, durable > 0 || kept) {
-            (false, _) => Interest::None,
-            (true, false) => Interest::Volatile,
-            (true, true) => Interest::Durable,
-        }
-    }
-
-    /// Whether a publication goes to the neighbour of a join that reads `$topics`.
-    pub(crate) fn passes_topics(&self, join: &Join, event: &StoredEvent) -> bool {
-        let may_leave = event.extra.as_ref().filter(|extra| !extra.is_local);
-        may_leave.and_then(|extra| extra.topic.as_ref()).is_some_and(|topic| {
-            self.topics.filters.has(topic, &join.reader)
-                && self.goes_abroad(topic)
-                && match join.keeps_for {
-                    Some(broker) => may_leave.is_some_and(|extra| self.enters_here(extra, broker)),
-                    None => join.interested.as_ref().is_none_or(|to| self.lets_topic_pass(to, topic)),
-                }
-        })
-    }
-
-    /// Whether a publication may go to a neighbour. Its subscribers' filters may match more than the links let through.
-    pub(super) fn lets_topic_pass(&self, to: &str, topic: &str) -> bool {
-        let links =
-            self.links.table.values().filter(|link| link.neighbour_name() == Some(to) && link.sends());
-        let crosses = |link: &Link| {
-            let name = || self.topics.abroad.outward(topic);
-            link.limits.admits_all()
-                || link.limits.crossing(DestinationKind::Topic, &name()) != Crossing::Never
-        };
-        let mut links = links.peekable();
-        (links.peek().is_none() || links.any(crosses)) && self.may_hear(to, topic)
-    }
+/// Whether a publication may go to a neighbour. Its subscribers' filters may match more than the links let through.
+pub(super) fn lets_topic_pass(state: &State, to: &str, topic: &str) -> bool {
+    let links = state.links.table.values().filter(|link| link.neighbour_name() == Some(to) && link.sends());
+    let crosses = |link: &Link| {
+        let name = || state.topics.abroad.outward(topic);
+        link.limits.admits_all() || link.limits.crossing(DestinationKind::Topic, &name()) != Crossing::Never
+    };
+    let mut links = links.peekable();
+    (links.peek().is_none() || links.any(crosses)) && state.may_hear(to, topic)
 }

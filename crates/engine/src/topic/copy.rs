@@ -16,93 +16,87 @@ use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, StoredEvent};
 use std::sync::Arc;
 
-impl State {
-    /// The facts of an event as a publication. `$topics` remembers the origins of those that have a transit.
-    pub(super) fn publication_of(&self, channel: &Store, event: &StoredEvent) -> Extra {
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
-        let (origin, name) = (channel.origin_of(event), &channel.name);
-        let came_as_publication = before.topic.is_some() && before.interest_hops > 0;
-        let is_same = before.origin.is_none() || came_as_publication || !self.is_other_name(channel, &before);
-        let origin_store = Some(self.topics.abroad.outward(name).to_string());
-        let own = Extra { origin_store, topic: Some(Arc::clone(name)), ..before.clone() };
-        if is_same && before.origin_store.is_some() {
-            // It has been published under this name at the brokers that it has passed.
-            Extra { origin: Some(origin), origin_store: before.origin_store, ..own }
-        } else if is_same {
-            // It begins here, also if a client of another broker has addressed it.
-            let transit = before.transit.filter(|_| before.dead.is_none()).map(|_| Arc::default());
-            Extra { origin: Some(origin), transit, ..own }
-        } else if before.archived || before.dead.is_some() || self.links.table.is_empty() {
-            Extra { origin: None, transit: None, ..own }
-        } else {
-            let transit = Transit { from: self.first_store(&before), ..Transit::default() };
-            let mut path = before.path;
-            if !path.contains(&origin.store) {
-                path.insert(0, origin.store);
-            }
-            Extra {
-                origin: Some(self.renamed_origin(origin, name)),
-                transit: Some(Arc::new(transit)),
-                path,
-                ..own
-            }
+/// The facts of an event as a publication. `$topics` remembers the origins of those that have a transit.
+pub(super) fn publication_of(state: &State, channel: &Store, event: &StoredEvent) -> Extra {
+    let before = event.extra.as_deref().cloned().unwrap_or_default();
+    let (origin, name) = (channel.origin_of(event), &channel.name);
+    let came_as_publication = before.topic.is_some() && before.interest_hops > 0;
+    let is_same = before.origin.is_none() || came_as_publication || !is_other_name(state, channel, &before);
+    let origin_store = Some(state.topics.abroad.outward(name).to_string());
+    let own = Extra { origin_store, topic: Some(Arc::clone(name)), ..before.clone() };
+    if is_same && before.origin_store.is_some() {
+        // It has been published under this name at the brokers that it has passed.
+        Extra { origin: Some(origin), origin_store: before.origin_store, ..own }
+    } else if is_same {
+        // It begins here, also if a client of another broker has addressed it.
+        let transit = before.transit.filter(|_| before.dead.is_none()).map(|_| Arc::default());
+        Extra { origin: Some(origin), transit, ..own }
+    } else if before.archived || before.dead.is_some() || state.links.table.is_empty() {
+        Extra { origin: None, transit: None, ..own }
+    } else {
+        let transit = Transit { from: first_store(state, &before), ..Transit::default() };
+        let mut path = before.path;
+        if !path.contains(&origin.store) {
+            path.insert(0, origin.store);
+        }
+        Extra {
+            origin: Some(renamed_origin(state, origin, name)),
+            transit: Some(Arc::new(transit)),
+            path,
+            ..own
         }
     }
+}
 
-    /// Where a renamed event began, for channels that take its publication.
-    fn first_store(&self, extra: &Extra) -> Option<Destination> {
-        let known = extra.transit.as_ref().and_then(|transit| transit.from.as_ref());
-        let broker = known.map_or(&self.settings.name, |from| &from.broker).clone();
-        Some(Destination { store: first_name(extra)?.to_owned(), broker })
-    }
+/// Where a renamed event began, for channels that take its publication.
+fn first_store(state: &State, extra: &Extra) -> Option<Destination> {
+    let known = extra.transit.as_ref().and_then(|transit| transit.from.as_ref());
+    let broker = known.map_or(&state.settings.name, |from| &from.broker).clone();
+    Some(Destination { store: first_name(extra)?.to_owned(), broker })
+}
 
-    /// Whether a parcel for `$topics` is an event that began in the channel of its topic here, and so was published here.
-    pub(crate) fn has_come_home(&self, target: StoreKey, parcel: &StoredEvent) -> bool {
-        let extra = parcel.extra.as_ref().filter(|_| self.topics.log == Some(target));
-        let began_here = |extra: &Arc<Extra>| {
-            let channel = self.store(*self.channels.get(extra.topic.as_ref()?)?)?;
-            Some(channel.was_identity(extra.origin?.store))
-        };
-        extra.and_then(began_here).unwrap_or(false)
-    }
+/// Whether a parcel for `$topics` is an event that began in the channel of its topic here, and so was published here.
+pub(crate) fn has_come_home(state: &State, target: StoreKey, parcel: &StoredEvent) -> bool {
+    let extra = parcel.extra.as_ref().filter(|_| state.fanout.log == Some(target));
+    let began_here = |extra: &Arc<Extra>| {
+        let channel = state.store(*state.channels.get(extra.topic.as_ref()?)?)?;
+        Some(channel.was_identity(extra.origin?.store))
+    };
+    extra.and_then(began_here).unwrap_or(false)
+}
 
-    /// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.
-    pub(crate) fn published_as(&self, target: StoreKey, parcel: &StoredEvent) -> Option<Origin> {
-        let (store, extra) = (&self.stores[target], parcel.extra.as_ref()?);
-        let takes_them =
-            store.made_by == MadeBy::FirstUse && !store.is_queue() && !self.links.table.is_empty();
-        let is_renamed = || extra.topic.is_none() && self.is_other_name(store, extra);
-        extra
-            .origin
-            .filter(|_| takes_them && is_renamed())
-            .map(|origin| self.renamed_origin(origin, &store.name))
-    }
+/// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.
+pub(crate) fn published_as(state: &State, target: StoreKey, parcel: &StoredEvent) -> Option<Origin> {
+    let (store, extra) = (&state.stores[target], parcel.extra.as_ref()?);
+    let takes_them = store.made_by == MadeBy::FirstUse && !store.is_queue() && !state.links.table.is_empty();
+    let is_renamed = || extra.topic.is_none() && is_other_name(state, store, extra);
+    extra
+        .origin
+        .filter(|_| takes_them && is_renamed())
+        .map(|origin| renamed_origin(state, origin, &store.name))
+}
 
-    /// The origin that joins give an event: also of one that came as a publication under another name, it is the event's own.
-    pub(crate) fn origin_for_joins(&self, store: &Store, event: &StoredEvent) -> Origin {
-        let origin = store.origin_of(event);
-        let came = event.extra.as_ref().filter(|extra| !store.is_hidden && extra.topic.is_some());
-        let came = came.filter(|extra| !self.is_other_name(store, extra));
-        came.and_then(|extra| behind(origin, &extra.path, extra.origin_store.as_ref()?)).unwrap_or(origin)
-    }
+/// The origin that joins give an event: also of one that came as a publication under another name, it is the event's own.
+pub(crate) fn origin_for_joins(state: &State, store: &Store, event: &StoredEvent) -> Origin {
+    let origin = store.origin_of(event);
+    let came = event.extra.as_ref().filter(|extra| !store.is_hidden && extra.topic.is_some());
+    let came = came.filter(|extra| !is_other_name(state, store, extra));
+    came.and_then(|extra| behind(origin, &extra.path, extra.origin_store.as_ref()?)).unwrap_or(origin)
+}
 
-    /// The name under which a publication goes to neighbours. All copies with one origin have one name, whatever streams there are here.
-    pub(crate) fn name_abroad(&self, topic: &str, extra: &Extra) -> Arc<str> {
-        self.topics.abroad.onward(topic, extra.origin_store.as_deref())
-    }
+/// The name under which a publication goes to neighbours. All copies with one origin have one name, whatever streams there are here.
+pub(crate) fn name_abroad(state: &State, topic: &str, extra: &Extra) -> Arc<str> {
+    state.topics.abroad.onward(topic, extra.origin_store.as_deref())
+}
 
-    /// Whether joins have renamed an event that is in this channel.
-    fn is_other_name(&self, channel: &Store, extra: &Extra) -> bool {
-        extra
-            .origin_store
-            .as_ref()
-            .is_some_and(|name| self.topics.abroad.streams.inward(name) != *channel.name)
-    }
+/// Whether joins have renamed an event that is in this channel.
+fn is_other_name(state: &State, channel: &Store, extra: &Extra) -> bool {
+    extra.origin_store.as_ref().is_some_and(|name| state.topics.abroad.streams.inward(name) != *channel.name)
+}
 
-    /// The origin of the publication that a renamed event becomes in a channel here.
-    fn renamed_origin(&self, origin: Origin, channel: &str) -> Origin {
-        origin.under_name(&self.topics.abroad.outward(channel))
-    }
+/// The origin of the publication that a renamed event becomes in a channel here.
+fn renamed_origin(state: &State, origin: Origin, channel: &str) -> Origin {
+    origin.under_name(&state.topics.abroad.outward(channel))
 }
 
 /// The name in the network of the store where an event began.
@@ -115,4 +109,9 @@ pub(crate) fn first_name(extra: &Extra) -> Option<&str> {
 /// The event's own origin, if the publication's is that of a renamed event with this name in the network.
 fn behind(origin: Origin, path: &[StoreUid], name: &str) -> Option<Origin> {
     path.iter().map(|&store| Origin { store, ..origin }).find(|own| own.under_name(name) == origin)
+}
+
+/// The store where an event began, as this broker would name it.
+pub(crate) fn origin_name(state: &State, extra: &Extra) -> Option<Arc<str>> {
+    first_name(extra).map(|name| state.topics.abroad.inward(name))
 }

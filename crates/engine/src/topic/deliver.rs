@@ -12,6 +12,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
+use crate::topic::retained;
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Form;
@@ -32,232 +33,223 @@ const ROUNDS: usize = 3;
 /// Publications at which a subscription still looks when it is ended.
 const LAST_LOOKS: usize = 256;
 
-impl Broker {
-    /// Puts an event of `$topics` into the queue that its reader fills. False if nothing can take it now: the reader stays
-    /// before it.
-    pub(crate) fn put_into(&mut self, key: ReaderKey, id: EventId) -> bool {
-        let state = &self.storage.state;
-        let (object, topics) = state.subscription_of(key);
-        // An earlier reader may have removed the event.
-        let Some(entry) = state.stores[object.store].log.get(id) else { return true };
-        let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
-        if !self.deliver_or_wait(key, object, &topics.clone(), &entry.event.clone()) {
+/// Puts an event of `$topics` into the queue that its reader fills. False if nothing can take it now: the reader stays
+/// before it.
+pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool {
+    let state = &broker.storage.state;
+    let (object, topics) = subscription_of(state, key);
+    // An earlier reader may have removed the event.
+    let Some(entry) = state.stores[object.store].log.get(id) else { return true };
+    let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
+    if !deliver_or_wait(broker, key, object, &topics.clone(), &entry.event.clone()) {
+        return false;
+    }
+    if broker.storage.state.objects.contains_key(&object) {
+        broker.storage.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
+    }
+    true
+}
+
+/// Puts an event of `$topics` into a queue, where a reader could not at first.
+pub(crate) fn put_or_wait(broker: &mut Broker, key: ReaderKey, id: EventId) {
+    if !broker.storage.state.is_here(broker.storage.state.readers[key].store, id) {
+        broker.storage.fall_behind(key, id);
+        broker.storage.work.schedule(Task::Feed(key));
+    } else if !put_into(broker, key, id) {
+        broker.storage.fall_behind(key, id);
+    }
+}
+
+/// Makes a subscription that fills a queue. It goes on where the one of that name stands, if there is one.
+pub(super) fn replace_filling(
+    broker: &mut Broker,
+    name: &str,
+    settings: NamedObjectSettings,
+    made_by: MadeBy,
+) -> Option<ObjectKey> {
+    let log = broker.storage.topic_log();
+    let state = &broker.storage.state;
+    let before = state.find_object(log, &Owner::Native, name);
+    let low = before.map_or(state.stores[log].next_id, |before| next_to_put(state, before));
+    let mut retained = VecDeque::new();
+    if let Some(before) = before {
+        let Object { reader, settings: ref held, .. } = *state.objects[&before];
+        let unread = state.stores[log].log.len_from(low);
+        if filter_of(held) == filter_of(&settings) {
+            retained.clone_from(&state.readers[reader].retained);
+        } else if unread > 0 {
+            tracing::warn!(subscription = name, unread, "a new filter holds for publications that wait, too");
+        }
+        broker.delete_object_now(before);
+    }
+    let object = broker.storage.create_object_at((log, low), Owner::Native, name, settings, made_by)?;
+    let state = &mut broker.storage.state;
+    state.readers[state.objects[&object].reader].retained = retained;
+    Some(object)
+}
+
+/// Ends a subscription that fills a queue. It still gets what was published just before.
+pub(super) fn end_filling(broker: &mut Broker, object: ObjectKey) {
+    let Object { reader, store, ref name, .. } = *broker.storage.state.objects[&object];
+    let (name, mut next) = (name.clone(), next_to_put(&broker.storage.state, object));
+    for _ in 0..LAST_LOOKS {
+        let state = &broker.storage.state;
+        let Some(event) = state.stores[store].log.first_from(next).map(|entry| &entry.event) else {
+            break;
+        };
+        let id = event.id;
+        let is_put = state.is_here(store, id)
+            && !broker.storage.work.is_step_long()
+            && (!state.reader_wants(reader, event) || put_into(broker, reader, id));
+        // A delivery ends a subscription whose time is over.
+        if !broker.storage.state.objects.contains_key(&object) {
+            return;
+        }
+        if !is_put {
+            break;
+        }
+        next = id + 1;
+    }
+    let unread = broker.storage.state.stores[store].log.len_from(next);
+    if unread > 0 {
+        tracing::warn!(subscription = %name, unread, "a subscription ends before it has looked at all publications");
+    }
+    broker.delete_object_now(object);
+}
+
+/// A subscription is to get what is retained of its topics, before anything newer; how many that are.
+pub(super) fn deliver_retained(broker: &mut Broker, key: ObjectKey) -> usize {
+    let state = &mut broker.storage.state;
+    let reader = state.objects[&key].reader;
+    let ids: Vec<EventId> = retained::retained_for(state, subscription_of(state, reader).1).collect();
+    // Those that it still waited for are among these, unless newer ones have replaced them.
+    state.readers[reader].retained = ids.iter().copied().collect();
+    broker.storage.work.schedule(Task::Feed(reader));
+    ids.len()
+}
+
+/// Puts the retained publications into its queue for which a reader was asked; false if it has to wait.
+pub(crate) fn put_retained(broker: &mut Broker, key: ReaderKey) -> bool {
+    // A delivery ends a subscription whose time is over, or whose queue is gone.
+    while let Some(&id) = broker.storage.state.readers.get(key).and_then(|reader| reader.retained.front()) {
+        // Invariant: the ids come from that channel, which is never deleted.
+        let log = broker.storage.state.fanout.retained.expect("retained publications have a channel");
+        if !broker.load_or_wait(log, id, Task::Feed(key)) {
             return false;
         }
-        if self.storage.state.objects.contains_key(&object) {
-            self.storage.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
-        }
-        true
-    }
-
-    /// Puts an event of `$topics` into a queue, where a reader could not at first.
-    pub(crate) fn put_or_wait(&mut self, key: ReaderKey, id: EventId) {
-        if !self.storage.state.is_here(self.storage.state.readers[key].store, id) {
-            self.storage.fall_behind(key, id);
-            self.storage.work.schedule(Task::Feed(key));
-        } else if !self.put_into(key, id) {
-            self.storage.fall_behind(key, id);
-        }
-    }
-
-    /// Makes a subscription that fills a queue. It goes on where the one of that name stands, if there is one.
-    pub(super) fn replace_filling(
-        &mut self,
-        name: &str,
-        settings: NamedObjectSettings,
-        made_by: MadeBy,
-    ) -> Option<ObjectKey> {
-        let log = self.storage.topic_log();
-        let state = &self.storage.state;
-        let before = state.find_object(log, &Owner::Native, name);
-        let low = before.map_or(state.stores[log].next_id, |before| state.next_to_put(before));
-        let mut retained = VecDeque::new();
-        if let Some(before) = before {
-            let Object { reader, settings: ref held, .. } = *state.objects[&before];
-            let unread = state.stores[log].log.len_from(low);
-            if filter_of(held) == filter_of(&settings) {
-                retained.clone_from(&state.readers[reader].retained);
-            } else if unread > 0 {
-                tracing::warn!(
-                    subscription = name,
-                    unread,
-                    "a new filter holds for publications that wait, too"
-                );
-            }
-            self.delete_object_now(before);
-        }
-        let object = self.storage.create_object_at((log, low), Owner::Native, name, settings, made_by)?;
-        let state = &mut self.storage.state;
-        state.readers[state.objects[&object].reader].retained = retained;
-        Some(object)
-    }
-
-    /// Ends a subscription that fills a queue. It still gets what was published just before.
-    pub(super) fn end_filling(&mut self, object: ObjectKey) {
-        let Object { reader, store, ref name, .. } = *self.storage.state.objects[&object];
-        let (name, mut next) = (name.clone(), self.storage.state.next_to_put(object));
-        for _ in 0..LAST_LOOKS {
-            let state = &self.storage.state;
-            let Some(event) = state.stores[store].log.first_from(next).map(|entry| &entry.event) else {
-                break;
-            };
-            let id = event.id;
-            let is_put = state.is_here(store, id)
-                && !self.storage.work.is_step_long()
-                && (!state.reader_wants(reader, event) || self.put_into(reader, id));
-            // A delivery ends a subscription whose time is over.
-            if !self.storage.state.objects.contains_key(&object) {
-                return;
-            }
-            if !is_put {
-                break;
-            }
-            next = id + 1;
-        }
-        let unread = self.storage.state.stores[store].log.len_from(next);
-        if unread > 0 {
-            tracing::warn!(subscription = %name, unread, "a subscription ends before it has looked at all publications");
-        }
-        self.delete_object_now(object);
-    }
-
-    /// A subscription is to get what is retained of its topics, before anything newer; how many that are.
-    pub(crate) fn deliver_retained(&mut self, key: ObjectKey) -> usize {
-        let state = &mut self.storage.state;
-        let reader = state.objects[&key].reader;
-        let ids: Vec<EventId> = state.retained_for(state.subscription_of(reader).1).collect();
-        // Those that it still waited for are among these, unless newer ones have replaced them.
-        state.readers[reader].retained = ids.iter().copied().collect();
-        self.storage.work.schedule(Task::Feed(reader));
-        ids.len()
-    }
-
-    /// Puts the retained publications into its queue for which a reader was asked; false if it has to wait.
-    pub(crate) fn put_retained(&mut self, key: ReaderKey) -> bool {
-        // A delivery ends a subscription whose time is over, or whose queue is gone.
-        while let Some(&id) = self.storage.state.readers.get(key).and_then(|reader| reader.retained.front()) {
-            // Invariant: the ids come from that channel, which is never deleted.
-            let log = self.storage.state.topics.retained.expect("retained publications have a channel");
-            if !self.load_or_wait(log, id, Task::Feed(key)) {
-                return false;
-            }
-            if !self.put_one_retained(key, log, id) {
-                return false;
-            }
-            if let Some(reader) = self.storage.state.readers.get_mut(key) {
-                reader.retained.pop_front();
-            }
-            if self.storage.state.turn.is_turn_over() || self.storage.work.is_step_long() {
-                self.storage.work.schedule(Task::Feed(key));
-                return false;
-            }
-        }
-        true
-    }
-
-    fn put_one_retained(&mut self, key: ReaderKey, log: StoreKey, id: EventId) -> bool {
-        let state = &self.storage.state;
-        // A newer one may have replaced it.
-        let entry = state.stores[log].log.get(id).filter(|entry| state.reader_wants(key, &entry.event));
-        let Some(Entry { event, after, on_disk, .. }) = entry.cloned() else { return true };
-        let (object, topics) = state.subscription_of(key);
-        let Some(queue) = state.readers[key].backlog else {
-            return self.deliver_or_wait(key, object.key, &topics.clone(), &event);
-        };
-        self.storage.copy_into(queue, event, after, on_disk && object.settings.persistent);
-        true
-    }
-
-    /// Delivers a publication. False if its reader has to try again later.
-    fn deliver_or_wait(
-        &mut self,
-        key: ReaderKey,
-        object: ObjectKey,
-        topics: &TopicReader,
-        event: &StoredEvent,
-    ) -> bool {
-        if self.storage.state.index_memory.is_full()
-            && let Ok(placed) = self.storage.queue_to_fill(&topics.to)
-            && self.storage.waits_for_memory(key, placed.store)
-        {
+        if !put_one_retained(broker, key, log, id) {
             return false;
         }
-        let delivered = self.deliver(object, topics, event);
-        if !delivered {
-            self.storage.work.wake_at(self.storage.state.now.mono.saturating_add(RETRY_MS), Task::Feed(key));
+        if let Some(reader) = broker.storage.state.readers.get_mut(key) {
+            reader.retained.pop_front();
         }
-        delivered
+        if broker.storage.state.turn.is_turn_over() || broker.storage.work.is_step_long() {
+            broker.storage.work.schedule(Task::Feed(key));
+            return false;
+        }
     }
+    true
+}
 
-    /// Puts a publication into the queue of a subscription, or makes it a dead letter. False if neither has room.
-    fn deliver(&mut self, object: ObjectKey, topics: &TopicReader, event: &StoredEvent) -> bool {
-        if topics.until != 0 && topics.until <= event.arrived {
-            return self.end_queued(object, "its time is over");
-        }
-        let Err(refusal) = self.put_publication(topics, event) else { return true };
-        if matches!(refusal.code, Code::TempGone) {
-            return self.end_queued(object, "its temporary queue is gone");
-        }
-        let name = self.storage.state.objects[&object].name.clone();
-        let cause = Cause {
-            code: refusal.code,
-            text: refusal.message,
-            component: format!("subscription:{name}"),
-            named_object: Some(name),
-            annotations: None,
-        };
-        let (letters, log) = (self.storage.dead_letter_queue(), self.storage.topic_log());
-        self.store_dead_letter(letters, log, event, &topics.to, &cause)
+fn put_one_retained(broker: &mut Broker, key: ReaderKey, log: StoreKey, id: EventId) -> bool {
+    let state = &broker.storage.state;
+    // A newer one may have replaced it.
+    let entry = state.stores[log].log.get(id).filter(|entry| state.reader_wants(key, &entry.event));
+    let Some(Entry { event, after, on_disk, .. }) = entry.cloned() else { return true };
+    let (object, topics) = subscription_of(state, key);
+    let Some(queue) = state.readers[key].backlog else {
+        return deliver_or_wait(broker, key, object.key, &topics.clone(), &event);
+    };
+    broker.storage.copy_into(queue, event, after, on_disk && object.settings.persistent);
+    true
+}
+
+/// Delivers a publication. False if its reader has to try again later.
+fn deliver_or_wait(
+    broker: &mut Broker,
+    key: ReaderKey,
+    object: ObjectKey,
+    topics: &TopicReader,
+    event: &StoredEvent,
+) -> bool {
+    if broker.storage.state.index_memory.is_full()
+        && let Ok(placed) = queue_to_fill(&mut broker.storage, &topics.to)
+        && broker.storage.waits_for_memory(key, placed.store)
+    {
+        return false;
     }
-
-    fn end_queued(&mut self, object: ObjectKey, reason: &str) -> bool {
-        let subscription = &self.storage.state.objects[&object].name;
-        tracing::info!(%subscription, reason, "a queued program's subscription ends");
-        self.delete_object_now(object);
-        true
+    let delivered = deliver(broker, object, topics, event);
+    if !delivered {
+        broker.storage.work.wake_at(broker.storage.state.now.mono.saturating_add(RETRY_MS), Task::Feed(key));
     }
+    delivered
+}
 
-    fn put_publication(&mut self, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
-        let placed = self.storage.queue_to_fill(&topics.to)?;
-        let Extra { topic, dead, mut path, is_local, .. } =
-            event.extra.as_deref().cloned().unwrap_or_default();
-        // A message comes back as a dead letter on a channel, or from a channel of another broker.
-        let log = self.storage.topic_log();
-        let log = &self.storage.state.stores[log];
-        let rounds = path.iter().filter(|uid| log.was_identity(**uid)).count();
-        if rounds >= ROUNDS || dead.as_ref().is_some_and(|dead| dead.count as usize > ROUNDS) {
-            let text = format!(
-                "the message goes round in a circle through '{}': change the subscription",
-                topics.to
-            );
-            return Err(Refusal::new(Code::RouteLoop, topics.to.clone(), text));
-        }
-        path.extend(placed.envelope.is_some().then_some(log.uid));
-        path.drain(..path.len().saturating_sub(PATH_LENGTH));
-        let body = self.storage.state.form_of(topics, event)?;
-        self.storage.state.bodies.hold(body, false);
-        let (publisher, report) =
-            (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
-        let extra = Extra {
-            topic,
-            dead,
-            path,
-            publisher,
-            report,
-            is_local,
-            transit: placed.envelope,
-            ..Extra::default()
-        };
-        let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
-        let queue = self.storage.state.store(placed.store).and_then(|store| store.queue());
-        let expires = queue
-            .map_or(event.expires, |q| q.settings.expires_at(self.storage.state.now.wall, event.expires));
-        let arrival = self.arrive(placed.store, &mut StoredEvent { expires, ..parcel });
-        self.storage.state.bodies.release(body, false);
-        match arrival {
-            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
-            Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Undecidable => Ok(()),
-        }
+/// Puts a publication into the queue of a subscription, or makes it a dead letter. False if neither has room.
+fn deliver(broker: &mut Broker, object: ObjectKey, topics: &TopicReader, event: &StoredEvent) -> bool {
+    if topics.until != 0 && topics.until <= event.arrived {
+        return end_queued(broker, object, "its time is over");
+    }
+    let Err(refusal) = put_publication(broker, topics, event) else { return true };
+    if matches!(refusal.code, Code::TempGone) {
+        return end_queued(broker, object, "its temporary queue is gone");
+    }
+    let name = broker.storage.state.objects[&object].name.clone();
+    let cause = Cause {
+        code: refusal.code,
+        text: refusal.message,
+        component: format!("subscription:{name}"),
+        named_object: Some(name),
+        annotations: None,
+    };
+    let (letters, log) = (broker.storage.dead_letter_queue(), broker.storage.topic_log());
+    broker.store_dead_letter(letters, log, event, &topics.to, &cause)
+}
+
+fn end_queued(broker: &mut Broker, object: ObjectKey, reason: &str) -> bool {
+    let subscription = &broker.storage.state.objects[&object].name;
+    tracing::info!(%subscription, reason, "a queued program's subscription ends");
+    broker.delete_object_now(object);
+    true
+}
+
+fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
+    let placed = queue_to_fill(&mut broker.storage, &topics.to)?;
+    let Extra { topic, dead, mut path, is_local, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+    // A message comes back as a dead letter on a channel, or from a channel of another broker.
+    let log = broker.storage.topic_log();
+    let log = &broker.storage.state.stores[log];
+    let rounds = path.iter().filter(|uid| log.was_identity(**uid)).count();
+    if rounds >= ROUNDS || dead.as_ref().is_some_and(|dead| dead.count as usize > ROUNDS) {
+        let text =
+            format!("the message goes round in a circle through '{}': change the subscription", topics.to);
+        return Err(Refusal::new(Code::RouteLoop, topics.to.clone(), text));
+    }
+    path.extend(placed.envelope.is_some().then_some(log.uid));
+    path.drain(..path.len().saturating_sub(PATH_LENGTH));
+    let body = form_of(&mut broker.storage.state, topics, event)?;
+    broker.storage.state.bodies.hold(body, false);
+    let (publisher, report) =
+        (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
+    let extra = Extra {
+        topic,
+        dead,
+        path,
+        publisher,
+        report,
+        is_local,
+        transit: placed.envelope,
+        ..Extra::default()
+    };
+    let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
+    let queue = broker.storage.state.store(placed.store).and_then(|store| store.queue());
+    let expires =
+        queue.map_or(event.expires, |q| q.settings.expires_at(broker.storage.state.now.wall, event.expires));
+    let arrival = broker.arrive(placed.store, &mut StoredEvent { expires, ..parcel });
+    broker.storage.state.bodies.release(body, false);
+    match arrival {
+        Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => Err(refusal),
+        Arrival::Stored(_) | Arrival::Known { .. } | Arrival::Undecidable => Ok(()),
     }
 }
 
@@ -275,74 +267,65 @@ fn no_plain_queue(to: &str) -> Refusal {
     )
 }
 
-impl Storage {
-    /// The queue that a subscription names.
-    pub(super) fn queue_to_fill(&mut self, to: &str) -> Result<Placed, Refusal> {
-        let placed = self.place(&Address::parse(to, Some(Kind::Queue))?, Intent::Put)?;
-        let queue = self.state.store(placed.store).and_then(|store| store.queue());
-        if queue.is_none_or(|queue| queue.settings.stream) { Err(no_plain_queue(to)) } else { Ok(placed) }
+/// The queue that a subscription names.
+pub(super) fn queue_to_fill(storage: &mut Storage, to: &str) -> Result<Placed, Refusal> {
+    let placed = storage.place(&Address::parse(to, Some(Kind::Queue))?, Intent::Put)?;
+    let queue = storage.state.store(placed.store).and_then(|store| store.queue());
+    if queue.is_none_or(|queue| queue.settings.stream) { Err(no_plain_queue(to)) } else { Ok(placed) }
+}
+
+/// The subscription of a reader of `$topics` that is no join.
+fn subscription_of(state: &State, key: ReaderKey) -> (&Object, &TopicReader) {
+    // Invariant: such a reader is made with a named object that has these settings.
+    let object = &state.objects[&state.readers[key].who.object().expect("the reader is a named object's")];
+    (object, object.settings.topics.as_deref().expect("the object subscribes to topics"))
+}
+
+/// The next publication that a subscription has to look at.
+fn next_to_put(state: &State, object: ObjectKey) -> EventId {
+    let object = &state.objects[&object];
+    state.readers[object.reader].next_unread(state.stores[object.store].expect_channel().offered)
+}
+
+/// Refuses a subscription into a topic. Its queue need not exist yet.
+pub(crate) fn check_no_topic(state: &State, to: &str) -> Result<(), Refusal> {
+    match state.subject_of(&Address::parse(to, Some(Kind::Queue))?, Intent::Put) {
+        Some(Subject::Topic(_)) => Err(no_plain_queue(to)),
+        _ => Ok(()),
     }
 }
 
-impl State {
-    /// The subscription of a reader of `$topics` that is no join.
-    fn subscription_of(&self, key: ReaderKey) -> (&Object, &TopicReader) {
-        // Invariant: such a reader is made with a named object that has these settings.
-        let object = &self.objects[&self.readers[key].who.object().expect("the reader is a named object's")];
-        (object, object.settings.topics.as_deref().expect("the object subscribes to topics"))
-    }
-
-    /// The next publication that a subscription has to look at.
-    fn next_to_put(&self, object: ObjectKey) -> EventId {
-        let object = &self.objects[&object];
-        self.readers[object.reader].next_unread(self.stores[object.store].expect_channel().offered)
-    }
-
-    /// Refuses a subscription into a topic. Its queue need not exist yet.
-    pub(crate) fn check_no_topic(&self, to: &str) -> Result<(), Refusal> {
-        match self.subject_of(&Address::parse(to, Some(Kind::Queue))?, Intent::Put) {
-            Some(Subject::Topic(_)) => Err(no_plain_queue(to)),
-            _ => Ok(()),
-        }
-    }
-
-    /// The message that a subscription puts into its queue: as it was published, or with a header before its data.
-    fn form_of(&mut self, topics: &TopicReader, event: &StoredEvent) -> Result<BodyId, Refusal> {
-        let version = match topics.form {
-            Form::None => return Ok(event.body),
-            Form::Rfh1 => Version::One,
-            Form::Rfh2 => Version::Two,
-        };
-        let topic = event.extra.as_ref().and_then(|extra| extra.topic.as_deref()).unwrap_or_default();
-        // A queued program knows only what lies below the topic string of its stream.
-        let known = postroad_topics::below(topic, &topics.stream)
-            .map_or(topic, |rest| rest.strip_prefix('/').unwrap_or(rest));
-        let known = if topics.stream.is_empty() { topic } else { known };
-        let Some(message) = self.bodies.get(event.body) else {
-            return Err(Refusal::new(Code::MessageDamaged, topic, "the message can't be read"));
-        };
-        let Some(data) = message.data() else {
-            let text = format!(
-                "'{}' gets bytes behind a header, and this body has none: publish bytes or text",
-                topics.to
-            );
-            return Err(Refusal::new(Code::Unconvertible, topic, text));
-        };
-        let time = event.arrived.to_string();
-        let mut whole = postroad_rfh::publication(
-            version,
-            known,
-            &[("PubTime", &time)],
-            std::str::from_utf8(&data).is_ok(),
+/// The message that a subscription puts into its queue: as it was published, or with a header before its data.
+fn form_of(state: &mut State, topics: &TopicReader, event: &StoredEvent) -> Result<BodyId, Refusal> {
+    let version = match topics.form {
+        Form::None => return Ok(event.body),
+        Form::Rfh1 => Version::One,
+        Form::Rfh2 => Version::Two,
+    };
+    let topic = event.extra.as_ref().and_then(|extra| extra.topic.as_deref()).unwrap_or_default();
+    // A queued program knows only what lies below the topic string of its stream.
+    let known = postroad_topics::below(topic, &topics.stream)
+        .map_or(topic, |rest| rest.strip_prefix('/').unwrap_or(rest));
+    let known = if topics.stream.is_empty() { topic } else { known };
+    let Some(message) = state.bodies.get(event.body) else {
+        return Err(Refusal::new(Code::MessageDamaged, topic, "the message can't be read"));
+    };
+    let Some(data) = message.data() else {
+        let text = format!(
+            "'{}' gets bytes behind a header, and this body has none: publish bytes or text",
+            topics.to
         );
-        whole.extend_from_slice(&data);
-        let made = with_correlation(message, &topics.correlation_id, whole);
-        let made =
-            made.ok_or_else(|| Refusal::new(Code::MessageDamaged, topic, "the message can't be read"))?;
-        let id = self.bodies.next_id();
-        self.bodies.insert(id, made);
-        Ok(id)
-    }
+        return Err(Refusal::new(Code::Unconvertible, topic, text));
+    };
+    let time = event.arrived.to_string();
+    let mut whole =
+        postroad_rfh::publication(version, known, &[("PubTime", &time)], std::str::from_utf8(&data).is_ok());
+    whole.extend_from_slice(&data);
+    let made = with_correlation(message, &topics.correlation_id, whole);
+    let made = made.ok_or_else(|| Refusal::new(Code::MessageDamaged, topic, "the message can't be read"))?;
+    let id = state.bodies.next_id();
+    state.bodies.insert(id, made);
+    Ok(id)
 }
 
 fn with_correlation(message: &Message, correlation: &str, data: Vec<u8>) -> Option<Message> {

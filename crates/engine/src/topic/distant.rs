@@ -9,14 +9,17 @@
 //! When a better way appears, publications may still wait on the *old way*. They can't take the new one where that leads back to a
 //! broker that they have passed. So each broker tells where its old ways lead, and they end one after the other, from the publisher on.
 
+use crate::broker::Broker;
+use crate::channel::fanout::TOPICS;
 use crate::engine::Engine;
 use crate::link::roster::KEEPS;
 use crate::link::routing::interest::INTEREST_JOIN;
+use crate::link::{flow, roster};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::TOPICS;
+use crate::topic::kept;
 use crate::topic::kept::{Rescue, kept_queue};
 use postroad_model::address::Address;
 use postroad_model::id::{EventId, JoinKey};
@@ -159,66 +162,65 @@ pub(super) fn join_name(to: &str) -> String {
     format!("{INTEREST_JOIN}{to}/{TOPICS}")
 }
 
-impl Engine {
-    /// Sends neighbours what they and the brokers behind them want from now on; whether there is more to do.
-    pub(crate) fn follow_topics(&mut self) -> bool {
-        if std::mem::take(&mut self.broker.storage.state.topics.distant.all_due) {
-            self.storage().follow_brokers();
-            let State { topics, links, .. } = &mut self.broker.storage.state;
-            (topics.distant.all_due, topics.distant.joins_due) = (false, true);
-            topics.distant.due.extend(links.rosters.filters().cloned());
-            let keys = links.network.iter().flat_map(|network| network.all_demand()).map(|(key, ..)| key);
-            let told = keys.filter(|key| matches!(key, Key::Topic(_))).map(Key::name);
-            topics.distant.due.extend(told.chain(topics.distant.wanted.keys()).cloned());
-        }
-        let storage = self.storage();
-        for _ in 0..FILTERS_PER_TURN {
-            let Some(filter) = storage.state.topics.distant.due.pop_first() else { break };
-            if !storage.follow_rosters(&filter) {
-                storage.state.topics.distant.undecided.insert(Arc::clone(&filter));
-            }
-            Follower { storage, filter }.follow();
-            storage.work.end_long_step();
-        }
-        storage.state.tell_awaited();
-        let distant = &mut storage.state.topics.distant;
-        let more = !distant.due.is_empty();
-        // A retirement goes through the same queues.
-        if more || !distant.joins_due || !self.retirements.is_empty() {
-            return more;
-        }
-        self.review_topic_joins();
-        let distant = &mut self.broker.storage.state.topics.distant;
-        distant.joins_due = !distant.rescues.is_empty();
-        distant.joins_due
+/// Sends neighbours what they and the brokers behind them want from now on; whether there is more to do.
+pub(crate) fn follow_topics(engine: &mut Engine) -> bool {
+    if std::mem::take(&mut engine.broker.storage.state.topics.distant.all_due) {
+        roster::follow_brokers(engine.storage());
+        let State { topics, links, .. } = &mut engine.broker.storage.state;
+        (topics.distant.all_due, topics.distant.joins_due) = (false, true);
+        topics.distant.due.extend(links.rosters.filters().cloned());
+        let keys = links.network.iter().flat_map(|network| network.all_demand()).map(|(key, ..)| key);
+        let told = keys.filter(|key| matches!(key, Key::Topic(_))).map(Key::name);
+        topics.distant.due.extend(told.chain(topics.distant.wanted.keys()).cloned());
     }
+    let storage = engine.storage();
+    for _ in 0..FILTERS_PER_TURN {
+        let Some(filter) = storage.state.topics.distant.due.pop_first() else { break };
+        if !roster::follow_rosters(storage, &filter) {
+            storage.state.topics.distant.undecided.insert(Arc::clone(&filter));
+        }
+        Follower { storage, filter }.follow();
+        storage.work.end_long_step();
+    }
+    tell_awaited(&mut storage.state);
+    let distant = &mut storage.state.topics.distant;
+    let more = !distant.due.is_empty();
+    // A retirement goes through the same queues.
+    if more || !distant.joins_due || !engine.retirements.is_empty() {
+        return more;
+    }
+    review_topic_joins(&mut engine.broker);
+    let distant = &mut engine.broker.storage.state.topics.distant;
+    distant.joins_due = !distant.rescues.is_empty();
+    distant.joins_due
+}
 
-    fn review_topic_joins(&mut self) {
-        let mut rescues = std::mem::take(&mut self.broker.storage.state.topics.distant.rescues);
-        let log = self.state().topics.log.and_then(|log| self.state().store(log));
-        for key in log.map(|log| log.joins_out.clone()).unwrap_or_default() {
-            let join = self.state().joins.get(&key).filter(|join| join.keeps_for.is_none());
-            let Some(to) = join.and_then(|join| join.interested.as_deref()) else { continue };
-            let has_ways = self.state().topics.distant.filters_for(Some(to)).next().is_some();
-            if has_ways || !self.state().links.is_left_behind(to) {
-                // It may have waited for its neighbour to log in.
-                self.storage().work.schedule(Task::Join(key));
-                continue;
-            }
-            let mut rescue = rescues.remove(&key).unwrap_or_else(|| {
-                tracing::info!(%to, "no link leads to a neighbour any more: its publications wait for the brokers that want them");
-                Rescue::default()
-            });
-            if self.state().queue_of(key).is_some_and(|queue| self.broker.rescue(queue, &mut rescue)) {
-                self.broker.storage.state.topics.distant.rescues.insert(key, rescue);
-            } else {
-                self.broker.end_join(key);
-                let state = &mut self.broker.storage.state;
-                state
-                    .kept_queues()
-                    .into_iter()
-                    .for_each(|(broker, _)| state.topics.receipts.note_cut(broker));
-            }
+fn review_topic_joins(here: &mut Broker) {
+    let mut rescues = std::mem::take(&mut here.storage.state.topics.distant.rescues);
+    let log = here.storage.state.fanout.log.and_then(|log| here.storage.state.store(log));
+    for key in log.map(|log| log.joins_out.clone()).unwrap_or_default() {
+        let join = here.storage.state.joins.get(&key).filter(|join| join.keeps_for.is_none());
+        let Some(to) = join.and_then(|join| join.interested.as_deref()) else { continue };
+        let has_ways = here.storage.state.topics.distant.filters_for(Some(to)).next().is_some();
+        if has_ways || !here.storage.state.links.is_left_behind(to) {
+            // It may have waited for its neighbour to log in.
+            here.storage.work.schedule(Task::Join(key));
+            continue;
+        }
+        let mut rescue = rescues.remove(&key).unwrap_or_else(|| {
+            tracing::info!(%to, "no link leads to a neighbour any more: its publications wait for the brokers that want them");
+            Rescue::default()
+        });
+        if flow::joins::queue_of(&here.storage.state, key)
+            .is_some_and(|queue| kept::rescue(here, queue, &mut rescue))
+        {
+            here.storage.state.topics.distant.rescues.insert(key, rescue);
+        } else {
+            here.end_join(key);
+            let state = &mut here.storage.state;
+            kept::kept_queues(state)
+                .into_iter()
+                .for_each(|(broker, _)| state.topics.receipts.note_cut(broker));
         }
     }
 }
@@ -251,7 +253,7 @@ impl Follower<'_> {
             if !self.storage.state.join_names.contains_key(&join_name(&via)) {
                 tracing::info!(to = %via, "a neighbour has subscribers of topics, and gets what is published there");
                 let to = Address { name: TOPICS.to_owned(), broker: Some(via.clone()), ..Address::default() };
-                self.storage.make_topic_join(&via, to.to_string());
+                make_topic_join(self.storage, &via, to.to_string());
             }
             let way = (broker, via);
             match self.use_of(&way) {
@@ -334,15 +336,15 @@ impl Follower<'_> {
     fn fate_of_replaced(&mut self, way: &Way) -> Fate {
         let state = &self.storage.state;
         let (now, last) =
-            (state.now.mono, state.topics.log.and_then(|log| state.store(log)).map_or(0, Store::last_id));
+            (state.now.mono, state.fanout.log.and_then(|log| state.store(log)).map_or(0, Store::last_id));
         let join = state.join_names.get(&join_name(&way.1)).copied();
         let next = join.map_or(EventId::MAX, |join| state.join_position(join));
         // Behind a link that only receives they wait until it sends again, and no further ones are to join them.
         let sending = join.filter(|_| state.links.send_to(&way.1));
-        let queue = sending.and_then(|join| state.store(state.queue_of(join)?));
+        let queue = sending.and_then(|join| state.store(flow::joins::queue_of(state, join)?));
         let oldest_queued = queue.and_then(|queue| queue.log.first()).map(|entry| entry.event.id);
         let last_queued = queue.map_or(0, Store::last_id);
-        let is_fed = self.storage.state.is_fed_by_old_way(&way.0);
+        let is_fed = is_fed_by_old_way(&mut self.storage.state, &way.0);
         let Some(used) = self.use_of(way) else { return Fate::Stays };
         let anew = Replaced { since: now, up_to: last, queued: None };
         let replaced = used.replaced.get_or_insert(anew);
@@ -370,139 +372,133 @@ impl Follower<'_> {
     }
 }
 
-impl Storage {
-    /// Makes the join from `$topics` that takes the filters filed under `to`, unless it is there.
-    pub(super) fn make_topic_join(&mut self, to: &str, destination: String) {
-        let name = join_name(to);
-        if self.state.join_names.contains_key(&name) {
-            return;
-        }
-        let source = self.topic_log();
-        let cursor = self.state.store(source).map_or(0, Store::last_id);
-        let settings = JoinSettings {
-            source: TOPICS.to_owned(),
-            destination,
-            allow_missing: true,
-            ..JoinSettings::default()
-        };
-        let (join, made_by) = (JoinKey(self.state.next_join), MadeBy::Broker);
-        self.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
+/// Makes the join from `$topics` that takes the filters filed under `to`, unless it is there.
+pub(super) fn make_topic_join(storage: &mut Storage, to: &str, destination: String) {
+    let name = join_name(to);
+    if storage.state.join_names.contains_key(&name) {
+        return;
     }
+    let source = storage.topic_log();
+    let cursor = storage.state.store(source).map_or(0, Store::last_id);
+    let settings = JoinSettings {
+        source: TOPICS.to_owned(),
+        destination,
+        allow_missing: true,
+        ..JoinSettings::default()
+    };
+    let (join, made_by) = (JoinKey(storage.state.next_join), MadeBy::Broker);
+    storage.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
+}
 
-    /// Ends the ways to a broker and over it.
-    pub(crate) fn end_ways_of(&mut self, broker: &str) {
-        let all = self.state.topics.distant.wanted.iter();
-        let all =
-            all.flat_map(|(filter, ways)| ways.iter().map(move |(way, used)| (filter, way, used.durable)));
-        let its = all.filter(|(_, (to, via), _)| to == broker || via == broker);
-        for (filter, way, durable) in
-            its.map(|(filter, way, durable)| (Arc::clone(filter), way.clone(), durable)).collect::<Vec<_>>()
-        {
-            self.state.topics.distant.note_old(&way, &filter, false);
-            self.record(record(&filter, way, false), durable);
-        }
+/// Ends the ways to a broker and over it.
+pub(crate) fn end_ways_of(storage: &mut Storage, broker: &str) {
+    let all = storage.state.topics.distant.wanted.iter();
+    let all = all.flat_map(|(filter, ways)| ways.iter().map(move |(way, used)| (filter, way, used.durable)));
+    let its = all.filter(|(_, (to, via), _)| to == broker || via == broker);
+    for (filter, way, durable) in
+        its.map(|(filter, way, durable)| (Arc::clone(filter), way.clone(), durable)).collect::<Vec<_>>()
+    {
+        storage.state.topics.distant.note_old(&way, &filter, false);
+        storage.record(record(&filter, way, false), durable);
     }
+}
 
-    /// A join begins or ends: publications look for its reader by the filters of its neighbour.
-    pub(crate) fn file_join(&mut self, key: JoinKey, begins: bool) {
-        let State { joins, topics, .. } = &mut self.state;
-        let Some(join) = joins.get(&key).filter(|join| Some(join.source) == topics.log) else { return };
-        for filter in topics.distant.filters_for(join.interested.as_deref()) {
-            if begins {
-                topics.filters.insert(filter, join.reader);
-            } else {
-                topics.filters.remove(filter, &join.reader);
-            }
+/// A join begins or ends: publications look for its reader by the filters of its neighbour.
+pub(crate) fn file_join(storage: &mut Storage, key: JoinKey, begins: bool) {
+    let State { joins, topics, fanout, .. } = &mut storage.state;
+    let Some(join) = joins.get(&key).filter(|join| Some(join.source) == fanout.log) else { return };
+    for filter in topics.distant.filters_for(join.interested.as_deref()) {
+        if begins {
+            fanout.filters.insert(filter, join.reader);
+        } else {
+            fanout.filters.remove(filter, &join.reader);
         }
     }
 }
 
-impl State {
-    /// Tells the network for which brokers publications are kept here.
-    fn tell_awaited(&mut self) {
-        let Some(network) = self.links.network.as_mut() else { return };
-        let distant = &mut self.topics.distant;
-        for broker in std::mem::take(&mut distant.untold) {
-            let wanted = Wanted::new(0, distant.old_ways(&broker).map(Arc::from));
-            let value = distant.awaited.contains_key(&broker).then_some(Value::Wanted(wanted));
-            network.set(Key::Awaited(broker.into()), value, self.now.mono);
-        }
+/// Tells the network for which brokers publications are kept here.
+fn tell_awaited(state: &mut State) {
+    let Some(network) = state.links.network.as_mut() else { return };
+    let distant = &mut state.topics.distant;
+    for broker in std::mem::take(&mut distant.untold) {
+        let wanted = Wanted::new(0, distant.old_ways(&broker).map(Arc::from));
+        let value = distant.awaited.contains_key(&broker).then_some(Value::Wanted(wanted));
+        network.set(Key::Awaited(broker.into()), value, state.now.mono);
     }
+}
 
-    /// Whether another broker's old way to `broker` leads here, or to a broker that can't say where its own lead. Old ways that
-    /// form a circle don't wait for each other.
-    fn is_fed_by_old_way(&mut self, broker: &str) -> bool {
-        let Some(network) = self.links.network.as_mut() else { return false };
-        let awaiting = network.wanting(&Key::Awaited(broker.into()));
-        let named = |demand: &Demand<'_>| {
-            Some((network.name(demand.broker)?.clone(), demand.wanted.selectors().to_vec()))
-        };
-        let mut old: BTreeMap<Arc<str>, Vec<Arc<str>>> = awaiting.iter().filter_map(named).collect();
-        let mut further: Vec<Arc<str>> = self.topics.distant.old_ways(broker).map(Arc::from).collect();
-        while let Some(next) = further.pop() {
-            further.extend(old.remove(&next).into_iter().flatten());
-        }
-        let mut is_silent = |name: &str| network.broker(name).is_none_or(|id| !network.is_complete(id));
-        old.values().flatten().any(|via| **via == *self.settings.name || is_silent(via))
+/// Whether another broker's old way to `broker` leads here, or to a broker that can't say where its own lead. Old ways that
+/// form a circle don't wait for each other.
+fn is_fed_by_old_way(state: &mut State, broker: &str) -> bool {
+    let Some(network) = state.links.network.as_mut() else { return false };
+    let awaiting = network.wanting(&Key::Awaited(broker.into()));
+    let named = |demand: &Demand<'_>| {
+        Some((network.name(demand.broker)?.clone(), demand.wanted.selectors().to_vec()))
+    };
+    let mut old: BTreeMap<Arc<str>, Vec<Arc<str>>> = awaiting.iter().filter_map(named).collect();
+    let mut further: Vec<Arc<str>> = state.topics.distant.old_ways(broker).map(Arc::from).collect();
+    while let Some(next) = further.pop() {
+        further.extend(old.remove(&next).into_iter().flatten());
     }
+    let mut is_silent = |name: &str| network.broker(name).is_none_or(|id| !network.is_complete(id));
+    old.values().flatten().any(|via| **via == *state.settings.name || is_silent(via))
+}
 
-    /// A way begins, durable or not, or ends.
-    pub(crate) fn apply_wanted(&mut self, filter: &str, way: &Way, wanted: bool, durable: bool) {
-        let distant = &mut self.topics.distant;
-        let ways = distant.wanted.entry(filter.into()).or_default();
-        let before = ways.remove(way);
-        ways.extend(wanted.then(|| (way.clone(), Use { durable, replaced: None })));
-        if ways.is_empty() {
-            distant.wanted.remove(filter);
-        }
-        let is_kept = wanted && durable;
-        if before.is_some_and(|used| used.durable) != is_kept {
-            distant.count_way(&way.0, is_kept);
-        }
-        if before.is_some() != wanted {
-            self.file_wanted(filter, &way.1, wanted);
-        }
+/// A way begins, durable or not, or ends.
+pub(crate) fn apply_wanted(state: &mut State, filter: &str, way: &Way, wanted: bool, durable: bool) {
+    let distant = &mut state.topics.distant;
+    let ways = distant.wanted.entry(filter.into()).or_default();
+    let before = ways.remove(way);
+    ways.extend(wanted.then(|| (way.clone(), Use { durable, replaced: None })));
+    if ways.is_empty() {
+        distant.wanted.remove(filter);
     }
-
-    /// Takes all filters out before the streams change, or puts them in again.
-    pub(super) fn file_all_wanted(&mut self, begins: bool) {
-        let wanted = std::mem::take(&mut self.topics.distant.wanted);
-        for (filter, ways) in &wanted {
-            ways.keys().for_each(|(_, via)| self.file_wanted(filter, via, begins));
-        }
-        self.topics.distant.wanted = wanted;
-        let rosters = self.links.rosters.all.iter();
-        let kept =
-            rosters.flat_map(|(id, roster)| roster.filters.iter().map(|filter| (*id, Arc::clone(filter))));
-        for (broker, filter) in kept.collect::<Vec<_>>() {
-            self.file_wanted(&filter, &kept_queue(broker), begins);
-        }
+    let is_kept = wanted && durable;
+    if before.is_some_and(|used| used.durable) != is_kept {
+        distant.count_way(&way.0, is_kept);
     }
-
-    /// The filters here for which publications go over a neighbour, and that no roster has.
-    pub(crate) fn unkept_filters(&self, broker: &str) -> Vec<String> {
-        let is_unkept = |filter: &str, ways: &BTreeMap<Way, Use>| {
-            let mut durable = ways.iter().filter(|((_, via), used)| used.durable && via == broker);
-            durable.any(|((to, _), _)| !self.links.rosters.covers(to, filter))
-        };
-        let unkept = self.topics.distant.wanted.iter().filter(|(filter, ways)| is_unkept(filter, ways));
-        unkept.flat_map(|(filter, _)| self.topics.abroad.streams.heard(filter)).collect()
+    if before.is_some() != wanted {
+        file_wanted(state, filter, &way.1, wanted);
     }
+}
 
-    /// Counts a filter for the join of a neighbour, or of a queue of kept publications.
-    pub(crate) fn file_wanted(&mut self, told: &str, via: &str, begins: bool) {
-        let reader =
-            self.join_names.get(&join_name(via)).and_then(|key| self.joins.get(key)).map(|join| join.reader);
-        let filed = self.topics.distant.filed.entry(via.to_owned()).or_default();
-        for filter in self.topics.abroad.streams.heard(told) {
-            let before = filed.remove(&filter).unwrap_or(0);
-            let count = if begins { before + 1 } else { before.saturating_sub(1) };
-            match reader {
-                Some(reader) if count == 0 => drop(self.topics.filters.remove(&filter, &reader)),
-                Some(reader) if before == 0 => drop(self.topics.filters.insert(&filter, reader)),
-                _ => {}
-            }
-            filed.extend((count > 0).then_some((filter, count)));
+/// Takes all filters out before the streams change, or puts them in again.
+pub(super) fn file_all_wanted(state: &mut State, begins: bool) {
+    let wanted = std::mem::take(&mut state.topics.distant.wanted);
+    for (filter, ways) in &wanted {
+        ways.keys().for_each(|(_, via)| file_wanted(state, filter, via, begins));
+    }
+    state.topics.distant.wanted = wanted;
+    let rosters = state.links.rosters.all.iter();
+    let kept = rosters.flat_map(|(id, roster)| roster.filters.iter().map(|filter| (*id, Arc::clone(filter))));
+    for (broker, filter) in kept.collect::<Vec<_>>() {
+        file_wanted(state, &filter, &kept_queue(broker), begins);
+    }
+}
+
+/// The filters here for which publications go over a neighbour, and that no roster has.
+pub(crate) fn unkept_filters(state: &State, broker: &str) -> Vec<String> {
+    let is_unkept = |filter: &str, ways: &BTreeMap<Way, Use>| {
+        let mut durable = ways.iter().filter(|((_, via), used)| used.durable && via == broker);
+        durable.any(|((to, _), _)| !state.links.rosters.covers(to, filter))
+    };
+    let unkept = state.topics.distant.wanted.iter().filter(|(filter, ways)| is_unkept(filter, ways));
+    unkept.flat_map(|(filter, _)| state.topics.abroad.streams.heard(filter)).collect()
+}
+
+/// Counts a filter for the join of a neighbour, or of a queue of kept publications.
+pub(crate) fn file_wanted(state: &mut State, told: &str, via: &str, begins: bool) {
+    let reader =
+        state.join_names.get(&join_name(via)).and_then(|key| state.joins.get(key)).map(|join| join.reader);
+    let filed = state.topics.distant.filed.entry(via.to_owned()).or_default();
+    for filter in state.topics.abroad.streams.heard(told) {
+        let before = filed.remove(&filter).unwrap_or(0);
+        let count = if begins { before + 1 } else { before.saturating_sub(1) };
+        match reader {
+            Some(reader) if count == 0 => drop(state.fanout.filters.remove(&filter, &reader)),
+            Some(reader) if before == 0 => drop(state.fanout.filters.insert(&filter, reader)),
+            _ => {}
         }
+        filed.extend((count > 0).then_some((filter, count)));
     }
 }

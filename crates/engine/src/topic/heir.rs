@@ -24,43 +24,45 @@ pub(crate) enum Early {
     Passes(Origin),
 }
 
-impl State {
-    /// Whether a publication that a neighbour brings may be for a durable subscriber that is not back yet.
-    pub(crate) fn comes_early(&self, conn: ConnId, store: StoreKey, event: &StoredEvent) -> Option<Early> {
-        if !self.links.rosters.has_predecessor || self.topics.log != Some(store) {
-            return None;
-        }
-        let (extra, link) = (event.extra.as_ref()?, self.links.of_conn(conn));
-        let is_kept =
-            link.and_then(Link::peer).is_some_and(|peer| self.links.rosters.keepers.contains(&peer));
-        let passes_over = |key: &ReaderKey| match self.readers[*key].who {
-            Who::Join(join) if self.joins[&join].keeps_for.is_some() => is_kept,
-            Who::Join(join) => self.joins[&join].interested.as_deref() == link.and_then(Link::neighbour_name),
-            _ => false,
-        };
-        let is_durable = |key: &ReaderKey| {
-            self.readers[*key].who.object().is_some_and(|object| self.objects[&object].settings.persistent)
-        };
-        let mut readers = Vec::new();
-        self.topics.filters.matches(extra.topic.as_ref()?, &mut readers);
-        if readers.iter().all(passes_over) {
-            return Some(Early::Unwanted);
-        }
-        Some(Early::Passes(extra.origin?.under_name(PASSED))).filter(|_| !readers.iter().any(is_durable))
+/// Whether a publication that a neighbour brings may be for a durable subscriber that is not back yet.
+pub(crate) fn comes_early(
+    state: &State,
+    conn: ConnId,
+    store: StoreKey,
+    event: &StoredEvent,
+) -> Option<Early> {
+    if !state.links.rosters.has_predecessor || state.fanout.log != Some(store) {
+        return None;
     }
-
-    /// The origin under which the durable subscribers here get a publication, if it has passed before they were back.
-    pub(super) fn late_origin(&self, origin: Origin) -> Option<Origin> {
-        (self.links.rosters.had_predecessor && self.has_publication(origin.under_name(PASSED)))
-            .then(|| origin.under_name(LATE))
+    let (extra, link) = (event.extra.as_ref()?, state.links.of_conn(conn));
+    let is_kept = link.and_then(Link::peer).is_some_and(|peer| state.links.rosters.keepers.contains(&peer));
+    let passes_over = |key: &ReaderKey| match state.readers[*key].who {
+        Who::Join(join) if state.joins[&join].keeps_for.is_some() => is_kept,
+        Who::Join(join) => state.joins[&join].interested.as_deref() == link.and_then(Link::neighbour_name),
+        _ => false,
+    };
+    let is_durable = |key: &ReaderKey| {
+        state.readers[*key].who.object().is_some_and(|object| state.objects[&object].settings.persistent)
+    };
+    let mut readers = Vec::new();
+    state.fanout.filters.matches(extra.topic.as_ref()?, &mut readers);
+    if readers.iter().all(passes_over) {
+        return Some(Early::Unwanted);
     }
+    Some(Early::Passes(extra.origin?.under_name(PASSED))).filter(|_| !readers.iter().any(is_durable))
+}
 
-    /// Makes a repeated publication a new one for this broker alone, if it has only passed before.
-    pub(crate) fn renew_passed(&self, event: &mut StoredEvent) {
-        let Some(extra) = &mut event.extra else { return };
-        if let Some(late) = extra.origin.and_then(|origin| self.late_origin(origin)) {
-            let extra = Arc::make_mut(extra);
-            (extra.origin, extra.is_local) = (Some(late), true);
-        }
+/// The origin under which the durable subscribers here get a publication, if it has passed before they were back.
+pub(super) fn late_origin(state: &State, origin: Origin) -> Option<Origin> {
+    (state.links.rosters.had_predecessor && state.has_publication(origin.under_name(PASSED)))
+        .then(|| origin.under_name(LATE))
+}
+
+/// Makes a repeated publication a new one for this broker alone, if it has only passed before.
+pub(crate) fn renew_passed(state: &State, event: &mut StoredEvent) {
+    let Some(extra) = &mut event.extra else { return };
+    if let Some(late) = extra.origin.and_then(|origin| late_origin(state, origin)) {
+        let extra = Arc::make_mut(extra);
+        (extra.origin, extra.is_local) = (Some(late), true);
     }
 }

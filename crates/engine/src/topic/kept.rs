@@ -6,13 +6,15 @@
 //! broker as destination, and the neighbour puts them into its own `$kept/ID`. The last broker takes each origin once.
 
 use crate::broker::Broker;
+use crate::channel::fanout::TOPICS;
 use crate::ingest::event::Facts;
 use crate::join::Join;
+use crate::link::flow::sender;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::origins::{Origins, Verdict};
-use crate::topic::TOPICS;
+use crate::topic::distant;
 use crate::topic::distant::join_name;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey, WallMs};
@@ -76,201 +78,192 @@ pub(crate) fn topic_of(event: &StoredEvent) -> Option<&Arc<str>> {
     event.extra.as_ref()?.topic.as_ref()
 }
 
-impl State {
-    /// The queues with a prefix, by the rest of their names.
-    pub(crate) fn queues_behind(&self, prefix: &str) -> Vec<(String, StoreKey)> {
-        let queues = self.queues.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        queues.map_while(|(name, key)| Some((name.strip_prefix(prefix)?.to_owned(), *key))).collect()
-    }
+/// The queues with a prefix, by the rest of their names.
+pub(crate) fn queues_behind(state: &State, prefix: &str) -> Vec<(String, StoreKey)> {
+    let queues = state.queues.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+    queues.map_while(|(name, key)| Some((name.strip_prefix(prefix)?.to_owned(), *key))).collect()
+}
 
-    /// The brokers for which publications are kept, with their queues.
-    pub(crate) fn kept_queues(&self) -> Vec<(BrokerId, StoreKey)> {
-        self.queues_behind(KEPT_QUEUE).into_iter().filter_map(|(id, key)| Some((id_in(&id)?, key))).collect()
-    }
+/// The brokers for which publications are kept, with their queues.
+pub(crate) fn kept_queues(state: &State) -> Vec<(BrokerId, StoreKey)> {
+    queues_behind(state, KEPT_QUEUE).into_iter().filter_map(|(id, key)| Some((id_in(&id)?, key))).collect()
+}
 
-    /// The join from `$topics` to a neighbour, or to a queue of kept publications.
-    pub(crate) fn topic_join(&self, to: &str) -> Option<&Join> {
-        self.joins.get(self.join_names.get(&join_name(to))?)
-    }
+/// The join from `$topics` to a neighbour, or to a queue of kept publications.
+pub(crate) fn topic_join<'a>(state: &'a State, to: &str) -> Option<&'a Join> {
+    state.joins.get(state.join_names.get(&join_name(to))?)
+}
 
-    /// Whether a publication enters the network here. So does one from a broker that keeps none itself.
-    pub(super) fn enters_here(&self, extra: &Extra, recipient: BrokerId) -> bool {
-        let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
-        let is_kept_before = path.last().is_some_and(|last| self.links.rosters.keepers.contains(last));
-        extra.interest_hops == 0 || !(is_kept_before || path.contains(&recipient))
-    }
+/// Whether a publication enters the network here. So does one from a broker that keeps none itself.
+pub(super) fn enters_here(state: &State, extra: &Extra, recipient: BrokerId) -> bool {
+    let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
+    let is_kept_before = path.last().is_some_and(|last| state.links.rosters.keepers.contains(last));
+    extra.interest_hops == 0 || !(is_kept_before || path.contains(&recipient))
+}
 
-    /// Whether the roster of a broker wants a publication of a transmission queue.
-    pub(crate) fn is_wanted_at(&self, broker: BrokerId, event: &StoredEvent) -> bool {
-        let (Some(join), Some(topic)) = (self.topic_join(&kept_queue(broker)), topic_of(event)) else {
-            return false;
-        };
-        self.topics.filters.has(&self.topics.abroad.inward(topic), &join.reader)
-    }
+/// Whether the roster of a broker wants a publication of a transmission queue.
+pub(crate) fn is_wanted_at(state: &State, broker: BrokerId, event: &StoredEvent) -> bool {
+    let (Some(join), Some(topic)) = (topic_join(state, &kept_queue(broker)), topic_of(event)) else {
+        return false;
+    };
+    state.fanout.filters.has(&state.topics.abroad.inward(topic), &join.reader)
+}
 
-    /// The ids of all events of a queue.
-    pub(crate) fn ids_in(&self, queue: StoreKey) -> Vec<EventId> {
-        self.store(queue)
-            .map(|store| store.log.from(0).map(|entry| entry.event.id).collect())
-            .unwrap_or_default()
-    }
+/// The ids of all events of a queue.
+pub(crate) fn ids_in(state: &State, queue: StoreKey) -> Vec<EventId> {
+    state
+        .store(queue)
+        .map(|store| store.log.from(0).map(|entry| entry.event.id).collect())
+        .unwrap_or_default()
+}
 
-    pub(crate) fn event_in(&self, queue: StoreKey, id: EventId) -> Option<StoredEvent> {
-        Some(self.store(queue)?.log.get(id)?.event.clone())
+pub(crate) fn event_in(state: &State, queue: StoreKey, id: EventId) -> Option<StoredEvent> {
+    Some(state.store(queue)?.log.get(id)?.event.clone())
+}
+
+/// A transmission queue of the broker's own, made now if it is not there.
+fn own_queue(storage: &mut Storage, name: &str) -> StoreKey {
+    storage.state.queues.get(name).copied().unwrap_or_else(|| {
+        let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
+        storage.create_store(name, StoreDefinition::Queue(settings), MadeBy::Broker, true)
+    })
+}
+
+/// The queue in which publications wait for a broker, made now if it is not there.
+pub(crate) fn keep_for(storage: &mut Storage, broker: BrokerId) -> StoreKey {
+    own_queue(storage, &kept_queue(broker))
+}
+
+/// Makes the queue for a broker's publications, and the join that fills it.
+pub(crate) fn begin_keeping(storage: &mut Storage, broker: BrokerId) {
+    keep_for(storage, broker);
+    let queue = kept_queue(broker);
+    distant::make_topic_join(storage, &queue, queue.clone());
+}
+
+/// The queue for publications that are repeated over a neighbour, with its flow.
+pub(super) fn repeat_over(storage: &mut Storage, neighbour: &str) -> StoreKey {
+    let queue = own_queue(storage, &format!("{REPEAT_QUEUE}{neighbour}"));
+    if storage.state.links.flow_of(queue, neighbour).is_none() {
+        let target = Address { name: TOPICS.to_owned(), kind: Some(Kind::Channel), ..Address::default() };
+        sender::flow_to(storage, queue, neighbour, Some(target.to_string()));
+        sender::wake_links(storage);
+    }
+    queue
+}
+
+/// Where a publication waits here that a neighbour repeats for a broker further on.
+pub(crate) fn take_custody(storage: &mut Storage, broker: BrokerId) -> Result<StoreKey, Refusal> {
+    let rosters = &storage.state.links.rosters;
+    if rosters.all.get(&broker).is_none_or(crate::link::roster::Roster::is_retired) {
+        let name = rosters.name_of(broker);
+        let text = format!("the publication is for broker '{name}', which is retired or unknown here");
+        return Err(Refusal::new(Code::UnknownBroker, name, text));
+    }
+    Ok(keep_for(storage, broker))
+}
+
+/// Frees the messages of a queue that are in doubt on flows without a connection.
+fn take_back(storage: &mut Storage, queue: StoreKey) {
+    let flows = storage.state.links.outflows.of_queue(queue);
+    let flows = flows.filter(|flow| flow.line.is_none() && !flow.given.is_empty());
+    for (flow, stored) in flows.map(|flow| (flow.key, flow.told)).collect::<Vec<_>>() {
+        storage.record(Record::Answered { flow, stored }, true);
     }
 }
 
-impl Storage {
-    /// A transmission queue of the broker's own, made now if it is not there.
-    fn own_queue(&mut self, name: &str) -> StoreKey {
-        self.state.queues.get(name).copied().unwrap_or_else(|| {
-            let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
-            self.create_store(name, StoreDefinition::Queue(settings), MadeBy::Broker, true)
-        })
-    }
+/// Copies a publication into a queue: one that keeps it, or with the broker for which it is repeated.
+pub(crate) fn copy_publication(
+    here: &mut Broker,
+    event: &StoredEvent,
+    into: StoreKey,
+    repeated: Option<BrokerId>,
+) {
+    let own = BrokerId(here.storage.state.broker_id);
+    let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
+    let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
+    // The way may lead back. Only the first broker stays in the path: it has the publication for certain.
+    transit.path.truncate(1);
+    transit.path.retain(|first| *first != own);
+    transit.destination = repeated.map(|to| Destination { store: TOPICS.to_owned(), broker: to.to_string() });
+    extra.transit = Some(Arc::new(transit));
+    here.store_event(into, event.body, &Facts::of(event), Some(Arc::new(extra)));
+}
 
-    /// The queue in which publications wait for a broker, made now if it is not there.
-    pub(crate) fn keep_for(&mut self, broker: BrokerId) -> StoreKey {
-        self.own_queue(&kept_queue(broker))
-    }
+/// Forwards a batch of what a join has yet to look at; whether it has more.
+pub(crate) fn catch_up(broker: &mut Broker, join: JoinKey) -> bool {
+    let before = broker.storage.state.join_position(join);
+    let has_more = broker.run_join(join) && broker.storage.state.join_position(join) != before;
+    broker.storage.work.end_long_step();
+    has_more
+}
 
-    /// Makes the queue for a broker's publications, and the join that fills it.
-    pub(crate) fn begin_keeping(&mut self, broker: BrokerId) {
-        self.keep_for(broker);
-        let queue = kept_queue(broker);
-        self.make_topic_join(&queue, queue.clone());
-    }
-
-    /// The queue for publications that are repeated over a neighbour, with its flow.
-    pub(super) fn repeat_over(&mut self, neighbour: &str) -> StoreKey {
-        let queue = self.own_queue(&format!("{REPEAT_QUEUE}{neighbour}"));
-        if self.state.links.flow_of(queue, neighbour).is_none() {
-            let target = Address { name: TOPICS.to_owned(), kind: Some(Kind::Channel), ..Address::default() };
-            self.flow_to(queue, neighbour, Some(target.to_string()));
-            self.wake_links();
+/// Copies some publications of a neighbour's queue to the brokers that want them, unless they are kept already; whether there are more.
+/// They may be from before there were rosters, or their entry broker may be gone.
+pub(crate) fn rescue(here: &mut Broker, queue: StoreKey, rescue: &mut Rescue) -> bool {
+    let events = here.storage.state.stores[queue].log.from(rescue.next).take(AT_ONCE);
+    let events: Vec<StoredEvent> = events.map(|entry| entry.event.clone()).collect();
+    let Some(last) = events.last().map(|event| event.id) else { return false };
+    let all = kept_queues(&here.storage.state);
+    for &(broker, kept) in &all {
+        let join = topic_join(&here.storage.state, &kept_queue(broker)).map(|join| join.key);
+        if join.is_some_and(|join| catch_up(here, join))
+            || rescue.read(broker, &here.storage.state.stores[kept], here.storage.state.now.wall)
+        {
+            return true;
         }
-        queue
     }
-
-    /// Where a publication waits here that a neighbour repeats for a broker further on.
-    pub(crate) fn take_custody(&mut self, broker: BrokerId) -> Result<StoreKey, Refusal> {
-        let rosters = &self.state.links.rosters;
-        if rosters.all.get(&broker).is_none_or(crate::link::roster::Roster::is_retired) {
-            let name = rosters.name_of(broker);
-            let text = format!("the publication is for broker '{name}', which is retired or unknown here");
-            return Err(Refusal::new(Code::UnknownBroker, name, text));
+    for (broker, kept) in all {
+        for event in &events {
+            let state = &here.storage.state;
+            let verdict = rescue.kept[&broker].1.judge(state.stores[queue].origin_of(event));
+            if verdict != Verdict::Duplicate && is_wanted_at(state, broker, event) {
+                copy_publication(here, event, kept, None);
+                here.storage.work.end_long_step();
+            }
         }
-        Ok(self.keep_for(broker))
+        here.storage.state.topics.receipts.note_cut(broker);
     }
+    rescue.next = last + 1;
+    events.len() == AT_ONCE
+}
 
-    /// Frees the messages of a queue that are in doubt on flows without a connection.
-    pub(crate) fn take_back(&mut self, queue: StoreKey) {
-        let flows = self.state.links.outflows.of_queue(queue);
-        let flows = flows.filter(|flow| flow.line.is_none() && !flow.given.is_empty());
-        for (flow, stored) in flows.map(|flow| (flow.key, flow.told)).collect::<Vec<_>>() {
-            self.record(Record::Answered { flow, stored }, true);
+/// Looks at the queues of repeated publications. An empty one goes. What waits for a neighbour that is away returns to its queue
+/// if that neighbour is left behind, or if `returns` says so of its broker.
+pub(crate) fn review_repeats(here: &mut Broker, returns: impl Fn(&mut State, BrokerId) -> bool) {
+    for (neighbour, queue) in queues_behind(&here.storage.state, REPEAT_QUEUE) {
+        let links = &here.storage.state.links;
+        let is_left = links.is_left_behind(&neighbour);
+        let ids = if links.is_cut_off(&neighbour) { ids_in(&here.storage.state, queue) } else { Vec::new() };
+        for id in ids {
+            let Some(event) = event_in(&here.storage.state, queue, id) else { continue };
+            let broker = event.extra.as_ref().and_then(|extra| repeated_for(extra.transit.as_ref()?));
+            let Some(broker) = broker.filter(|it| is_left || returns(&mut here.storage.state, *it)) else {
+                continue;
+            };
+            // The neighbour may have it too. The last broker takes it once.
+            take_back(&mut here.storage, queue);
+            let kept = keep_for(&mut here.storage, broker);
+            copy_publication(here, &event, kept, None);
+            here.take_out(queue, &[id], Removal::Forwarded);
+            here.storage.state.topics.receipts.note_cut(broker);
+            here.storage.work.end_long_step();
+        }
+        if here.storage.state.stores[queue].taken() == 0 {
+            here.delete_store_now(queue);
         }
     }
 }
 
-impl Broker {
-    /// Copies a publication into a queue: one that keeps it, or with the broker for which it is repeated.
-    pub(crate) fn copy_publication(
-        &mut self,
-        event: &StoredEvent,
-        into: StoreKey,
-        repeated: Option<BrokerId>,
-    ) {
-        let own = BrokerId(self.storage.state.broker_id);
-        let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
-        let mut transit = extra.transit.as_deref().cloned().unwrap_or_default();
-        // The way may lead back. Only the first broker stays in the path: it has the publication for certain.
-        transit.path.truncate(1);
-        transit.path.retain(|first| *first != own);
-        transit.destination =
-            repeated.map(|to| Destination { store: TOPICS.to_owned(), broker: to.to_string() });
-        extra.transit = Some(Arc::new(transit));
-        self.store_event(into, event.body, &Facts::of(event), Some(Arc::new(extra)));
+/// Deletes the queue and the join of a broker, if its roster has no filters and nothing waits.
+pub(crate) fn end_keeping(here: &mut Broker, broker: BrokerId, queue: StoreKey) {
+    let state = &here.storage.state;
+    let has_filters = state.links.rosters.all.get(&broker).is_some_and(|roster| !roster.filters.is_empty());
+    if has_filters || state.stores[queue].taken() > 0 {
+        return;
     }
-
-    /// Forwards a batch of what a join has yet to look at; whether it has more.
-    pub(crate) fn catch_up(&mut self, join: JoinKey) -> bool {
-        let before = self.storage.state.join_position(join);
-        let has_more = self.run_join(join) && self.storage.state.join_position(join) != before;
-        self.storage.work.end_long_step();
-        has_more
+    if let Some(join) = topic_join(state, &kept_queue(broker)).map(|join| join.key) {
+        here.end_join(join);
     }
-
-    /// Copies some publications of a neighbour's queue to the brokers that want them, unless they are kept already; whether there are more.
-    /// They may be from before there were rosters, or their entry broker may be gone.
-    pub(crate) fn rescue(&mut self, queue: StoreKey, rescue: &mut Rescue) -> bool {
-        let events = self.storage.state.stores[queue].log.from(rescue.next).take(AT_ONCE);
-        let events: Vec<StoredEvent> = events.map(|entry| entry.event.clone()).collect();
-        let Some(last) = events.last().map(|event| event.id) else { return false };
-        let all = self.storage.state.kept_queues();
-        for &(broker, kept) in &all {
-            let join = self.storage.state.topic_join(&kept_queue(broker)).map(|join| join.key);
-            if join.is_some_and(|join| self.catch_up(join))
-                || rescue.read(broker, &self.storage.state.stores[kept], self.storage.state.now.wall)
-            {
-                return true;
-            }
-        }
-        for (broker, kept) in all {
-            for event in &events {
-                let state = &self.storage.state;
-                let verdict = rescue.kept[&broker].1.judge(state.stores[queue].origin_of(event));
-                if verdict != Verdict::Duplicate && state.is_wanted_at(broker, event) {
-                    self.copy_publication(event, kept, None);
-                    self.storage.work.end_long_step();
-                }
-            }
-            self.storage.state.topics.receipts.note_cut(broker);
-        }
-        rescue.next = last + 1;
-        events.len() == AT_ONCE
-    }
-
-    /// Looks at the queues of repeated publications. An empty one goes. What waits for a neighbour that is away returns to its queue
-    /// if that neighbour is left behind, or if `returns` says so of its broker.
-    pub(crate) fn review_repeats(&mut self, returns: impl Fn(&mut State, BrokerId) -> bool) {
-        for (neighbour, queue) in self.storage.state.queues_behind(REPEAT_QUEUE) {
-            let links = &self.storage.state.links;
-            let is_left = links.is_left_behind(&neighbour);
-            let ids =
-                if links.is_cut_off(&neighbour) { self.storage.state.ids_in(queue) } else { Vec::new() };
-            for id in ids {
-                let Some(event) = self.storage.state.event_in(queue, id) else { continue };
-                let broker = event.extra.as_ref().and_then(|extra| repeated_for(extra.transit.as_ref()?));
-                let Some(broker) = broker.filter(|it| is_left || returns(&mut self.storage.state, *it))
-                else {
-                    continue;
-                };
-                // The neighbour may have it too. The last broker takes it once.
-                self.storage.take_back(queue);
-                let kept = self.storage.keep_for(broker);
-                self.copy_publication(&event, kept, None);
-                self.take_out(queue, &[id], Removal::Forwarded);
-                self.storage.state.topics.receipts.note_cut(broker);
-                self.storage.work.end_long_step();
-            }
-            if self.storage.state.stores[queue].taken() == 0 {
-                self.delete_store_now(queue);
-            }
-        }
-    }
-
-    /// Deletes the queue and the join of a broker, if its roster has no filters and nothing waits.
-    pub(crate) fn end_keeping(&mut self, broker: BrokerId, queue: StoreKey) {
-        let state = &self.storage.state;
-        let has_filters =
-            state.links.rosters.all.get(&broker).is_some_and(|roster| !roster.filters.is_empty());
-        if has_filters || state.stores[queue].taken() > 0 {
-            return;
-        }
-        if let Some(join) = state.topic_join(&kept_queue(broker)).map(|join| join.key) {
-            self.end_join(join);
-        }
-        self.delete_store_now(queue);
-    }
+    here.delete_store_now(queue);
 }

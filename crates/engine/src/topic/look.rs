@@ -1,9 +1,10 @@
 //! Operators look at topics: what holds for them, who gets their publications and why; and they delete retained ones.
 
 use crate::admin::{Inherited, MatchView, Response, TopicRequest, TopicView};
+use crate::broker::Broker;
 use crate::channel::reader::{ReaderKey, Who};
-use crate::engine::Engine;
 use crate::state::State;
+use crate::topic::{retained, settings};
 use postroad_model::definition::{Reach, Switch, TopicSettings};
 use postroad_model::id::{ObjectKey, WallMs};
 use postroad_model::name::{check_topic, check_topic_filter};
@@ -15,147 +16,144 @@ use std::ops::Bound;
 /// Names of one kind that one request looks at, at most.
 const LOOKS: usize = 5_000;
 
-impl Engine {
-    pub(crate) fn answer_about_topics(&mut self, request: TopicRequest) -> Result<Response, Refusal> {
-        let (most, levels) = (self.state().settings.max_topic_bytes, self.state().settings.max_levels);
-        match request {
-            TopicRequest::Status { topic, after, limit } => {
-                check_topic_filter(&topic, most, levels)?;
-                Ok(self.state().show_topics(&topic, after.as_deref(), limit))
-            }
-            TopicRequest::Match { topic, limit } => {
-                check_topic(&topic, most, levels)?;
-                Ok(self.state().show_matches(&topic, limit))
-            }
-            TopicRequest::Clear { topic } => {
-                check_topic_filter(&topic, most, levels)?;
-                Ok(Response::Purged { purged: self.broker.forget_retained(&topic) as u64 })
-            }
+pub(crate) fn answer_about_topics(broker: &mut Broker, request: TopicRequest) -> Result<Response, Refusal> {
+    let (most, levels) =
+        (broker.storage.state.settings.max_topic_bytes, broker.storage.state.settings.max_levels);
+    match request {
+        TopicRequest::Status { topic, after, limit } => {
+            check_topic_filter(&topic, most, levels)?;
+            Ok(show_topics(&broker.storage.state, &topic, after.as_deref(), limit))
+        }
+        TopicRequest::Match { topic, limit } => {
+            check_topic(&topic, most, levels)?;
+            Ok(show_matches(&broker.storage.state, &topic, limit))
+        }
+        TopicRequest::Clear { topic } => {
+            check_topic_filter(&topic, most, levels)?;
+            Ok(Response::Purged { purged: retained::forget_retained(broker, &topic) as u64 })
         }
     }
 }
 
-impl State {
-    /// A topic; of a filter all those that something here has as its name.
-    fn show_topics(&self, filter: &str, after: Option<&str>, limit: usize) -> Response {
-        if !has_wildcards(filter) {
-            return Response::Topics { items: vec![self.topic_view(filter)], next: None };
-        }
-        let (names, horizon) = self.names_behind(after);
-        let mut found = names.into_iter().filter(|name| !has_wildcards(name) && matches(filter, name));
-        let items: Vec<TopicView> = found.by_ref().take(limit).map(|name| self.topic_view(name)).collect();
-        let last = items.last().map(|item| item.topic.clone()).filter(|_| found.next().is_some());
-        Response::Topics { items, next: last.or_else(|| horizon.map(str::to_owned)) }
+/// A topic; of a filter all those that something here has as its name.
+fn show_topics(state: &State, filter: &str, after: Option<&str>, limit: usize) -> Response {
+    if !has_wildcards(filter) {
+        return Response::Topics { items: vec![topic_view(state, filter)], next: None };
     }
+    let (names, horizon) = names_behind(state, after);
+    let mut found = names.into_iter().filter(|name| !has_wildcards(name) && matches(filter, name));
+    let items: Vec<TopicView> = found.by_ref().take(limit).map(|name| topic_view(state, name)).collect();
+    let last = items.last().map(|item| item.topic.clone()).filter(|_| found.next().is_some());
+    Response::Topics { items, next: last.or_else(|| horizon.map(str::to_owned)) }
+}
 
-    /// The names of channels, topic objects, retained publications and subscriptions behind a name, as far as all of them were
-    /// looked at; that is where, if there are more.
-    fn names_behind(&self, after: Option<&str>) -> (BTreeSet<&str>, Option<&str>) {
-        let behind = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let kinds: [Vec<&str>; 4] = [
-            self.channels.range::<str, _>(behind).map(|(name, _)| &**name).take(LOOKS).collect(),
-            self.topics.objects.range::<str, _>(behind).map(|(name, _)| name.as_str()).take(LOOKS).collect(),
-            self.topics.kept.range::<str, _>(behind).map(|(name, _)| &**name).take(LOOKS).collect(),
-            self.topics.abroad.filters_behind(behind).take(LOOKS).collect(),
-        ];
-        let cut = kinds.iter().filter(|names| names.len() == LOOKS);
-        let horizon = cut.filter_map(|names| names.last().copied()).min();
-        let names = kinds.iter().flatten().copied();
-        (names.filter(|name| horizon.is_none_or(|horizon| *name <= horizon)).collect(), horizon)
+/// The names of channels, topic objects, retained publications and subscriptions behind a name, as far as all of them were
+/// looked at; that is where, if there are more.
+fn names_behind<'a>(state: &'a State, after: Option<&str>) -> (BTreeSet<&'a str>, Option<&'a str>) {
+    let behind = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+    let kinds: [Vec<&str>; 4] = [
+        state.channels.range::<str, _>(behind).map(|(name, _)| &**name).take(LOOKS).collect(),
+        state.topics.objects.range::<str, _>(behind).map(|(name, _)| name.as_str()).take(LOOKS).collect(),
+        state.topics.kept.range::<str, _>(behind).map(|(name, _)| &**name).take(LOOKS).collect(),
+        state.topics.abroad.filters_behind(behind).take(LOOKS).collect(),
+    ];
+    let cut = kinds.iter().filter(|names| names.len() == LOOKS);
+    let horizon = cut.filter_map(|names| names.last().copied()).min();
+    let names = kinds.iter().flatten().copied();
+    (names.filter(|name| horizon.is_none_or(|horizon| *name <= horizon)).collect(), horizon)
+}
+
+fn topic_view(state: &State, topic: &str) -> TopicView {
+    let channel = state.channels.get(topic).and_then(|key| state.store(*key));
+    let newest = channel.and_then(|store| store.channel()).map(|channel| channel.last_offer);
+    let retained_time = retained_time(state, topic);
+    let newest = newest.filter(|time| *time != 0).max(retained_time);
+    TopicView {
+        topic: topic.to_owned(),
+        object: state.topics.objects.get(topic).cloned(),
+        channel: channel.is_some(),
+        publish: inherited(state, topic, |settings| settings.publish, Switch::Enabled),
+        subscribe: inherited(state, topic, |settings| settings.subscribe, Switch::Enabled),
+        scope: inherited(state, topic, |settings| settings.scope, Reach::All),
+        max_expiry_ms: inherited(state, topic, |settings| settings.max_expiry, 0),
+        subscribers: readers_of(state, topic).len(),
+        retained_time,
+        last_publication_time: newest,
     }
+}
 
-    fn topic_view(&self, topic: &str) -> TopicView {
-        let channel = self.channels.get(topic).and_then(|key| self.store(*key));
-        let newest = channel.and_then(|store| store.channel()).map(|channel| channel.last_offer);
-        let retained_time = self.retained_time(topic);
-        let newest = newest.filter(|time| *time != 0).max(retained_time);
-        TopicView {
-            topic: topic.to_owned(),
-            object: self.topics.objects.get(topic).cloned(),
-            channel: channel.is_some(),
-            publish: self.inherited(topic, |settings| settings.publish, Switch::Enabled),
-            subscribe: self.inherited(topic, |settings| settings.subscribe, Switch::Enabled),
-            scope: self.inherited(topic, |settings| settings.scope, Reach::All),
-            max_expiry_ms: self.inherited(topic, |settings| settings.max_expiry, 0),
-            subscribers: self.readers_of(topic).len(),
-            retained_time,
-            last_publication_time: newest,
-        }
+fn inherited<T>(
+    state: &State,
+    topic: &str,
+    get: impl Fn(&TopicSettings) -> Option<T>,
+    default: T,
+) -> Inherited<T> {
+    match settings::topic_setting(state, topic, get) {
+        Some((value, from)) => Inherited { value, from: Some(from.to_owned()) },
+        None => Inherited { value: default, from: None },
     }
+}
 
-    fn inherited<T>(
-        &self,
-        topic: &str,
-        get: impl Fn(&TopicSettings) -> Option<T>,
-        default: T,
-    ) -> Inherited<T> {
-        match self.topic_setting(topic, get) {
-            Some((value, from)) => Inherited { value, from: Some(from.to_owned()) },
-            None => Inherited { value: default, from: None },
-        }
-    }
+fn retained_time(state: &State, topic: &str) -> Option<WallMs> {
+    let log = state.fanout.retained.and_then(|log| state.store(log))?;
+    Some(log.log.get(*state.topics.kept.get(topic)?)?.event.arrived)
+}
 
-    fn retained_time(&self, topic: &str) -> Option<WallMs> {
-        let log = self.topics.retained.and_then(|log| self.store(log))?;
-        Some(log.log.get(*self.topics.kept.get(topic)?)?.event.arrived)
-    }
+/// Who reads the publications of a topic: those with a filter, and those of its channel.
+fn readers_of(state: &State, topic: &str) -> Vec<ReaderKey> {
+    let mut readers = Vec::new();
+    state.fanout.filters.matches(topic, &mut readers);
+    let channel = state.channels.get(topic).and_then(|key| state.store(*key)?.channel());
+    readers.extend(channel.into_iter().flat_map(|channel| &channel.readers.all));
+    readers
+}
 
-    /// Who reads the publications of a topic: those with a filter, and those of its channel.
-    fn readers_of(&self, topic: &str) -> Vec<ReaderKey> {
-        let mut readers = Vec::new();
-        self.topics.filters.matches(topic, &mut readers);
-        let channel = self.channels.get(topic).and_then(|key| self.store(*key)?.channel());
-        readers.extend(channel.into_iter().flat_map(|channel| &channel.readers.all));
-        readers
-    }
+fn show_matches(state: &State, topic: &str, limit: usize) -> Response {
+    let mut readers = readers_of(state, topic);
+    // The neighbour on the way stands for the brokers behind it.
+    readers.retain(
+        |key| !matches!(state.readers[*key].who, Who::Join(join) if state.joins[&join].keeps_for.is_some()),
+    );
+    let total = readers.len();
+    let items = readers.into_iter().take(limit).filter_map(|reader| match_view(state, topic, reader));
+    Response::Matches { items: items.collect(), total }
+}
 
-    fn show_matches(&self, topic: &str, limit: usize) -> Response {
-        let mut readers = self.readers_of(topic);
-        // The neighbour on the way stands for the brokers behind it.
-        readers.retain(
-            |key| !matches!(self.readers[*key].who, Who::Join(join) if self.joins[&join].keeps_for.is_some()),
-        );
-        let total = readers.len();
-        let items = readers.into_iter().take(limit).filter_map(|reader| self.match_view(topic, reader));
-        Response::Matches { items: items.collect(), total }
-    }
-
-    fn match_view(&self, topic: &str, key: ReaderKey) -> Option<MatchView> {
-        let reader = self.readers.get(key)?;
-        let (subscription, filter, to) = match reader.who {
-            Who::Object(object) => return self.match_of_object(topic, object),
-            Who::Volatile => ("a subscription without a name".to_owned(), topic.to_owned(), None),
-            Who::Join(join) => {
-                let join = self.joins.get(&join)?;
-                let filter = self
-                    .topics
-                    .distant
-                    .filters_for(join.interested.as_deref())
-                    .find(|filter| matches(filter, topic));
-                let filter = filter.map_or(topic, String::as_str).to_owned();
-                match &join.interested {
-                    Some(neighbour) => (format!("broker {neighbour}"), filter, None),
-                    None => (format!("join {}", join.name), filter, Some(join.settings.destination.clone())),
-                }
+fn match_view(state: &State, topic: &str, key: ReaderKey) -> Option<MatchView> {
+    let reader = state.readers.get(key)?;
+    let (subscription, filter, to) = match reader.who {
+        Who::Object(object) => return match_of_object(state, topic, object),
+        Who::Volatile => ("a subscription without a name".to_owned(), topic.to_owned(), None),
+        Who::Join(join) => {
+            let join = state.joins.get(&join)?;
+            let filter = state
+                .topics
+                .distant
+                .filters_for(join.interested.as_deref())
+                .find(|filter| matches(filter, topic));
+            let filter = filter.map_or(topic, String::as_str).to_owned();
+            match &join.interested {
+                Some(neighbour) => (format!("broker {neighbour}"), filter, None),
+                None => (format!("join {}", join.name), filter, Some(join.settings.destination.clone())),
             }
-        };
-        Some(MatchView { subscription, why: why(&filter, topic), filter, to, gets: true })
-    }
-
-    fn match_of_object(&self, topic: &str, key: ObjectKey) -> Option<MatchView> {
-        let object = self.objects.get(&key)?;
-        let topics = object.settings.topics.as_deref();
-        let filter = topics.map_or(topic, |topics| &topics.filter).to_owned();
-        let is_withheld = topics.is_some_and(|topics| self.withholds(&topics.user, topic));
-        let mut why = why(&filter, topic);
-        if let Some(topics) = topics.filter(|_| is_withheld) {
-            why = format!("the filter matches, but the user '{}' may not receive this topic", topics.user);
-        } else if let Some(selector) = object.settings.selector.as_ref().or(object.bound.as_ref()) {
-            why.push_str(&format!(", for publications that match the selector \"{selector}\""));
         }
-        let to = topics.map(|topics| topics.to.clone()).filter(|to| !to.is_empty());
-        Some(MatchView { subscription: object.id(), filter, to, gets: !is_withheld, why })
+    };
+    Some(MatchView { subscription, why: why(&filter, topic), filter, to, gets: true })
+}
+
+fn match_of_object(state: &State, topic: &str, key: ObjectKey) -> Option<MatchView> {
+    let object = state.objects.get(&key)?;
+    let topics = object.settings.topics.as_deref();
+    let filter = topics.map_or(topic, |topics| &topics.filter).to_owned();
+    let is_withheld = topics.is_some_and(|topics| state.withholds(&topics.user, topic));
+    let mut why = why(&filter, topic);
+    if let Some(topics) = topics.filter(|_| is_withheld) {
+        why = format!("the filter matches, but the user '{}' may not receive this topic", topics.user);
+    } else if let Some(selector) = object.settings.selector.as_ref().or(object.bound.as_ref()) {
+        why.push_str(&format!(", for publications that match the selector \"{selector}\""));
     }
+    let to = topics.map(|topics| topics.to.clone()).filter(|to| !to.is_empty());
+    Some(MatchView { subscription: object.id(), filter, to, gets: !is_withheld, why })
 }
 
 /// Why a filter matches a topic.

@@ -6,12 +6,15 @@
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::effect::Effect;
+use crate::link::flow;
+use crate::link::routing::hearsay;
 use crate::link::routing::hearsay::Word;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use crate::topic::kept::{REPEAT_QUEUE, topic_of};
+use crate::topic::{abroad, heir, kept, settings};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_network::{Control, Key};
 use postroad_record::{MadeBy, Removal};
@@ -177,213 +180,200 @@ impl Question {
     }
 }
 
-impl State {
-    /// The connection and the neighbour on the shortest way to a broker, for a topic or for anything.
-    fn next_towards(
-        &mut self,
-        broker: BrokerId,
-        passed: &[BrokerId],
-        topic: Option<&str>,
-    ) -> Option<(ConnId, BrokerId, String)> {
-        let key = topic.map(|topic| Key::Topic(topic.into()));
-        let next = self.links.network.as_mut()?.next_hop(broker, passed, key.as_ref(), 0)?;
-        let link = self.links.sending_link(next)?;
-        Some((link.conn?, next, link.neighbour_name()?.to_owned()))
-    }
+/// The connection and the neighbour on the shortest way to a broker, for a topic or for anything.
+fn next_towards(
+    state: &mut State,
+    broker: BrokerId,
+    passed: &[BrokerId],
+    topic: Option<&str>,
+) -> Option<(ConnId, BrokerId, String)> {
+    let key = topic.map(|topic| Key::Topic(topic.into()));
+    let next = state.links.network.as_mut()?.next_hop(broker, passed, key.as_ref(), 0)?;
+    let link = state.links.sending_link(next)?;
+    Some((link.conn?, next, link.neighbour_name()?.to_owned()))
+}
 
-    /// Whether messages can go from here to a broker now.
-    pub(crate) fn reaches(&mut self, broker: BrokerId) -> bool {
-        self.next_towards(broker, &[], None).is_some()
-    }
+/// Whether messages can go from here to a broker now.
+fn reaches(state: &mut State, broker: BrokerId) -> bool {
+    next_towards(state, broker, &[], None).is_some()
+}
 
-    /// The neighbour that takes a topic towards a broker; `None` if a scope, a link or a right bars it.
-    fn next_for_topic(&mut self, broker: BrokerId, topic: &str) -> Option<String> {
-        let (.., neighbour) = self.next_towards(broker, &[], Some(topic))?;
-        let here = self.topics.abroad.inward(topic);
-        (self.goes_abroad(&here) && self.lets_topic_pass(&neighbour, &here)).then_some(neighbour)
-    }
+/// The neighbour that takes a topic towards a broker; `None` if a scope, a link or a right bars it.
+fn next_for_topic(state: &mut State, broker: BrokerId, topic: &str) -> Option<String> {
+    let (.., neighbour) = next_towards(state, broker, &[], Some(topic))?;
+    let here = state.topics.abroad.inward(topic);
+    (settings::goes_abroad(state, &here) && abroad::lets_topic_pass(state, &neighbour, &here))
+        .then_some(neighbour)
+}
 
-    /// Whether a publication has not arrived, though a subscriber here may want it. Its topic is empty if it is not known.
-    fn lacks(&self, topic: &str, origin: Origin) -> bool {
-        let (here, origin) = (self.topics.abroad.inward(topic), self.late_origin(origin).unwrap_or(origin));
-        let channel = self.channels.get(&here).and_then(|key| self.store(*key));
-        let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
-        let is_wanted = topic.is_empty() || channel.is_some() || self.topics.may_match(&here);
-        let is_in_channel =
-            channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
-        is_wanted && !self.has_publication(origin) && (!is_in_channel || self.topics.may_match(&here))
+/// Whether a publication has not arrived, though a subscriber here may want it. Its topic is empty if it is not known.
+fn lacks(state: &State, topic: &str, origin: Origin) -> bool {
+    let (here, origin) =
+        (state.topics.abroad.inward(topic), heir::late_origin(state, origin).unwrap_or(origin));
+    let channel = state.channels.get(&here).and_then(|key| state.store(*key));
+    let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
+    let is_wanted = topic.is_empty() || channel.is_some() || state.fanout.may_match(&here);
+    let is_in_channel = channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
+    is_wanted && !state.has_publication(origin) && (!is_in_channel || state.fanout.may_match(&here))
+}
+
+/// A neighbour asks about publications, for itself or for a broker behind it.
+pub(crate) fn hear_about_publications(storage: &mut Storage, conn: ConnId, mut question: Question) {
+    let peer = storage.state.links.of_conn(conn).and_then(crate::link::peer::connect::Link::peer);
+    if question.path.last() != peer.as_ref()
+        || question.path.len() > MAX_PATH
+        || question.topics.len() > BATCH.1
+    {
+        return;
+    }
+    for (at, topic) in question.topics.iter().enumerate().filter(|(_, topic)| !topic.is_empty()) {
+        // Such a publication is a dead letter here already.
+        if !storage.state.may_bring_topic(conn, topic) {
+            question.barred.insert(at);
+        }
+    }
+    let receipt = if question.to == BrokerId(storage.state.broker_id) {
+        Some(question.receipt(false, |topic, origin| lacks(&storage.state, topic, origin)))
+    } else {
+        pass_question(storage, question)
+    };
+    if let Some(receipt) = receipt {
+        pass_receipt(storage, receipt);
     }
 }
 
-impl Storage {
-    /// A neighbour asks about publications, for itself or for a broker behind it.
-    pub(crate) fn hear_about_publications(&mut self, conn: ConnId, mut question: Question) {
-        let peer = self.state.links.of_conn(conn).and_then(crate::link::peer::connect::Link::peer);
-        if question.path.last() != peer.as_ref()
-            || question.path.len() > MAX_PATH
-            || question.topics.len() > BATCH.1
+/// Sends a question to the next broker on its way. If that gives no receipts, this one answers in its place.
+fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receipt> {
+    let state = &mut storage.state;
+    let (conn, next, neighbour) = next_towards(state, question.to, &question.path, None)?;
+    for (at, topic) in question.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_empty()) {
+        if next_for_topic(state, question.to, topic).is_none() {
+            question.barred.insert(at);
+        }
+        if question.barred.contains(&at)
+            || !abroad::lets_topic_pass(state, &neighbour, &state.topics.abroad.inward(topic))
         {
-            return;
-        }
-        for (at, topic) in question.topics.iter().enumerate().filter(|(_, topic)| !topic.is_empty()) {
-            // Such a publication is a dead letter here already.
-            if !self.state.may_bring_topic(conn, topic) {
-                question.barred.insert(at);
-            }
-        }
-        let receipt = if question.to == BrokerId(self.state.broker_id) {
-            Some(question.receipt(false, |topic, origin| self.state.lacks(topic, origin)))
-        } else {
-            self.pass_question(question)
-        };
-        if let Some(receipt) = receipt {
-            self.pass_receipt(receipt);
+            topic.clear();
         }
     }
-
-    /// Sends a question to the next broker on its way. If that gives no receipts, this one answers in its place.
-    fn pass_question(&mut self, mut question: Question) -> Option<Receipt> {
-        let state = &mut self.state;
-        let (conn, next, neighbour) = state.next_towards(question.to, &question.path, None)?;
-        for (at, topic) in question.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_empty()) {
-            if state.next_for_topic(question.to, topic).is_none() {
-                question.barred.insert(at);
-            }
-            if question.barred.contains(&at)
-                || !state.lets_topic_pass(&neighbour, &state.topics.abroad.inward(topic))
-            {
-                topic.clear();
-            }
-        }
-        question.behind |=
-            state.topic_join(&neighbour).is_some_and(|join| state.waits_for_link(join.key) > 0);
-        if state.links.rosters.keepers.contains(&next) {
-            question.path.push(BrokerId(state.broker_id));
-            self.say(conn, &Word::Question(question));
-            return None;
-        }
-        state.links.network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| true))
+    question.behind |= kept::topic_join(state, &neighbour)
+        .is_some_and(|join| flow::joins::waits_for_link(state, join.key) > 0);
+    if state.links.rosters.keepers.contains(&next) {
+        question.path.push(BrokerId(state.broker_id));
+        hearsay::say(storage, conn, &Word::Question(question));
+        return None;
     }
+    state.links.network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| true))
+}
 
-    /// Sends a receipt to the next broker on its way back, once all that it confirms is on disk.
-    fn pass_receipt(&mut self, mut receipt: Receipt) {
-        let Some(conn) = receipt.path.pop().and_then(|next| self.state.links.conn_to(next)) else { return };
-        let mut words = Vec::new();
-        Control::Keeping { text: Word::Receipt(receipt).text() }.encode(&mut words);
-        self.work.emit(self.work.latest_step(), Effect::Tell { conn, words: words.into() });
+/// Sends a receipt to the next broker on its way back, once all that it confirms is on disk.
+fn pass_receipt(storage: &mut Storage, mut receipt: Receipt) {
+    let Some(conn) = receipt.path.pop().and_then(|next| storage.state.links.conn_to(next)) else { return };
+    let mut words = Vec::new();
+    Control::Keeping { text: Word::Receipt(receipt).text() }.encode(&mut words);
+    storage.work.emit(storage.work.latest_step(), Effect::SendControl { conn, words: words.into() });
+}
+
+/// Asks the brokers for which publications are kept, if their turn has come.
+pub(crate) fn ask_for_receipts(here: &mut Broker, is_tick: bool) {
+    if is_tick {
+        kept::review_repeats(here, reaches);
+        let kept = kept::kept_queues(&here.storage.state);
+        here.storage.state.topics.receipts.all.retain(|id, _| kept.iter().any(|(broker, _)| broker == id));
+        for (broker, queue) in kept {
+            let state = &mut here.storage.state;
+            let (last, is_empty) = (state.stores[queue].last_id(), state.stores[queue].log.len() == 0);
+            let is_reached = reaches(state, broker);
+            let progress = state.topics.receipts.all.entry(broker).or_default();
+            progress.ripe = (progress.ripe.1, last);
+            (progress.rests, progress.is_away) = (is_empty, !is_reached);
+            progress.is_unbroken = is_reached && (is_empty || progress.is_unbroken);
+            kept::end_keeping(here, broker, queue);
+        }
+    }
+    let due = here.storage.state.topics.receipts.all.iter().filter(|(_, progress)| !progress.rests);
+    for broker in due.map(|(broker, _)| *broker).collect::<Vec<_>>() {
+        ask(here, broker);
     }
 }
 
-impl Broker {
-    /// Asks the brokers for which publications are kept, if their turn has come.
-    pub(crate) fn ask_for_receipts(&mut self, is_tick: bool) {
-        if is_tick {
-            self.review_repeats(State::reaches);
-            let kept = self.storage.state.kept_queues();
-            self.storage
-                .state
-                .topics
-                .receipts
-                .all
-                .retain(|id, _| kept.iter().any(|(broker, _)| broker == id));
-            for (broker, queue) in kept {
-                let state = &mut self.storage.state;
-                let (last, is_empty) = (state.stores[queue].last_id(), state.stores[queue].log.len() == 0);
-                let is_reached = state.reaches(broker);
-                let progress = state.topics.receipts.all.entry(broker).or_default();
-                progress.ripe = (progress.ripe.1, last);
-                (progress.rests, progress.is_away) = (is_empty, !is_reached);
-                progress.is_unbroken = is_reached && (is_empty || progress.is_unbroken);
-                self.end_keeping(broker, queue);
-            }
-        }
-        let due = self.storage.state.topics.receipts.all.iter().filter(|(_, progress)| !progress.rests);
-        for broker in due.map(|(broker, _)| *broker).collect::<Vec<_>>() {
-            self.ask(broker);
-        }
+fn ask(here: &mut Broker, broker: BrokerId) -> Option<()> {
+    let state = &mut here.storage.state;
+    let (now, queue) = (state.now.mono, *state.queues.get(super::kept::kept_queue(broker).as_str())?);
+    let to = state.links.heir_of(broker).unwrap_or(broker);
+    let way = next_towards(state, to, &[], None);
+    let progress = state.topics.receipts.all.get_mut(&broker)?;
+    let Some((conn, _, neighbour)) = way else {
+        // No way has brought what comes until there is one again.
+        (progress.open, progress.is_unbroken, progress.ripe.0) = (None, false, progress.ripe.1);
+        return None;
+    };
+    if progress.open.as_ref().is_some_and(|open| open.conn == conn && now < open.at + ASK_AGAIN_MS) {
+        return None;
     }
-
-    fn ask(&mut self, broker: BrokerId) -> Option<()> {
-        let state = &mut self.storage.state;
-        let (now, queue) = (state.now.mono, *state.queues.get(super::kept::kept_queue(broker).as_str())?);
-        let to = state.links.heir_of(broker).unwrap_or(broker);
-        let way = state.next_towards(to, &[], None);
-        let progress = state.topics.receipts.all.get_mut(&broker)?;
-        let Some((conn, _, neighbour)) = way else {
-            // No way has brought what comes until there is one again.
-            (progress.open, progress.is_unbroken, progress.ripe.0) = (None, false, progress.ripe.1);
-            return None;
-        };
-        if progress.open.as_ref().is_some_and(|open| open.conn == conn && now < open.at + ASK_AGAIN_MS) {
-            return None;
-        }
-        let repeats = state.queues.get(format!("{REPEAT_QUEUE}{neighbour}").as_str()).copied();
-        if let Some(full) =
-            repeats.and_then(|key| state.store_mut(key)).filter(|store| store.log.len() >= WINDOW)
-        {
-            full.waiting.insert(Task::Talk);
-            return None;
-        }
-        let (question, ids) = self.storage.state.question_for(broker, queue, to)?;
-        let open = Open { number: question.number, conn, to, ids, at: now };
-        self.storage.state.topics.receipts.all.get_mut(&broker)?.open = Some(open);
-        let own = self.storage.pass_question(question)?;
-        self.hear_receipt(conn, own);
-        Some(())
+    let repeats = state.queues.get(format!("{REPEAT_QUEUE}{neighbour}").as_str()).copied();
+    if let Some(full) = repeats.and_then(|key| state.store_mut(key)).filter(|store| store.log.len() >= WINDOW)
+    {
+        full.waiting.insert(Task::Talk);
+        return None;
     }
+    let (question, ids) = question_for(&mut here.storage.state, broker, queue, to)?;
+    let open = Open { number: question.number, conn, to, ids, at: now };
+    here.storage.state.topics.receipts.all.get_mut(&broker)?.open = Some(open);
+    let own = pass_question(&mut here.storage, question)?;
+    hear_receipt(here, conn, own);
+    Some(())
+}
 
-    /// A neighbour brings a receipt, for this broker or for one behind it.
-    pub(crate) fn hear_receipt(&mut self, conn: ConnId, receipt: Receipt) {
-        if !receipt.path.is_empty() {
-            return self.storage.pass_receipt(receipt);
-        }
-        let is_its =
-            |open: &mut Open| (open.number, open.conn, open.to) == (receipt.number, conn, receipt.to);
-        let mut all = self.storage.state.topics.receipts.all.iter_mut();
-        let asked = all.find_map(|(broker, progress)| Some((*broker, progress.open.take_if(is_its)?)));
-        let Some((broker, Open { ids, .. })) = asked else { return };
-        let state = &mut self.storage.state;
-        let Some(&queue) = state.queues.get(super::kept::kept_queue(broker).as_str()) else { return };
-        let mut is_missing = vec![false; ids.len()];
-        for &(first, count) in receipt.lacks.iter().take(ids.len()) {
-            is_missing.iter_mut().skip(first).take(count).for_each(|missing| *missing = true);
-        }
-        let those = |missing: bool| {
-            ids.iter().zip(&is_missing).filter(move |(_, is)| **is == missing).map(|(id, _)| *id)
-        };
-        let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
-            (those(false).collect(), those(true).collect());
-        let Some(progress) = state.topics.receipts.all.get_mut(&broker) else { return };
-        progress.judge(&receipt, &settled, missing.first().copied(), state.now.mono);
-        let later = missing.split_off(missing.partition_point(|id| *id <= progress.repeat_up_to));
-        let is_trusted = receipt.blind && progress.is_unbroken;
-        progress.is_slow = !later.is_empty() && !is_trusted;
-        progress.rests = progress.is_slow;
-        settled.extend(later.into_iter().filter(|_| is_trusted));
-        settled.retain(|id| state.stores[queue].log.get(*id).is_some());
-        settled.sort_unstable();
-        self.take_out(queue, &settled, Removal::Forwarded);
-        self.repeat(queue, receipt.to, &missing);
-        self.storage.work.schedule(Task::Talk);
+/// A neighbour brings a receipt, for this broker or for one behind it.
+pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
+    if !receipt.path.is_empty() {
+        return pass_receipt(&mut here.storage, receipt);
     }
+    let is_its = |open: &mut Open| (open.number, open.conn, open.to) == (receipt.number, conn, receipt.to);
+    let mut all = here.storage.state.topics.receipts.all.iter_mut();
+    let asked = all.find_map(|(broker, progress)| Some((*broker, progress.open.take_if(is_its)?)));
+    let Some((broker, Open { ids, .. })) = asked else { return };
+    let state = &mut here.storage.state;
+    let Some(&queue) = state.queues.get(super::kept::kept_queue(broker).as_str()) else { return };
+    let mut is_missing = vec![false; ids.len()];
+    for &(first, count) in receipt.lacks.iter().take(ids.len()) {
+        is_missing.iter_mut().skip(first).take(count).for_each(|missing| *missing = true);
+    }
+    let those =
+        |missing: bool| ids.iter().zip(&is_missing).filter(move |(_, is)| **is == missing).map(|(id, _)| *id);
+    let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
+        (those(false).collect(), those(true).collect());
+    let Some(progress) = state.topics.receipts.all.get_mut(&broker) else { return };
+    progress.judge(&receipt, &settled, missing.first().copied(), state.now.mono);
+    let later = missing.split_off(missing.partition_point(|id| *id <= progress.repeat_up_to));
+    let is_trusted = receipt.blind && progress.is_unbroken;
+    progress.is_slow = !later.is_empty() && !is_trusted;
+    progress.rests = progress.is_slow;
+    settled.extend(later.into_iter().filter(|_| is_trusted));
+    settled.retain(|id| state.stores[queue].log.get(*id).is_some());
+    settled.sort_unstable();
+    here.take_out(queue, &settled, Removal::Forwarded);
+    repeat(here, queue, receipt.to, &missing);
+    here.storage.work.schedule(Task::Talk);
+}
 
-    /// Moves kept publications to the queues of the next neighbours on their way to a broker.
-    fn repeat(&mut self, queue: StoreKey, to: BrokerId, ids: &[EventId]) {
-        if ids.is_empty() || !self.storage.state.reaches(to) {
-            return;
+/// Moves kept publications to the queues of the next neighbours on their way to a broker.
+fn repeat(here: &mut Broker, queue: StoreKey, to: BrokerId, ids: &[EventId]) {
+    if ids.is_empty() || !reaches(&mut here.storage.state, to) {
+        return;
+    }
+    let broker = here.storage.state.links.rosters.name_of(to);
+    tracing::debug!(%broker, publications = ids.len(), "publications that a broker lacks are sent again");
+    for &id in ids {
+        let Some(event) = kept::event_in(&here.storage.state, queue, id) else { continue };
+        let next = topic_of(&event).and_then(|topic| next_for_topic(&mut here.storage.state, to, topic));
+        if let Some(neighbour) = next {
+            let repeats = kept::repeat_over(&mut here.storage, &neighbour);
+            kept::copy_publication(here, &event, repeats, Some(to));
         }
-        let broker = self.storage.state.links.rosters.name_of(to);
-        tracing::debug!(%broker, publications = ids.len(), "publications that a broker lacks are sent again");
-        for &id in ids {
-            let Some(event) = self.storage.state.event_in(queue, id) else { continue };
-            let next = topic_of(&event).and_then(|topic| self.storage.state.next_for_topic(to, topic));
-            if let Some(neighbour) = next {
-                let repeats = self.storage.repeat_over(&neighbour);
-                self.copy_publication(&event, repeats, Some(to));
-            }
-            self.take_out(queue, &[id], Removal::Forwarded);
-            self.storage.work.end_long_step();
-        }
+        here.take_out(queue, &[id], Removal::Forwarded);
+        here.storage.work.end_long_step();
     }
 }
 
@@ -409,45 +399,42 @@ impl Progress {
     }
 }
 
-impl State {
-    /// The next question about what is kept for a broker, and the events that it is about. `to` is that broker, or its heir: then only the
-    /// publications count that its own roster wants.
-    fn question_for(
-        &mut self,
-        broker: BrokerId,
-        queue: StoreKey,
-        to: BrokerId,
-    ) -> Option<(Question, Vec<EventId>)> {
-        let (progress, changes) = (self.topics.receipts.all.get(&broker)?, self.links.rosters.changes);
-        let (ripe, most) =
-            (progress.ripe.0.max(progress.repeat_up_to), if progress.is_slow { BATCH.0 } else { BATCH.1 });
-        let mut unwanted =
-            if to != broker && progress.unwanted.1 == changes { progress.unwanted.0 } else { 0 };
-        let (mut question, mut ids) = (Question { to, ..Question::default() }, Vec::new());
-        let (mut topics, mut bytes) = (BTreeMap::<Arc<str>, usize>::new(), 0);
-        let store = &self.stores[queue];
-        for entry in store.log.from(unwanted + 1).take_while(|entry| entry.event.id <= ripe).take(most) {
-            if to != broker && !self.is_wanted_at(to, &entry.event) {
-                unwanted = if ids.is_empty() { entry.event.id } else { unwanted };
-                continue;
-            }
-            let topic = topic_of(&entry.event).cloned().unwrap_or_default();
-            let at = *topics.entry(topic).or_insert_with_key(|topic| {
-                bytes += topic.len();
-                question.topics.push(topic.to_string());
-                question.topics.len() - 1
-            });
-            question.add(at, store.origin_of(&entry.event));
-            ids.push(entry.event.id);
-            if bytes >= TOPIC_BYTES {
-                break;
-            }
+/// The next question about what is kept for a broker, and the events that it is about. `to` is that broker, or its heir: then only the
+/// publications count that its own roster wants.
+fn question_for(
+    state: &mut State,
+    broker: BrokerId,
+    queue: StoreKey,
+    to: BrokerId,
+) -> Option<(Question, Vec<EventId>)> {
+    let (progress, changes) = (state.topics.receipts.all.get(&broker)?, state.links.rosters.changes);
+    let (ripe, most) =
+        (progress.ripe.0.max(progress.repeat_up_to), if progress.is_slow { BATCH.0 } else { BATCH.1 });
+    let mut unwanted = if to != broker && progress.unwanted.1 == changes { progress.unwanted.0 } else { 0 };
+    let (mut question, mut ids) = (Question { to, ..Question::default() }, Vec::new());
+    let (mut topics, mut bytes) = (BTreeMap::<Arc<str>, usize>::new(), 0);
+    let store = &state.stores[queue];
+    for entry in store.log.from(unwanted + 1).take_while(|entry| entry.event.id <= ripe).take(most) {
+        if to != broker && !kept::is_wanted_at(state, to, &entry.event) {
+            unwanted = if ids.is_empty() { entry.event.id } else { unwanted };
+            continue;
         }
-        let receipts = &mut self.topics.receipts;
-        let progress = receipts.all.get_mut(&broker)?;
-        (progress.unwanted, progress.rests) = ((unwanted, changes), ids.is_empty());
-        receipts.last_number += 1;
-        question.number = receipts.last_number;
-        (!ids.is_empty()).then_some((question, ids))
+        let topic = topic_of(&entry.event).cloned().unwrap_or_default();
+        let at = *topics.entry(topic).or_insert_with_key(|topic| {
+            bytes += topic.len();
+            question.topics.push(topic.to_string());
+            question.topics.len() - 1
+        });
+        question.add(at, store.origin_of(&entry.event));
+        ids.push(entry.event.id);
+        if bytes >= TOPIC_BYTES {
+            break;
+        }
     }
+    let receipts = &mut state.topics.receipts;
+    let progress = receipts.all.get_mut(&broker)?;
+    (progress.unwanted, progress.rests) = ((unwanted, changes), ids.is_empty());
+    receipts.last_number += 1;
+    question.number = receipts.last_number;
+    (!ids.is_empty()).then_some((question, ids))
 }

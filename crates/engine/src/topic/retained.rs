@@ -2,12 +2,13 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
+use crate::channel::fanout::RETAINED;
 use crate::command::ConnId;
 use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{RETAINED, RETAINED_COST, Topics};
+use crate::topic::{RETAINED_COST, Topics};
 use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_model::name::shorten;
@@ -25,167 +26,160 @@ const COPY: usize = 10;
 /// Retained topics from which on a search among them is long.
 const MANY: usize = 256;
 
-impl Broker {
-    /// Counts the search of a new subscription for retained publications, during which all other clients wait.
-    ///
-    /// # Errors
-    /// `LIMIT_REACHED`, if the connection has searched too much before.
-    pub(crate) fn charge_retained(&mut self, conn: ConnId, filter: &str) -> Result<(), Refusal> {
-        let Some(conn) = self.clients.conns.get_mut(&conn) else { return Ok(()) };
-        self.storage.state.check_room_for_retained(filter)?;
-        self.storage.state.charge_search(&mut conn.searched, "this connection has", filter)
-    }
+/// Counts the search of a new subscription for retained publications, during which all other clients wait.
+///
+/// # Errors
+/// `LIMIT_REACHED`, if the connection has searched too much before.
+pub(crate) fn charge_retained(broker: &mut Broker, conn: ConnId, filter: &str) -> Result<(), Refusal> {
+    let Some(conn) = broker.clients.conns.get_mut(&conn) else { return Ok(()) };
+    check_room_for_retained(&broker.storage.state, filter)?;
+    charge_search(&broker.storage.state, &mut conn.searched, "this connection has", filter)
+}
 
-    /// Counts the search of a queued command. All commands of a user count as one connection.
-    pub(super) fn charge_command(&mut self, user: &str, filter: &str) -> Result<(), Refusal> {
-        // Without logins anybody can say any name.
-        let user = if self.storage.state.knows_users() { user } else { "" };
-        let searched = self.clients.searched_by_commands.entry(user.to_owned()).or_default();
-        self.storage.state.charge_search(searched, "queued commands have", filter)
-    }
+/// Counts the search of a queued command. All commands of a user count as one connection.
+pub(super) fn charge_command(broker: &mut Broker, user: &str, filter: &str) -> Result<(), Refusal> {
+    // Without logins anybody can say any name.
+    let user = if broker.storage.state.knows_users() { user } else { "" };
+    let searched = broker.clients.searched_by_commands.entry(user.to_owned()).or_default();
+    charge_search(&broker.storage.state, searched, "queued commands have", filter)
+}
 
-    /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
-    pub(crate) fn retain(&mut self, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
-        let key = self.storage.retained_log();
-        let before = self.storage.state.topics.kept.get(topic).copied();
-        self.storage.prove_identity(key);
-        let publisher = Extra::publisher_of(of.and_then(Extra::sender), None);
-        let report = of.map_or_else(ReportOptions::default, |of| of.report.only_marks());
-        let extra = Extra { topic: Some(topic.clone()), publisher, report, ..Extra::default() };
-        // A retained state outlives a restart, whatever its QoS.
-        let facts =
-            Facts { stays_on_disk: facts.stays_on_disk || !self.storage.state.disk_full, ..facts.clone() };
-        self.store_event(key, body, &facts, Some(Arc::new(extra)));
-        if let Some(before) = before {
-            self.take_out(key, &[before], Removal::Replaced);
-        }
-    }
-
-    /// Forgets the retained publications that a filter matches; how many there were.
-    pub(crate) fn forget_retained(&mut self, filter: &str) -> usize {
-        let Some(key) = self.storage.state.topics.retained else { return 0 };
-        let ids: Vec<EventId> = self.storage.state.retained(filter).collect();
-        self.take_out(key, &ids, Removal::Purged);
-        ids.len()
-    }
-
-    /// The same for those on topics to which a user may send.
-    pub(super) fn forget_retained_of(&mut self, user: &str, filter: &str) {
-        let state = &self.storage.state;
-        let Some(log) = state.topics.retained.and_then(|key| state.store(key)) else { return };
-        let may_send = |id: &EventId| {
-            let topic = log.log.get(*id).and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref());
-            topic.is_some_and(|topic| {
-                state.verdict(user, Right::Send, &Subject::Topic(topic.to_string())).allowed
-            })
-        };
-        let (key, ids): (_, Vec<EventId>) = (log.key, state.retained(filter).filter(may_send).collect());
-        self.take_out(key, &ids, Removal::Purged);
+/// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
+pub(crate) fn retain(broker: &mut Broker, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
+    let key = retained_log(&mut broker.storage);
+    let before = broker.storage.state.topics.kept.get(topic).copied();
+    broker.storage.prove_identity(key);
+    let publisher = Extra::publisher_of(of.and_then(Extra::sender), None);
+    let report = of.map_or_else(ReportOptions::default, |of| of.report.only_marks());
+    let extra = Extra { topic: Some(topic.clone()), publisher, report, ..Extra::default() };
+    // A retained state outlives a restart, whatever its QoS.
+    let facts =
+        Facts { stays_on_disk: facts.stays_on_disk || !broker.storage.state.disk_full, ..facts.clone() };
+    broker.store_event(key, body, &facts, Some(Arc::new(extra)));
+    if let Some(before) = before {
+        broker.take_out(key, &[before], Removal::Replaced);
     }
 }
 
-impl Storage {
-    fn retained_log(&mut self) -> StoreKey {
-        let settings = ChannelSettings { store_type: StoreType::Mixed, ..ChannelSettings::default() };
-        self.state.topics.retained.unwrap_or_else(|| self.make_hidden(RETAINED, settings))
-    }
+/// Forgets the retained publications that a filter matches; how many there were.
+pub(crate) fn forget_retained(broker: &mut Broker, filter: &str) -> usize {
+    let Some(key) = broker.storage.state.fanout.retained else { return 0 };
+    let ids: Vec<EventId> = retained(&broker.storage.state, filter).collect();
+    broker.take_out(key, &ids, Removal::Purged);
+    ids.len()
+}
 
-    /// Puts the retained publications that a filter matches into the queue of a new subscription, in the step that makes it.
-    pub(crate) fn fill_with_retained(&mut self, queue: StoreKey, topics: &TopicReader) {
-        let Some(log) = self.state.topics.retained else { return };
-        let (ids, persistent): (Vec<EventId>, _) = (
-            self.state.retained_for(topics).collect(),
-            self.state.store(queue).is_some_and(|queue| !queue.in_memory),
+/// The same for those on topics to which a user may send.
+pub(super) fn forget_retained_of(broker: &mut Broker, user: &str, filter: &str) {
+    let state = &broker.storage.state;
+    let Some(log) = state.fanout.retained.and_then(|key| state.store(key)) else { return };
+    let may_send = |id: &EventId| {
+        let topic = log.log.get(*id).and_then(|entry| entry.event.extra.as_ref()?.topic.as_ref());
+        topic
+            .is_some_and(|topic| state.verdict(user, Right::Send, &Subject::Topic(topic.to_string())).allowed)
+    };
+    let (key, ids): (_, Vec<EventId>) = (log.key, retained(state, filter).filter(may_send).collect());
+    broker.take_out(key, &ids, Removal::Purged);
+}
+
+fn retained_log(storage: &mut Storage) -> StoreKey {
+    let settings = ChannelSettings { store_type: StoreType::Mixed, ..ChannelSettings::default() };
+    storage.state.fanout.retained.unwrap_or_else(|| storage.make_hidden(RETAINED, settings))
+}
+
+/// Puts the retained publications that a filter matches into the queue of a new subscription, in the step that makes it.
+pub(super) fn fill_with_retained(storage: &mut Storage, queue: StoreKey, topics: &TopicReader) {
+    let Some(log) = storage.state.fanout.retained else { return };
+    let (ids, persistent): (Vec<EventId>, _) = (
+        retained_for(&storage.state, topics).collect(),
+        storage.state.store(queue).is_some_and(|queue| !queue.in_memory),
+    );
+    for id in ids {
+        let Some(entry) = storage.state.store(log).and_then(|log| log.log.get(id)) else { continue };
+        let (event, on_disk, after) = (entry.event.clone(), entry.on_disk, entry.after);
+        storage.copy_into(queue, event, after, persistent && on_disk);
+    }
+}
+
+/// Refuses copies of several retained publications while memory is short.
+pub(super) fn check_room_for_retained(state: &State, filter: &str) -> Result<(), Refusal> {
+    if state.index_memory.is_full() && state.topics.candidates(filter).nth(1).is_some() {
+        return Err(state.index_memory.refusal(filter));
+    }
+    Ok(())
+}
+
+/// Adds a search to those that somebody has made since some time, unless that is too much.
+fn charge_search(
+    state: &State,
+    (spent, since): &mut (usize, u64),
+    who: &str,
+    filter: &str,
+) -> Result<(), Refusal> {
+    if state.now.mono >= since.saturating_add(LOOKS_MS) {
+        (*spent, *since) = (0, state.now.mono);
+    }
+    if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
+        let text = format!("{who} searched too many retained publications: try again in 10 seconds");
+        return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+    }
+    let (candidates, effort) = (state.topics.candidates(filter).count(), postroad_topics::effort(filter));
+    // Each level behind a `#` is tried at each level of a topic.
+    let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
+    let all_levels = || state.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
+    if effort > 1 && all_levels() * effort > LOOKS {
+        let text = format!(
+            "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
+             of its first levels",
+            effort - 1
         );
-        for id in ids {
-            let Some(entry) = self.state.store(log).and_then(|log| log.log.get(id)) else { continue };
-            let (event, on_disk, after) = (entry.event.clone(), entry.on_disk, entry.after);
-            self.copy_into(queue, event, after, persistent && on_disk);
-        }
+        return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
     }
+    *spent += candidates * effort + COPY * state.topics.matching(filter).count();
+    Ok(())
 }
 
-impl State {
-    /// Refuses copies of several retained publications while memory is short.
-    pub(super) fn check_room_for_retained(&self, filter: &str) -> Result<(), Refusal> {
-        if self.index_memory.is_full() && self.topics.candidates(filter).nth(1).is_some() {
-            return Err(self.index_memory.refusal(filter));
-        }
-        Ok(())
-    }
-
-    /// Adds a search to those that somebody has made since some time, unless that is too much.
-    fn charge_search(
-        &self,
-        (spent, since): &mut (usize, u64),
-        who: &str,
-        filter: &str,
-    ) -> Result<(), Refusal> {
-        if self.now.mono >= since.saturating_add(LOOKS_MS) {
-            (*spent, *since) = (0, self.now.mono);
-        }
-        if *spent >= LOOKS && self.topics.candidates(filter).nth(1).is_some() {
-            let text = format!("{who} searched too many retained publications: try again in 10 seconds");
-            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-        }
-        let (candidates, effort) = (self.topics.candidates(filter).count(), postroad_topics::effort(filter));
-        // Each level behind a `#` is tried at each level of a topic.
-        let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
-        let all_levels = || self.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
-        if effort > 1 && all_levels() * effort > LOOKS {
-            let text = format!(
-                "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
-                 of its first levels",
-                effort - 1
-            );
-            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-        }
-        *spent += candidates * effort + COPY * self.topics.matching(filter).count();
-        Ok(())
-    }
-
-    /// The retained publications that a filter matches and whose time is not over, the oldest first.
-    pub(crate) fn retained(&self, filter: &str) -> impl Iterator<Item = EventId> {
-        let log = self.topics.retained.and_then(|key| self.store(key));
-        let mut ids: Vec<EventId> = self.topics.matching(filter).collect();
-        // The pages of the index are read one after the other.
-        ids.sort_unstable();
-        ids.into_iter().filter(move |id| {
-            let entry = log.and_then(|log| Some((log.log.get(*id)?, log)));
-            entry.is_some_and(|(entry, log)| {
-                let leaves = log.leaves_at(&entry.event);
-                leaves == 0 || leaves > self.now.wall
-            })
+/// The retained publications that a filter matches and whose time is not over, the oldest first.
+pub(crate) fn retained(state: &State, filter: &str) -> impl Iterator<Item = EventId> {
+    let log = state.fanout.retained.and_then(|key| state.store(key));
+    let mut ids: Vec<EventId> = state.topics.matching(filter).collect();
+    // The pages of the index are read one after the other.
+    ids.sort_unstable();
+    ids.into_iter().filter(move |id| {
+        let entry = log.and_then(|log| Some((log.log.get(*id)?, log)));
+        entry.is_some_and(|(entry, log)| {
+            let leaves = log.leaves_at(&entry.event);
+            leaves == 0 || leaves > state.now.wall
         })
-    }
+    })
+}
 
-    /// Those that a subscription is to have: its user may receive their topics.
-    pub(super) fn retained_for(&self, topics: &TopicReader) -> impl Iterator<Item = EventId> {
-        let log = self.topics.retained.and_then(|key| self.store(key));
-        self.retained(&topics.filter).filter(move |id| {
-            let extra = log.and_then(|log| log.log.get(*id)?.event.extra.as_ref());
-            let topic = extra.and_then(|extra| extra.topic.as_deref()).unwrap_or_default();
-            !self.withholds(&topics.user, topic)
-        })
-    }
+/// Those that a subscription is to have: its user may receive their topics.
+pub(super) fn retained_for(state: &State, topics: &TopicReader) -> impl Iterator<Item = EventId> {
+    let log = state.fanout.retained.and_then(|key| state.store(key));
+    retained(state, &topics.filter).filter(move |id| {
+        let extra = log.and_then(|log| log.log.get(*id)?.event.extra.as_ref());
+        let topic = extra.and_then(|extra| extra.topic.as_deref()).unwrap_or_default();
+        !state.withholds(&topics.user, topic)
+    })
+}
 
-    /// Refuses one more topic with a retained publication where clients have the broker remember too much.
-    ///
-    /// # Errors
-    /// `LIMIT_REACHED`
-    pub(crate) fn check_retained(&self, topic: &str) -> Result<(), Refusal> {
-        if self.is_retained(topic) { Ok(()) } else { self.check_first_use() }
-    }
+/// Refuses one more topic with a retained publication where clients have the broker remember too much.
+///
+/// # Errors
+/// `LIMIT_REACHED`
+pub(crate) fn check_retained(state: &State, topic: &str) -> Result<(), Refusal> {
+    if is_retained(state, topic) { Ok(()) } else { state.check_first_use() }
+}
 
-    /// When the retained publication of a topic came, if it has one.
-    pub(crate) fn retained_at(&self, topic: &str) -> Option<postroad_model::id::WallMs> {
-        Some(self.store(self.topics.retained?)?.log.get(*self.topics.kept.get(topic)?)?.event.arrived)
-    }
+/// When the retained publication of a topic came, if it has one.
+pub(crate) fn retained_at(state: &State, topic: &str) -> Option<postroad_model::id::WallMs> {
+    Some(state.store(state.fanout.retained?)?.log.get(*state.topics.kept.get(topic)?)?.event.arrived)
+}
 
-    /// Whether a topic has a retained publication.
-    pub(crate) fn is_retained(&self, topic: &str) -> bool {
-        self.topics.kept.contains_key(topic)
-    }
+/// Whether a topic has a retained publication.
+pub(super) fn is_retained(state: &State, topic: &str) -> bool {
+    state.topics.kept.contains_key(topic)
 }
 
 impl Topics {
@@ -209,11 +203,9 @@ impl Topics {
         self.kept.len() > MANY && self.candidates(filter).nth(MANY).is_some()
     }
 
-    /// An event was stored: the latest of its topic counts.
-    pub(crate) fn note_stored(&mut self, store: StoreKey, event: &StoredEvent) {
-        if self.retained == Some(store)
-            && let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.clone())
-        {
+    /// A publication was retained: the latest of its topic counts.
+    pub(crate) fn note_stored(&mut self, event: &StoredEvent) {
+        if let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.clone()) {
             let cost = RETAINED_COST + topic.len() as u64;
             if self.kept.insert(topic, event.id).is_none() {
                 self.remembered += cost;
@@ -221,10 +213,9 @@ impl Topics {
         }
     }
 
-    /// An event has left its store.
-    pub(crate) fn note_removed(&mut self, store: StoreKey, event: &StoredEvent) {
-        if self.retained == Some(store)
-            && let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.as_ref())
+    /// A retained publication has left.
+    pub(crate) fn note_removed(&mut self, event: &StoredEvent) {
+        if let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.as_ref())
             && self.kept.get(topic) == Some(&event.id)
         {
             self.kept.remove(topic);

@@ -1,15 +1,14 @@
 //! Settings of a topic: each comes from the nearest topic object at or above it (TT-5).
 
-use crate::client::place::Placed;
+use crate::client::place::{Placed, TopicPlace};
 use crate::state::State;
-use crate::topic::Topics;
+use crate::topic::{Topics, abroad};
 use postroad_amqp_codec::Symbol;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{
     BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, Reach, SYSTEM_PREFIX, Switch,
     TopicSettings,
 };
-use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_topics::{ANY, ONE, below, upwards};
@@ -18,215 +17,186 @@ use std::sync::Arc;
 /// Topics of strangers below streams that are remembered.
 const STRANGERS: usize = 10_000;
 
-/// A topic to which a producer publishes, or a filter to which a consumer subscribes, with what holds for it.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TopicPlace {
-    /// The topic string, or the filter.
-    pub(crate) name: Arc<str>,
-    /// The longest time to live in milliseconds; 0 for none.
-    pub(crate) max_expiry: u64,
-    /// The content type of publications that are bytes and name none.
-    content_type: Option<Symbol>,
+/// A setting of a topic, and the object that sets it.
+pub(super) fn topic_setting<'a, T>(
+    state: &'a State,
+    topic: &str,
+    get: impl Fn(&TopicSettings) -> Option<T>,
+) -> Option<(T, &'a str)> {
+    let settings = |name: &str| match &state.definitions.get(&(Noun::Topic, name.to_owned()))?.definition {
+        Definition::Topic(settings) => Some(settings),
+        _ => None,
+    };
+    let objects = upwards(topic).filter_map(|string| state.topics.objects.get(string).map(String::as_str));
+    objects.chain([BASE_TOPIC]).find_map(|name| Some((get(settings(name)?)?, name)))
 }
 
-impl TopicPlace {
-    /// Gives a publication the content type of its topic, if it needs one.
-    pub(crate) fn label(&self, message: &mut Message) {
-        if let Some(labelled) = self.content_type.as_ref().and_then(|kind| message.labelled(kind)) {
-            *message = labelled;
+/// Whether what is published on a topic, or told of a filter, goes to linked brokers (HI-6).
+pub(crate) fn goes_abroad(state: &State, topic: &str) -> bool {
+    let scope = has_topic_settings(state).then(|| topic_setting(state, topic, |settings| settings.scope));
+    !matches!(scope.flatten(), Some((Reach::Broker, _)))
+}
+
+/// Settings for those who publish to a topic.
+pub(crate) fn topic_to_publish(state: &State, topic: &str) -> Result<TopicPlace, Refusal> {
+    if !has_topic_settings(state) {
+        return Ok(TopicPlace { name: topic.into(), max_expiry: 0, content_type: None });
+    }
+    if let Some((Switch::Disabled, object)) = topic_setting(state, topic, |settings| settings.publish) {
+        let topic = shorten(topic);
+        let text =
+            format!("nobody may publish to '{topic}': the topic object '{object}' has publish disabled");
+        return Err(Refusal::new(Code::PublishInhibited, topic, text));
+    }
+    let max_expiry = topic_setting(state, topic, |settings| settings.max_expiry).map_or(0, |(most, _)| most);
+    let content_type = topic_setting(state, topic, |settings| settings.content_type.clone());
+    let content_type = content_type.and_then(|(kind, _)| Symbol::new(kind.as_str()).ok());
+    Ok(TopicPlace { name: topic.into(), max_expiry, content_type })
+}
+
+/// Settings for those who subscribe to a filter: it stands where its first wildcard is.
+pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPlace, Refusal> {
+    /// Each `#` costs a look at every level of every publication.
+    const MOST: usize = 4;
+    /// Steps that one publication may have to take in the index of filters: about a millisecond.
+    const MOST_STEPS: u64 = 65_536;
+    if filter.split('/').filter(|level| *level == ANY).count() > MOST {
+        let text =
+            format!("a filter may have # at {MOST} levels at most: one stands for any number of levels");
+        return Err(Refusal::new(Code::BadTopic, shorten(filter), text));
+    }
+    abroad::check_room_abroad(state, filter)?;
+    let (filters, added) = (&state.fanout.filters, state.fanout.filters.steps_added_by(filter));
+    if added > 0 && filters.most_steps() + added > MOST_STEPS {
+        let text = "the filters of all subscriptions have their wildcards in too many different places, which slows down \
+                    every publication: use fewer levels, and # only at the end";
+        return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+    }
+    if let Some((Switch::Disabled, object)) =
+        topic_setting(state, before_wildcards(filter), |settings| settings.subscribe)
+    {
+        let filter = shorten(filter);
+        let text =
+            format!("nobody may subscribe to '{filter}': the topic object '{object}' has subscribe disabled");
+        return Err(Refusal::new(Code::SubscribeInhibited, filter, text));
+    }
+    Ok(TopicPlace { name: filter.into(), max_expiry: 0, content_type: None })
+}
+
+/// Refuses a filter as ActiveMQ writes it: it would be one topic here, and its subscriber would get nothing.
+pub(crate) fn check_no_foreign_wildcards(state: &State, address: &Address) -> Result<(), Refusal> {
+    let name = address.name.as_str();
+    let is_foreign = !name.contains('/') && name.split('.').any(|level| matches!(level, "*" | ">"));
+    if !is_foreign || address.kind != Some(Kind::Topic) || state.channels.contains_key(name) {
+        return Ok(());
+    }
+    let name = shorten(name);
+    let ours = name.replace('.', "/").replace('*', ONE).replace('>', ANY);
+    let text = format!(
+        "'{name}' has wildcards of ActiveMQ: subscribe to '{ours}', and publish with / between the levels"
+    );
+    Err(Refusal::new(Code::BadTopic, name, text))
+}
+
+/// Whether any topic object says something, so that settings have to be looked up.
+pub(crate) fn has_topic_settings(state: &State) -> bool {
+    !state.topics.objects.is_empty() || state.definitions.contains_key(&(Noun::Topic, BASE_TOPIC.to_owned()))
+}
+
+/// The topic string of a topic object. The three objects of the root are always there (STR-17).
+pub(crate) fn string_of_object<'a>(state: &'a State, name: &str) -> Option<&'a str> {
+    let defined = state.definitions.get(&(Noun::Topic, name.to_owned()));
+    match defined.map(|defined| &defined.definition) {
+        Some(Definition::Topic(settings)) if settings.topic_string.is_empty() => {
+            // The object's name is its string, and lives as long as the index.
+            let (string, _) = state.topics.objects.get_key_value(name)?;
+            Some(string)
         }
+        Some(Definition::Topic(settings)) => Some(&settings.topic_string),
+        _ => matches!(name, BASE_TOPIC | DEFAULT_STREAM | DEFAULT_SUBPOINT).then_some(""),
     }
 }
 
-impl State {
-    /// A setting of a topic, and the object that sets it.
-    pub(super) fn topic_setting<T>(
-        &self,
-        topic: &str,
-        get: impl Fn(&TopicSettings) -> Option<T>,
-    ) -> Option<(T, &str)> {
-        let settings = |name: &str| match &self.definitions.get(&(Noun::Topic, name.to_owned()))?.definition {
-            Definition::Topic(settings) => Some(settings),
-            _ => None,
-        };
-        let objects = upwards(topic).filter_map(|string| self.topics.objects.get(string).map(String::as_str));
-        objects.chain([BASE_TOPIC]).find_map(|name| Some((get(settings(name)?)?, name)))
-    }
-
-    /// Whether what is published on a topic, or told of a filter, goes to linked brokers (HI-6).
-    pub(crate) fn goes_abroad(&self, topic: &str) -> bool {
-        let scope = self.has_topic_settings().then(|| self.topic_setting(topic, |settings| settings.scope));
-        !matches!(scope.flatten(), Some((Reach::Broker, _)))
-    }
-
-    /// Settings for those who publish to a topic.
-    pub(crate) fn topic_to_publish(&self, topic: &str) -> Result<TopicPlace, Refusal> {
-        if !self.has_topic_settings() {
-            return Ok(TopicPlace { name: topic.into(), max_expiry: 0, content_type: None });
-        }
-        if let Some((Switch::Disabled, object)) = self.topic_setting(topic, |settings| settings.publish) {
-            let topic = shorten(topic);
-            let text =
-                format!("nobody may publish to '{topic}': the topic object '{object}' has publish disabled");
-            return Err(Refusal::new(Code::PublishInhibited, topic, text));
-        }
-        let max_expiry =
-            self.topic_setting(topic, |settings| settings.max_expiry).map_or(0, |(most, _)| most);
-        let content_type = self.topic_setting(topic, |settings| settings.content_type.clone());
-        let content_type = content_type.and_then(|(kind, _)| Symbol::new(kind.as_str()).ok());
-        Ok(TopicPlace { name: topic.into(), max_expiry, content_type })
-    }
-
-    /// Settings for those who subscribe to a filter: it stands where its first wildcard is.
-    pub(crate) fn topics_to_subscribe(&self, filter: &str) -> Result<TopicPlace, Refusal> {
-        /// Each `#` costs a look at every level of every publication.
-        const MOST: usize = 4;
-        /// Steps that one publication may have to take in the index of filters: about a millisecond.
-        const MOST_STEPS: u64 = 65_536;
-        if filter.split('/').filter(|level| *level == ANY).count() > MOST {
-            let text =
-                format!("a filter may have # at {MOST} levels at most: one stands for any number of levels");
-            return Err(Refusal::new(Code::BadTopic, shorten(filter), text));
-        }
-        self.check_room_abroad(filter)?;
-        let (filters, added) = (&self.topics.filters, self.topics.filters.steps_added_by(filter));
-        if added > 0 && filters.most_steps() + added > MOST_STEPS {
-            let text = "the filters of all subscriptions have their wildcards in too many different places, which slows down \
-                        every publication: use fewer levels, and # only at the end";
-            return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-        }
-        if let Some((Switch::Disabled, object)) =
-            self.topic_setting(before_wildcards(filter), |settings| settings.subscribe)
-        {
-            let filter = shorten(filter);
-            let text = format!(
-                "nobody may subscribe to '{filter}': the topic object '{object}' has subscribe disabled"
-            );
-            return Err(Refusal::new(Code::SubscribeInhibited, filter, text));
-        }
-        Ok(TopicPlace { name: filter.into(), max_expiry: 0, content_type: None })
-    }
-
-    /// Refuses a filter as ActiveMQ writes it: it would be one topic here, and its subscriber would get nothing.
-    pub(crate) fn check_no_foreign_wildcards(&self, address: &Address) -> Result<(), Refusal> {
-        let name = address.name.as_str();
-        let is_foreign = !name.contains('/') && name.split('.').any(|level| matches!(level, "*" | ">"));
-        if !is_foreign || address.kind != Some(Kind::Topic) || self.channels.contains_key(name) {
-            return Ok(());
-        }
-        let name = shorten(name);
-        let ours = name.replace('.', "/").replace('*', ONE).replace('>', ANY);
+/// Refuses a topic object whose topic string is another's, or lies in or above that of another stream (TO-1, STR-8).
+pub(crate) fn check_topic_object(state: &State, name: &str, settings: &TopicSettings) -> Result<(), Refusal> {
+    let string = settings.string_of(name);
+    if let Some(held) = string_of_object(state, name).filter(|held| *held != string)
+        && state.definitions.contains_key(&(Noun::Topic, name.to_owned()))
+    {
         let text = format!(
-            "'{name}' has wildcards of ActiveMQ: subscribe to '{ours}', and publish with / between the levels"
+            "the topic string of '{name}' is '{held}' and can't be changed: delete the object and create it again"
         );
-        Err(Refusal::new(Code::BadTopic, name, text))
+        return Err(Refusal::new(Code::BadValue, name, text));
     }
-
-    /// Whether any topic object says something, so that settings have to be looked up.
-    pub(crate) fn has_topic_settings(&self) -> bool {
-        !self.topics.objects.is_empty()
-            || self.definitions.contains_key(&(Noun::Topic, BASE_TOPIC.to_owned()))
+    if string.is_empty() {
+        return Ok(());
     }
-
-    /// The topic string of a topic object. The three objects of the root are always there (STR-17).
-    pub(crate) fn string_of_object(&self, name: &str) -> Option<&str> {
-        let defined = self.definitions.get(&(Noun::Topic, name.to_owned()));
-        match defined.map(|defined| &defined.definition) {
-            Some(Definition::Topic(settings)) if settings.topic_string.is_empty() => {
-                // The object's name is its string, and lives as long as the index.
-                let (string, _) = self.topics.objects.get_key_value(name)?;
-                Some(string)
-            }
-            Some(Definition::Topic(settings)) => Some(&settings.topic_string),
-            _ => matches!(name, BASE_TOPIC | DEFAULT_STREAM | DEFAULT_SUBPOINT).then_some(""),
-        }
+    if let Some(other) = state.topics.objects.get(string).filter(|other| *other != name) {
+        let text =
+            format!("the topic object '{other}' stands at '{string}' already: choose another topic string");
+        return Err(Refusal::new(Code::TopicStringInUse, name, text));
     }
+    Ok(())
+}
 
-    /// Refuses a topic object whose topic string is another's, or lies in or above that of another stream (TO-1, STR-8).
-    pub(crate) fn check_topic_object(&self, name: &str, settings: &TopicSettings) -> Result<(), Refusal> {
-        let string = settings.string_of(name);
-        if let Some(held) = self.string_of_object(name).filter(|held| *held != string)
-            && self.definitions.contains_key(&(Noun::Topic, name.to_owned()))
-        {
+/// Refuses the topic string of a stream that lies in another stream's, or around it (STR-8).
+pub(crate) fn check_stream(state: &State, name: &str, string: &str) -> Result<(), Refusal> {
+    if name.starts_with(SYSTEM_PREFIX) && name != DEFAULT_STREAM {
+        let text = format!("names that begin with {SYSTEM_PREFIX} belong to the broker: choose another one");
+        return Err(Refusal::new(Code::BadName, name, text));
+    }
+    let overlaps = |other: &str| below(string, other).is_some() || below(other, string).is_some();
+    match streams(state).find(|(other, of_other)| *other != name && overlaps(of_other)) {
+        Some((other, of_other)) if !string.is_empty() => {
             let text = format!(
-                "the topic string of '{name}' is '{held}' and can't be changed: delete the object and create it again"
+                "the topics of stream '{name}' below '{string}' would mix with those of stream '{other}' below \
+                 '{of_other}': choose a topic string that lies neither in nor above it"
             );
-            return Err(Refusal::new(Code::BadValue, name, text));
+            Err(Refusal::new(Code::StreamCollision, name, text))
         }
-        if string.is_empty() {
-            return Ok(());
-        }
-        if let Some(other) = self.topics.objects.get(string).filter(|other| *other != name) {
-            let text = format!(
-                "the topic object '{other}' stands at '{string}' already: choose another topic string"
-            );
-            return Err(Refusal::new(Code::TopicStringInUse, name, text));
-        }
-        Ok(())
+        _ => Ok(()),
     }
+}
 
-    /// Refuses the topic string of a stream that lies in another stream's, or around it (STR-8).
-    pub(crate) fn check_stream(&self, name: &str, string: &str) -> Result<(), Refusal> {
-        if name.starts_with(SYSTEM_PREFIX) && name != DEFAULT_STREAM {
-            let text =
-                format!("names that begin with {SYSTEM_PREFIX} belong to the broker: choose another one");
-            return Err(Refusal::new(Code::BadName, name, text));
-        }
-        let overlaps = |other: &str| below(string, other).is_some() || below(other, string).is_some();
-        match self.streams().find(|(other, of_other)| *other != name && overlaps(of_other)) {
-            Some((other, of_other)) if !string.is_empty() => {
-                let text = format!(
-                    "the topics of stream '{name}' below '{string}' would mix with those of stream '{other}' below \
-                     '{of_other}': choose a topic string that lies neither in nor above it"
-                );
-                Err(Refusal::new(Code::StreamCollision, name, text))
-            }
-            _ => Ok(()),
-        }
-    }
+/// The streams besides the default one that have a topic object, with their topic strings.
+pub(crate) fn streams(state: &State) -> impl Iterator<Item = (&str, &str)> {
+    let objects = state.topics.objects.iter().map(|(string, name)| (name.as_str(), string.as_str()));
+    objects.filter(|(name, _)| is_stream(state, name))
+}
 
-    /// The streams besides the default one that have a topic object, with their topic strings.
-    pub(crate) fn streams(&self) -> impl Iterator<Item = (&str, &str)> {
-        let objects = self.topics.objects.iter().map(|(string, name)| (name.as_str(), string.as_str()));
-        objects.filter(|(name, _)| self.is_stream(name))
-    }
+/// Whether a queue takes commands.
+pub(crate) fn is_stream(state: &State, name: &str) -> bool {
+    let queue = state.queues.get(name).and_then(|key| state.store(*key)?.queue());
+    queue.is_some_and(|queue| queue.settings.stream)
+}
 
-    /// Whether a queue takes commands.
-    pub(crate) fn is_stream(&self, name: &str) -> bool {
-        let queue = self.queues.get(name).and_then(|key| self.store(*key)?.queue());
-        queue.is_some_and(|queue| queue.settings.stream)
+/// The address of a producer that named a topic object. If that was deleted, it goes on with its topic (TO-6).
+pub(crate) fn without_object(state: &State, address: Arc<Address>, placed: Option<&Placed>) -> Arc<Address> {
+    let object = address.name.split('/').next().unwrap_or_default().replace("%2F", "/");
+    if address.kind != Some(Kind::TopicObject) || state.topics.objects.values().any(|name| *name == object) {
+        return address;
     }
+    let channel = || placed.and_then(|placed| Some(Arc::clone(&state.store(placed.store)?.name)));
+    let topic = placed.and_then(|placed| placed.topic.as_ref()).map(|topic| Arc::clone(&topic.name));
+    let Some(topic) = topic.or_else(channel) else { return address };
+    Arc::new(Address { kind: Some(Kind::Topic), name: topic.to_string(), ..Address::clone(&address) })
+}
 
-    /// The address of a producer that named a topic object. If that was deleted, it goes on with its topic (TO-6).
-    pub(crate) fn without_object(&self, address: Arc<Address>, placed: Option<&Placed>) -> Arc<Address> {
-        let object = address.name.split('/').next().unwrap_or_default().replace("%2F", "/");
-        if address.kind != Some(Kind::TopicObject) || self.topics.objects.values().any(|name| *name == object)
-        {
-            return address;
-        }
-        let channel = || placed.and_then(|placed| Some(Arc::clone(&self.store(placed.store)?.name)));
-        let topic = placed.and_then(|placed| placed.topic.as_ref()).map(|topic| Arc::clone(&topic.name));
-        let Some(topic) = topic.or_else(channel) else { return address };
-        Arc::new(Address { kind: Some(Kind::Topic), name: topic.to_string(), ..Address::clone(&address) })
+/// Notes that a program uses a topic without its stream, though it lies among the stream's topics (STR-8).
+pub(crate) fn note_stranger(state: &mut State, kind: Option<Kind>, topic: &str) {
+    if kind == Some(Kind::TopicObject) || streams(state).all(|(_, string)| below(topic, string).is_none()) {
+        return;
     }
+    let Topics { strangers, .. } = &mut state.topics;
+    if strangers.len() < STRANGERS || strangers.contains_key(topic) {
+        *strangers.entry(topic.to_owned()).or_default() += 1;
+    }
+}
 
-    /// Notes that a program uses a topic without its stream, though it lies among the stream's topics (STR-8).
-    pub(crate) fn note_stranger(&mut self, kind: Option<Kind>, topic: &str) {
-        if kind == Some(Kind::TopicObject) || self.streams().all(|(_, string)| below(topic, string).is_none())
-        {
-            return;
-        }
-        let Topics { strangers, .. } = &mut self.topics;
-        if strangers.len() < STRANGERS || strangers.contains_key(topic) {
-            *strangers.entry(topic.to_owned()).or_default() += 1;
-        }
-    }
-
-    /// The topics below a topic string that programs use without its stream.
-    pub(crate) fn strangers(&self, string: &str) -> impl Iterator<Item = &str> {
-        let topics = self.topics.strangers.keys().map(String::as_str);
-        topics.filter(move |topic| below(topic, string).is_some())
-    }
+/// The topics below a topic string that programs use without its stream.
+pub(crate) fn strangers<'a>(state: &'a State, string: &str) -> impl Iterator<Item = &'a str> {
+    let topics = state.topics.strangers.keys().map(String::as_str);
+    topics.filter(move |topic| below(topic, string).is_some())
 }
 
 /// The levels of a filter before its first wildcard; empty for the root.

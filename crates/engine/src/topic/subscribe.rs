@@ -2,8 +2,10 @@
 
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
+use crate::link::routing::stays;
+use crate::session;
 use crate::storage::Storage;
-use crate::topic::filter_cost;
+use crate::topic::{abroad, deliver, filter_cost, retained};
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -14,140 +16,130 @@ use postroad_selector::Selector;
 /// Prefix of the names of subscriptions that have no name and end with their consumer.
 const PRIVATE: &str = "$sub/";
 
-impl Broker {
-    /// The user of a connection.
-    pub(crate) fn user_of(&self, conn: ConnId) -> &str {
-        self.clients.conns.get(&conn).map(|conn| conn.client.user.as_str()).unwrap_or_default()
+/// The subscription of a consumer to the topics that a filter matches.
+pub(crate) fn subscription_to(
+    broker: &mut Broker,
+    conn: ConnId,
+    filter: &str,
+    spec: &ConsumerSpec,
+    selector: Option<&Selector>,
+) -> Result<ObjectKey, Refusal> {
+    if spec.skips_retained {
+        return find_or_subscribe(broker, conn, filter, spec, selector);
     }
-
-    /// The subscription of a consumer to the topics that a filter matches.
-    pub(crate) fn subscription_to(
-        &mut self,
-        conn: ConnId,
-        filter: &str,
-        spec: &ConsumerSpec,
-        selector: Option<&Selector>,
-    ) -> Result<ObjectKey, Refusal> {
-        if spec.skips_retained {
-            return self.find_or_subscribe(conn, filter, spec, selector);
-        }
-        self.charge_retained(conn, filter)?;
-        let new = ObjectKey(self.storage.state.next_object);
-        let key = self.find_or_subscribe(conn, filter, spec, selector)?;
-        if key == new && selector.is_some() {
-            // Their messages may have to be read first.
-            self.deliver_retained(key);
-        } else if key == new {
-            let (queue, topics) = (self.storage.state.backlogs[&key], reader_of(filter, self.user_of(conn)));
-            self.storage.fill_with_retained(queue, &topics);
-        }
-        Ok(key)
+    retained::charge_retained(broker, conn, filter)?;
+    let new = ObjectKey(broker.storage.state.next_object);
+    let key = find_or_subscribe(broker, conn, filter, spec, selector)?;
+    if key == new && selector.is_some() {
+        // Their messages may have to be read first.
+        deliver::deliver_retained(broker, key);
+    } else if key == new {
+        let (queue, topics) = (broker.storage.state.backlogs[&key], reader_of(filter, broker.user_of(conn)));
+        retained::fill_with_retained(&mut broker.storage, queue, &topics);
     }
+    Ok(key)
+}
 
-    fn find_or_subscribe(
-        &mut self,
-        conn: ConnId,
-        filter: &str,
-        spec: &ConsumerSpec,
-        selector: Option<&Selector>,
-    ) -> Result<ObjectKey, Refusal> {
-        let log = self.storage.topic_log();
-        if let Some(sharing) = &spec.sharing {
-            return self.shared_object(conn, log, sharing, spec, selector, Some(filter));
-        }
-        if let Some(name) = &spec.durable {
-            return self.durable_object(conn, log, name, spec, selector, Some(filter));
-        }
-        let client = self.clients.conns.get(&conn).map(|conn| conn.client.id.clone()).unwrap_or_default();
-        let name = format!("{PRIVATE}{}", self.storage.state.next_object);
-        let settings = NamedObjectSettings {
-            persistent: false,
-            selector: selector.map(|selector| selector.source().to_owned()),
-            no_local: spec.no_local,
-            topics: Some(reader_of(filter, self.user_of(conn))),
-            ..NamedObjectSettings::default()
-        };
-        let object =
-            self.storage.create_object(log, Owner::Client(client), &name, settings, MadeBy::FirstUse);
-        object.ok_or_else(|| Refusal::new(Code::IllegalState, filter, "the connection is gone"))
+fn find_or_subscribe(
+    broker: &mut Broker,
+    conn: ConnId,
+    filter: &str,
+    spec: &ConsumerSpec,
+    selector: Option<&Selector>,
+) -> Result<ObjectKey, Refusal> {
+    let log = broker.storage.topic_log();
+    if let Some(sharing) = &spec.sharing {
+        return broker.shared_object(conn, log, sharing, spec, selector, Some(filter));
     }
-
-    /// The name of a channel, if a consumer subscribes to it in `$topics`: a new subscription that begins with a retained
-    /// publication, or one that is there already.
-    pub(crate) fn read_as_topic(
-        &self,
-        conn: ConnId,
-        channel: StoreKey,
-        spec: &ConsumerSpec,
-    ) -> Option<String> {
-        let state = &self.storage.state;
-        let store = Some(&state.stores[channel]).filter(|store| !store.is_queue())?;
-        let has_retained = !spec.browse && !spec.skips_retained && state.is_retained(&store.name);
-        let Some(name) = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref()) else {
-            return has_retained.then(|| store.name.to_string());
-        };
-        let owner = match &spec.sharing {
-            Some(sharing) if sharing.global => Owner::Global,
-            _ => Owner::Client(self.clients.conns.get(&conn)?.client.id.clone()),
-        };
-        let key = if spec.durable.is_some() {
-            state.find_object(channel, &owner, name)
-        } else {
-            state.find_volatile(&owner, name)
-        };
-        let is_topic = match key {
-            Some(key) => state.objects[&key]
-                .settings
-                .topics
-                .as_ref()
-                .is_some_and(|topics| *topics.filter == *store.name),
-            // On a defined channel it is a position, which operators can move.
-            None => has_retained && store.made_by == MadeBy::FirstUse && !store.in_memory,
-        };
-        is_topic.then(|| store.name.to_string())
+    if let Some(name) = &spec.durable {
+        return broker.durable_object(conn, log, name, spec, selector, Some(filter));
     }
+    let client = broker.clients.conns.get(&conn).map(|conn| conn.client.id.clone()).unwrap_or_default();
+    let name = format!("{PRIVATE}{}", broker.storage.state.next_object);
+    let settings = NamedObjectSettings {
+        persistent: false,
+        selector: selector.map(|selector| selector.source().to_owned()),
+        no_local: spec.no_local,
+        topics: Some(reader_of(filter, broker.user_of(conn))),
+        ..NamedObjectSettings::default()
+    };
+    let object = broker.storage.create_object(log, Owner::Client(client), &name, settings, MadeBy::FirstUse);
+    object.ok_or_else(|| Refusal::new(Code::IllegalState, filter, "the connection is gone"))
+}
 
-    /// Makes the object of a subscription that an operator defined, or another one if its settings have changed.
-    pub(crate) fn follow_subscription(
-        &mut self,
-        name: &str,
-        settings: &SubscriptionSettings,
-        made_by: MadeBy,
-    ) {
-        let wanted = NamedObjectSettings {
-            selector: settings.selector.clone().filter(|selector| !selector.trim().is_empty()),
-            topics: Some(Box::new(TopicReader {
-                filter: settings.topic.clone(),
-                to: settings.to.clone(),
-                form: settings.form,
-                ..TopicReader::default()
-            })),
-            ..NamedObjectSettings::default()
-        };
-        let log = self.storage.topic_log();
-        let before = self.storage.state.find_object(log, &Owner::Native, name);
-        let held = before.map(|key| &*self.storage.state.objects[&key].settings);
-        if held == Some(&wanted) {
-            return;
+/// The name of a channel, if a consumer subscribes to it in `$topics`: a new subscription that begins with a retained
+/// publication, or one that is there already.
+pub(crate) fn read_as_topic(
+    broker: &Broker,
+    conn: ConnId,
+    channel: StoreKey,
+    spec: &ConsumerSpec,
+) -> Option<String> {
+    let state = &broker.storage.state;
+    let store = Some(&state.stores[channel]).filter(|store| !store.is_queue())?;
+    let has_retained = !spec.browse && !spec.skips_retained && retained::is_retained(state, &store.name);
+    let Some(name) = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref()) else {
+        return has_retained.then(|| store.name.to_string());
+    };
+    let owner = match &spec.sharing {
+        Some(sharing) if sharing.global => Owner::Global,
+        _ => Owner::Client(broker.clients.conns.get(&conn)?.client.id.clone()),
+    };
+    let key = if spec.durable.is_some() {
+        state.find_object(channel, &owner, name)
+    } else {
+        state.find_volatile(&owner, name)
+    };
+    let is_topic = match key {
+        Some(key) => {
+            state.objects[&key].settings.topics.as_ref().is_some_and(|topics| *topics.filter == *store.name)
         }
-        let is_same = |topics: &TopicReader| topics.filter == settings.topic && topics.to == settings.to;
-        let held = held.filter(|held| held.selector == wanted.selector);
-        let has_retained = held.and_then(|held| held.topics.as_deref()).is_some_and(is_same);
-        if let Some(key) = self.replace_filling(name, wanted, made_by).filter(|_| !has_retained) {
-            self.deliver_retained(key);
-        }
+        // On a defined channel it is a position, which operators can move.
+        None => has_retained && store.made_by == MadeBy::FirstUse && !store.in_memory,
+    };
+    is_topic.then(|| store.name.to_string())
+}
+
+/// Makes the object of a subscription that an operator defined, or another one if its settings have changed.
+pub(crate) fn follow_subscription(
+    broker: &mut Broker,
+    name: &str,
+    settings: &SubscriptionSettings,
+    made_by: MadeBy,
+) {
+    let wanted = NamedObjectSettings {
+        selector: settings.selector.clone().filter(|selector| !selector.trim().is_empty()),
+        topics: Some(Box::new(TopicReader {
+            filter: settings.topic.clone(),
+            to: settings.to.clone(),
+            form: settings.form,
+            ..TopicReader::default()
+        })),
+        ..NamedObjectSettings::default()
+    };
+    let log = broker.storage.topic_log();
+    let before = broker.storage.state.find_object(log, &Owner::Native, name);
+    let held = before.map(|key| &*broker.storage.state.objects[&key].settings);
+    if held == Some(&wanted) {
+        return;
     }
+    let is_same = |topics: &TopicReader| topics.filter == settings.topic && topics.to == settings.to;
+    let held = held.filter(|held| held.selector == wanted.selector);
+    let has_retained = held.and_then(|held| held.topics.as_deref()).is_some_and(is_same);
+    if let Some(key) = deliver::replace_filling(broker, name, wanted, made_by).filter(|_| !has_retained) {
+        deliver::deliver_retained(broker, key);
+    }
+}
 
-    /// An operator's subscription is deleted.
-    pub(crate) fn end_subscription_named(&mut self, noun: Noun, name: &str) {
-        if matches!(noun, Noun::Authority | Noun::Topic | Noun::User) {
-            self.review_consumers();
-        }
-        let log = self.storage.state.topics.log.filter(|_| noun == Noun::Subscription);
-        let object = log.and_then(|log| self.storage.state.find_object(log, &Owner::Native, name));
-        if let Some(object) = object {
-            self.end_filling(object);
-        }
+/// An operator's subscription is deleted.
+pub(crate) fn end_subscription_named(broker: &mut Broker, noun: Noun, name: &str) {
+    if matches!(noun, Noun::Authority | Noun::Topic | Noun::User) {
+        broker.review_consumers();
+    }
+    let log = broker.storage.state.fanout.log.filter(|_| noun == Noun::Subscription);
+    let object = log.and_then(|log| broker.storage.state.find_object(log, &Owner::Native, name));
+    if let Some(object) = object {
+        deliver::end_filling(broker, object);
     }
 }
 
@@ -156,30 +148,27 @@ pub(crate) fn reader_of(filter: &str, user: &str) -> Box<TopicReader> {
     Box::new(TopicReader { filter: filter.to_owned(), user: user.to_owned(), ..TopicReader::default() })
 }
 
-impl Storage {
-    /// The reader of an object begins or ends: publications look for it by its filter.
-    pub(crate) fn file_filter(&mut self, object: ObjectKey, begins: bool) {
-        let object = &self.state.objects[&object];
-        let (Some(topics), reader) = (&object.settings.topics, object.reader) else { return };
-        if topics.filter.is_empty() {
-            return self.file_session(object.key, begins);
-        }
-        // The name of a queued program's subscription has these, too.
-        let cost = filter_cost(&topics.filter) + 2 * (topics.to.len() + topics.correlation_id.len()) as u64;
-        if begins {
-            self.state.topics.filters.insert(&topics.filter, reader);
-            self.state.topics.remembered += cost;
-        } else {
-            self.state.topics.filters.remove(&topics.filter, &reader);
-            self.state.topics.remembered -= cost;
-        }
-        if !topics.is_local {
-            let (filter, to, durable) =
-                (topics.filter.clone(), topics.to.clone(), object.settings.persistent);
-            self.note_topics(&filter, begins, durable);
-            if !to.is_empty() {
-                self.note_filled(&to);
-            }
+/// The reader of an object begins or ends: publications look for it by its filter.
+pub(crate) fn file_filter(storage: &mut Storage, object: ObjectKey, begins: bool) {
+    let object = &storage.state.objects[&object];
+    let (Some(topics), reader) = (&object.settings.topics, object.reader) else { return };
+    if topics.filter.is_empty() {
+        return session::apply::file_session(storage, object.key, begins);
+    }
+    // The name of a queued program's subscription has these, too.
+    let cost = filter_cost(&topics.filter) + 2 * (topics.to.len() + topics.correlation_id.len()) as u64;
+    if begins {
+        storage.state.fanout.filters.insert(&topics.filter, reader);
+        storage.state.topics.remembered += cost;
+    } else {
+        storage.state.fanout.filters.remove(&topics.filter, &reader);
+        storage.state.topics.remembered -= cost;
+    }
+    if !topics.is_local {
+        let (filter, to, durable) = (topics.filter.clone(), topics.to.clone(), object.settings.persistent);
+        abroad::note_topics(storage, &filter, begins, durable);
+        if !to.is_empty() {
+            stays::note_filled(storage, &to);
         }
     }
 }

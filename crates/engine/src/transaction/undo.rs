@@ -5,6 +5,7 @@ use crate::channel::reader::Pending;
 use crate::client::redelivery::Return;
 use crate::command::{ConnId, LinkNo, Settlement, TxnNo};
 use crate::effect::Effect;
+use crate::manage::deleted;
 use crate::scheduler::Task;
 use crate::transaction::coordinator::Coordinator;
 use crate::transaction::{Enlisted, Put, Taken, Transaction, Transactions};
@@ -91,7 +92,7 @@ impl Coordinator<'_> {
     pub(super) fn reclaim(&mut self, mut enlisted: Enlisted) -> Option<Enlisted> {
         let engine = &mut *self.engine;
         let store = engine.broker.storage.state.store(enlisted.store)?;
-        if engine.broker.storage.state.is_gone(store) || !store.was_identity(enlisted.uid) {
+        if deleted::is_gone(&engine.broker.storage.state, store) || !store.was_identity(enlisted.uid) {
             return None;
         }
         let Taken::Reader(key) = enlisted.source else { return Some(enlisted) };

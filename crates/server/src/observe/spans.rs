@@ -8,7 +8,7 @@ use crate::auth::login::since_1970;
 use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_engine::{
     Command, ConnId, ConsumerKey, Effect, FlowAttach, FlowEvent, LinkNo, ProducerKey, ProducerTarget,
-    Publication, SESSION_LINK, SessionAsk, SessionEvent, Settlement, TOPICS,
+    Publication, SESSION_LINK, SessionEvent, SessionRequest, Settlement, TOPICS,
 };
 use postroad_model::message::{Incoming, Message};
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,10 +209,12 @@ impl Tracer {
     }
 
     /// Messages of QoS 2 come and are accepted by commands of their session.
-    fn session(&mut self, ask: &SessionAsk) {
+    fn session(&mut self, ask: &SessionRequest) {
         match ask {
-            SessionAsk::Publish { producer, tag, message, .. } => self.came(*producer, *tag, message, false),
-            SessionAsk::Receive { consumer, tag, .. } if !self.is_idle() => {
+            SessionRequest::Publish { producer, tag, message, .. } => {
+                self.came(*producer, *tag, message, false)
+            }
+            SessionRequest::Receive { consumer, tag, .. } if !self.is_idle() => {
                 if let Some(&place) = self.handles.get(&Handle::Consumer(*consumer)) {
                     self.end(place, (*tag, *tag), Ok("accepted"));
                 }

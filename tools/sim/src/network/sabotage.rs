@@ -44,7 +44,9 @@ impl Distortion {
                     let name = self.names.get(&(node, *producer)).cloned().unwrap_or_default();
                     *producer = self.latest.get(&(node, name)).copied().unwrap_or(*producer);
                 }
-                (Sabotage::NoReceipts, Command::Hear { words, .. }) if words.starts_with(KEEPING) => {
+                (Sabotage::NoReceipts, Command::ControlReceived { words, .. })
+                    if words.starts_with(KEEPING) =>
+                {
                     *words = Bytes::from_static(UNKNOWN);
                 }
                 (Sabotage::NoHearsay, Command::Hear { words, .. })

@@ -1,7 +1,7 @@
 //! Joins to other brokers: each has a transmission queue, and a flow from there to a neighbour.
 
 use crate::link::JOIN_QUEUE;
-use crate::link::flow::Outflow;
+use crate::link::flow::{Outflow, sender};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -11,130 +11,125 @@ use postroad_model::settings::{QueueSettings, StoreType};
 use postroad_record::{MadeBy, Record, StoreDefinition};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 
-impl Storage {
-    /// The transmission queue of a join to another broker, with its flow, made now if it is not there.
-    pub(crate) fn queue_of_join(&mut self, join: JoinKey, to: &Address) -> Option<StoreKey> {
-        let name = format!("{JOIN_QUEUE}{}", self.state.joins.get(&join)?.name);
-        if let Some(&queue) = self.state.queues.get(name.as_str()) {
-            return Some(queue);
-        }
-        let (next, target) = self.state.way_of_join(join, to)?;
-        let queue = self.create_store(&name, self.state.definition_of_queue(join), MadeBy::Broker, true);
-        self.flow_to(queue, &next, Some(target));
-        self.wake_links();
-        Some(queue)
+/// The transmission queue of a join to another broker, with its flow, made now if it is not there.
+pub(crate) fn queue_of_join(storage: &mut Storage, join: JoinKey, to: &Address) -> Option<StoreKey> {
+    let name = format!("{JOIN_QUEUE}{}", storage.state.joins.get(&join)?.name);
+    if let Some(&queue) = storage.state.queues.get(name.as_str()) {
+        return Some(queue);
     }
+    let (next, target) = way_of_join(&storage.state, join, to)?;
+    let queue = storage.create_store(&name, definition_of_queue(&storage.state, join), MadeBy::Broker, true);
+    sender::flow_to(storage, queue, &next, Some(target));
+    sender::wake_links(storage);
+    Some(queue)
+}
 
-    /// A store was altered: the transmission queues of its joins follow its type.
-    pub(crate) fn refit_queues_of_joins(&mut self, source: StoreKey) {
-        let store = &self.state.stores[source];
-        for join in store.joins_out.iter().chain(&store.archives_out).copied().collect::<Vec<_>>() {
-            let definition = self.state.definition_of_queue(join);
-            let differs = |queue: &StoreKey| self.state.stores[*queue].definition() != definition;
-            if let Some(store) = self.state.queue_of(join).filter(differs) {
-                self.record(Record::StoreAltered { store, definition, made_by: MadeBy::Broker }, true);
-            }
+/// A store was altered: the transmission queues of its joins follow its type.
+pub(crate) fn refit_queues_of_joins(storage: &mut Storage, source: StoreKey) {
+    let store = &storage.state.stores[source];
+    for join in store.joins_out.iter().chain(&store.archives_out).copied().collect::<Vec<_>>() {
+        let definition = definition_of_queue(&storage.state, join);
+        let differs = |queue: &StoreKey| storage.state.stores[*queue].definition() != definition;
+        if let Some(store) = queue_of(&storage.state, join).filter(differs) {
+            storage.record(Record::StoreAltered { store, definition, made_by: MadeBy::Broker }, true);
         }
-    }
-
-    /// Opens the flows that joins need on the present ways. Gives all flows of joins, each with whether its way is the present one.
-    pub(crate) fn open_ways_of_joins(&mut self) -> Vec<(FlowKey, bool)> {
-        let mut flows = Vec::new();
-        for join in self.state.joins.keys().copied().collect::<Vec<_>>() {
-            let away =
-                self.state.joins.get(&join).and_then(|join| self.state.destination_away(&join.settings));
-            let (Some(to), Some(queue)) = (away, self.state.queue_of(join)) else { continue };
-            let Some((next, target)) = self.state.way_of_join(join, &to) else { continue };
-            let is_wanted = |flow: &Outflow| *flow.to == next && flow.target.as_ref() == Some(&target);
-            flows.extend(self.state.links.outflows.of_queue(queue).map(|flow| (flow.key, is_wanted(flow))));
-            // A flow to that neighbour for another target would have to begin anew: it is ended first.
-            if self.state.links.flow_of(queue, &next).is_none() {
-                self.flow_to(queue, &next, Some(target));
-                self.wake_links();
-            }
-        }
-        flows
     }
 }
 
-impl State {
-    /// The transmission queue that a join needs. Events of a persistent channel are kept on disk on their way, too.
-    fn definition_of_queue(&self, join: JoinKey) -> StoreDefinition {
-        let source = self.joins.get(&join).and_then(|join| self.store(join.source));
-        let is_persistent = source.is_some_and(|store| store.store_type() == StoreType::Persistent);
-        let store_type = if is_persistent { StoreType::Persistent } else { StoreType::Mixed };
-        let usual = QueueSettings::default();
-        StoreDefinition::Queue(QueueSettings { transmission: true, max_priority: 0, store_type, ..usual })
-    }
-
-    /// The neighbour that gets the events of a join to another broker, and where they go from there: to a store of the neighbour,
-    /// or of a broker behind it.
-    fn way_of_join(&self, join: JoinKey, to: &Address) -> Option<(String, String)> {
-        let named = to.broker.as_deref()?;
-        let present = self.links.rosters.renamed(named).filter(|name| *name != self.settings.name);
-        let broker = present.unwrap_or(named).to_owned();
-        // A queue there may have the name of the channel.
-        let is_interest = self.joins.get(&join)?.interested.is_some();
-        let kind = if is_interest { Some(Kind::Channel) } else { to.kind };
-        let there = Address { broker: None, kind, ..to.clone() }.to_string();
-        if (is_interest && self.links.lead_to(&broker)) || self.links.send_to(&broker) {
-            return Some((broker, there));
+/// Opens the flows that joins need on the present ways. Gives all flows of joins, each with whether its way is the present one.
+pub(crate) fn open_ways_of_joins(storage: &mut Storage) -> Vec<(FlowKey, bool)> {
+    let mut flows = Vec::new();
+    for join in storage.state.joins.keys().copied().collect::<Vec<_>>() {
+        let away =
+            storage.state.joins.get(&join).and_then(|join| storage.state.destination_away(&join.settings));
+        let (Some(to), Some(queue)) = (away, queue_of(&storage.state, join)) else { continue };
+        let Some((next, target)) = way_of_join(&storage.state, join, &to) else { continue };
+        let is_wanted = |flow: &Outflow| *flow.to == next && flow.target.as_ref() == Some(&target);
+        flows.extend(storage.state.links.outflows.of_queue(queue).map(|flow| (flow.key, is_wanted(flow))));
+        // A flow to that neighbour for another target would have to begin anew: it is ended first.
+        if storage.state.links.flow_of(queue, &next).is_none() {
+            sender::flow_to(storage, queue, &next, Some(target));
+            sender::wake_links(storage);
         }
-        let Ok(Place::Away { queue, broker: named, xmitq }) =
-            resolve(self, &Ask::new(to, Intent::Put), &mut ())
-        else {
-            // Nobody knows that broker yet.
-            return Some((broker, there));
-        };
-        let mut sending = self.links.table.values().filter(|link| link.sends());
-        let link = sending.find(|link| link.served_queues().contains(&xmitq));
-        let next = link.and_then(|link| link.neighbour_name()).unwrap_or(&broker).to_owned();
-        if next == named {
-            return Some((next, Address { name: queue, broker: None, kind, ..to.clone() }.to_string()));
-        }
-        let behind = Address { name: queue, broker: Some(named), kind: None, ..to.clone() };
-        Some((next, behind.to_string()))
     }
+    flows
+}
 
-    /// The transmission queue of a join to another broker.
-    pub(crate) fn queue_of(&self, join: JoinKey) -> Option<StoreKey> {
-        // Most joins have none, and most brokers no links.
-        if self.links.outflows.is_empty() {
-            return None;
-        }
-        self.queues.get(format!("{JOIN_QUEUE}{}", self.joins.get(&join)?.name).as_str()).copied()
-    }
+/// The transmission queue that a join needs. Events of a persistent channel are kept on disk on their way, too.
+fn definition_of_queue(state: &State, join: JoinKey) -> StoreDefinition {
+    let source = state.joins.get(&join).and_then(|join| state.store(join.source));
+    let is_persistent = source.is_some_and(|store| store.store_type() == StoreType::Persistent);
+    let store_type = if is_persistent { StoreType::Persistent } else { StoreType::Mixed };
+    let usual = QueueSettings::default();
+    StoreDefinition::Queue(QueueSettings { transmission: true, max_priority: 0, store_type, ..usual })
+}
 
-    /// Events of a join that the neighbour does not have yet.
-    pub(crate) fn waits_for_link(&self, join: JoinKey) -> u64 {
-        self.queue_of(join).and_then(|queue| self.store(queue)).map_or(0, Store::taken)
+/// The neighbour that gets the events of a join to another broker, and where they go from there: to a store of the neighbour,
+/// or of a broker behind it.
+fn way_of_join(state: &State, join: JoinKey, to: &Address) -> Option<(String, String)> {
+    let named = to.broker.as_deref()?;
+    let present = state.links.rosters.renamed(named).filter(|name| *name != state.settings.name);
+    let broker = present.unwrap_or(named).to_owned();
+    // A queue there may have the name of the channel.
+    let is_interest = state.joins.get(&join)?.interested.is_some();
+    let kind = if is_interest { Some(Kind::Channel) } else { to.kind };
+    let there = Address { broker: None, kind, ..to.clone() }.to_string();
+    if (is_interest && state.links.lead_to(&broker)) || state.links.send_to(&broker) {
+        return Some((broker, there));
     }
+    let Ok(Place::Away { queue, broker: named, xmitq }) = resolve(state, &Ask::new(to, Intent::Put), &mut ())
+    else {
+        // Nobody knows that broker yet.
+        return Some((broker, there));
+    };
+    let mut sending = state.links.table.values().filter(|link| link.sends());
+    let link = sending.find(|link| link.served_queues().contains(&xmitq));
+    let next = link.and_then(|link| link.neighbour_name()).unwrap_or(&broker).to_owned();
+    if next == named {
+        return Some((next, Address { name: queue, broker: None, kind, ..to.clone() }.to_string()));
+    }
+    let behind = Address { name: queue, broker: Some(named), kind: None, ..to.clone() };
+    Some((next, behind.to_string()))
+}
 
-    /// Whether events of a join wait for a link that does not run.
-    pub(crate) fn lacks_link(&self, join: JoinKey) -> bool {
-        let queue = self.queue_of(join).and_then(|queue| self.store(queue));
-        queue.is_some_and(|queue| queue.log.len() > 0 && queue.consumers.is_empty())
+/// The transmission queue of a join to another broker.
+pub(crate) fn queue_of(state: &State, join: JoinKey) -> Option<StoreKey> {
+    // Most joins have none, and most brokers no links.
+    if state.links.outflows.is_empty() {
+        return None;
     }
+    state.queues.get(format!("{JOIN_QUEUE}{}", state.joins.get(&join)?.name).as_str()).copied()
+}
 
-    /// Why a neighbour that is connected takes no events of a join.
-    pub(crate) fn refusal_of(&self, join: JoinKey) -> Option<&str> {
-        let mut flows = self.links.outflows.of_queue(self.queue_of(join)?);
-        let mut ways = self.links.outflows.of_queue(self.queue_of(join)?).filter(|flow| flow.line.is_none());
-        let join = self.joins.get(&join)?;
-        if ways.any(|flow| {
-            self.links.table.values().any(|link| link.leads_to(&flow.to) && self.bars_join(link, join))
-        }) {
-            return Some(
-                "an authority entry here denies the neighbour the right 'receive' for the join's source",
-            );
-        }
-        let flow = flows.find(|flow| flow.refused.is_some() && self.links.is_connected(&flow.to))?;
-        Some(&flow.refused.as_ref()?.reason)
-    }
+/// Events of a join that the neighbour does not have yet.
+pub(crate) fn waits_for_link(state: &State, join: JoinKey) -> u64 {
+    queue_of(state, join).and_then(|queue| state.store(queue)).map_or(0, Store::taken)
+}
 
-    /// The join whose transmission queue this is.
-    pub(crate) fn join_of(&self, queue: StoreKey) -> Option<JoinKey> {
-        let name = self.store(queue)?.name.strip_prefix(JOIN_QUEUE)?;
-        self.join_names.get(name).copied()
+/// Whether events of a join wait for a link that does not run.
+pub(crate) fn lacks_link(state: &State, join: JoinKey) -> bool {
+    let queue = queue_of(state, join).and_then(|queue| state.store(queue));
+    queue.is_some_and(|queue| queue.log.len() > 0 && queue.consumers.is_empty())
+}
+
+/// Why a neighbour that is connected takes no events of a join.
+pub(crate) fn refusal_of(state: &State, join: JoinKey) -> Option<&str> {
+    let mut flows = state.links.outflows.of_queue(queue_of(state, join)?);
+    let mut ways = state.links.outflows.of_queue(queue_of(state, join)?).filter(|flow| flow.line.is_none());
+    let join = state.joins.get(&join)?;
+    if ways.any(|flow| {
+        state.links.table.values().any(|link| link.leads_to(&flow.to) && state.bars_join(link, join))
+    }) {
+        return Some(
+            "an authority entry here denies the neighbour the right 'receive' for the join's source",
+        );
     }
+    let flow = flows.find(|flow| flow.refused.is_some() && state.links.is_connected(&flow.to))?;
+    Some(&flow.refused.as_ref()?.reason)
+}
+
+/// The join whose transmission queue this is.
+pub(crate) fn join_of(state: &State, queue: StoreKey) -> Option<JoinKey> {
+    let name = state.store(queue)?.name.strip_prefix(JOIN_QUEUE)?;
+    state.join_names.get(name).copied()
 }

@@ -12,9 +12,9 @@ pub(crate) mod send;
 pub(crate) mod sender;
 
 use crate::command::{ConnId, ConsumerKey, FlowAttach, ProducerKey};
-use crate::link::LinkKey;
 use crate::link::flow::channel_wait::ChannelWait;
 use crate::link::routing::detour::Detour;
+use crate::state::LinkKey;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, EventId, FlowKey, InflowKey, StoreKey};
 use postroad_model::transit::Destination;

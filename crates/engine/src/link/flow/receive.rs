@@ -10,7 +10,11 @@ use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
+use crate::link::flow::receiver;
+use crate::link::peer::connect;
 use crate::link::peer::connect::Concern;
+use crate::link::roster;
+use crate::link::routing::no_route;
 use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -19,6 +23,7 @@ use crate::store::dead_letter::Cause;
 use crate::store::origins::MAX_STORES;
 use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
+use crate::topic::{heir, kept, publish};
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey, StoreUid};
@@ -82,10 +87,10 @@ pub(crate) fn take(engine: &mut Engine, key: ProducerKey, messages: Vec<Arriving
         producer.note_received();
         match intake.take(arriving) {
             Ok(step) => after = after.max(step),
-            Err(Stop::Refused(refusal)) => return engine.broker.stop_flow(key, refusal),
+            Err(Stop::Refused(refusal)) => return receiver::stop_flow(&mut engine.broker, key, refusal),
             Err(Stop::Lie(text)) => {
                 if let Some(link) = engine.state().links.of_conn(conn).map(|link| link.key) {
-                    engine.hang_up(link, conn, &text);
+                    connect::hang_up(engine, link, conn, &text);
                 }
                 return;
             }
@@ -109,7 +114,7 @@ impl Intake<'_> {
         let taken = match self.way(&carried) {
             // A copy that the link's filters stop is no dead letter: its original stays where it was published.
             _ if self.is_filtered(&carried) => Ok(()),
-            Ok(way) if self.state().is_sent_again(way.store, &message, &carried) => {
+            Ok(way) if is_sent_again(self.state(), way.store, &message, &carried) => {
                 self.broker.storage.state.count(way.store, |c| c.deduplicated_total += 1);
                 Ok(())
             }
@@ -132,7 +137,7 @@ impl Intake<'_> {
         let topic = carried
             .topic
             .as_ref()
-            .filter(|_| self.target.is_some() && self.target == self.state().topics.log);
+            .filter(|_| self.target.is_some() && self.target == self.state().fanout.log);
         topic.is_some_and(|topic| !self.state().filters_let_in(self.conn, DestinationKind::Topic, topic))
     }
 
@@ -155,7 +160,7 @@ impl Intake<'_> {
     fn way(&mut self, carried: &Carried) -> Result<Way, Refusal> {
         let (storage, conn) = (&mut self.broker.storage, self.conn);
         storage.state.check_publication(conn, self.target, carried)?;
-        storage.check_origin(conn, carried)?;
+        check_origin(storage, conn, carried)?;
         if let (Some((known, way)), Some(transit)) = (&self.latest, &carried.transit)
             && Arc::ptr_eq(known, transit)
         {
@@ -163,11 +168,11 @@ impl Intake<'_> {
         }
         let Way { store, transit } = match self.target {
             Some(store) if self.on_demand => Way { store, transit: carried.transit.clone() },
-            Some(store) if storage.state.topics.log == Some(store) && is_addressed(carried) => {
-                storage.way_of_repeated(store, carried)?
+            Some(store) if storage.state.fanout.log == Some(store) && is_addressed(carried) => {
+                way_of_repeated(storage, store, carried)?
             }
-            Some(store) => Way { store, transit: storage.state.pinned(store, carried) },
-            None => storage.way_of(conn, carried)?,
+            Some(store) => Way { store, transit: pinned(&storage.state, store, carried) },
+            None => way_of(storage, conn, carried)?,
         };
         let transit = transit.map(|transit| storage.state.with_link_user(conn, store, transit));
         let way = Way { store, transit };
@@ -182,12 +187,13 @@ impl Intake<'_> {
         carried: Carried,
     ) -> Result<(), Refusal> {
         if let Some(origin) = carried.origin {
-            self.state().check_room_for_origin(store, origin.store)?;
+            check_room_for_origin(self.state(), store, origin.store)?;
         }
         let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
         let is_expired = message.ttl_ms == Some(0);
         let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
-        let mut event = self.broker.storage.state.arriving_event(self.conn, store, message, carried, transit);
+        let mut event =
+            arriving_event(&mut self.broker.storage.state, self.conn, store, message, carried, transit);
         if is_expired {
             // Its time was over on the way (ARR-7).
             self.broker.storage.state.count(store, |c| c.expired_total += 1);
@@ -197,11 +203,11 @@ impl Intake<'_> {
         }
         match repeated {
             Some(topic) if self.target != Some(store) => return self.keep_repeated(store, event, &topic),
-            Some(_) => self.state().renew_passed(&mut event),
+            Some(_) => heir::renew_passed(self.state(), &mut event),
             None => {}
         }
-        let (store, mut event) = self.state().place_by_topic(store, event);
-        let early = self.state().comes_early(self.conn, store, &event);
+        let (store, mut event) = publish::place_by_topic(self.state(), store, event);
+        let early = heir::comes_early(self.state(), self.conn, store, &event);
         if matches!(early, Some(Early::Unwanted)) {
             // Its origin stays unknown: this broker takes it when its subscriber is back.
             self.broker.storage.state.bodies.release(event.body, false);
@@ -254,7 +260,7 @@ impl Intake<'_> {
             &Candidate::new(Body::Held(event.body), &Facts::of(&event)),
         );
         if let (Ok(()), Some(broker)) = (&room, kept_for(&self.state().stores[queue].name)) {
-            self.broker.copy_publication(&event, queue, None);
+            kept::copy_publication(self.broker, &event, queue, None);
             let last = self.state().stores[queue].last_id();
             self.broker.storage.state.topics.receipts.note_repeated(broker, last);
             self.broker.storage.work.schedule(Task::Talk);
@@ -328,7 +334,8 @@ impl Intake<'_> {
         // A retry must not run a command as the user whom the neighbour names.
         let transit =
             carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, queue, transit));
-        let event = self.broker.storage.state.arriving_event(self.conn, queue, message, carried, transit);
+        let event =
+            arriving_event(&mut self.broker.storage.state, self.conn, queue, message, carried, transit);
         let taken = self.dead_letter(&event, queue, refusal);
         self.broker.storage.state.bodies.release(event.body, false);
         taken
@@ -357,177 +364,170 @@ impl Intake<'_> {
     }
 }
 
-impl Storage {
-    /// Refuses a message that is said to have been published here, and has not been: it would pass for one that will be. What else
-    /// a neighbour says of where messages come from can't be checked.
-    fn check_origin(&mut self, conn: ConnId, carried: &Carried) -> Result<(), Refusal> {
-        let Some(origin) = carried.origin else { return Ok(()) };
-        let of_here = self.state.stores.of_identity(origin.store);
-        // After a restore from an old copy a neighbour may know more.
-        let Some(store) = of_here.filter(|store| store.identity_proved && origin.event >= store.next_id)
-        else {
-            return Ok(());
-        };
-        let name = store.name.to_string();
-        let text = format!(
-            "the neighbour says that message {} of '{name}' here is the origin, which there is not",
-            origin.event
-        );
-        self.state.links.warn(conn, Concern::Origin, text.clone());
-        Err(Refusal::new(Code::ForgedOrigin, name, text))
-    }
+/// Refuses a message that is said to have been published here, and has not been: it would pass for one that will be. What else
+/// a neighbour says of where messages come from can't be checked.
+fn check_origin(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<(), Refusal> {
+    let Some(origin) = carried.origin else { return Ok(()) };
+    let of_here = storage.state.stores.of_identity(origin.store);
+    // After a restore from an old copy a neighbour may know more.
+    let Some(store) = of_here.filter(|store| store.identity_proved && origin.event >= store.next_id) else {
+        return Ok(());
+    };
+    let name = store.name.to_string();
+    let text = format!(
+        "the neighbour says that message {} of '{name}' here is the origin, which there is not",
+        origin.event
+    );
+    storage.state.links.warn(conn, Concern::Origin, text.clone());
+    Err(Refusal::new(Code::ForgedOrigin, name, text))
+}
 
-    /// Where a repeated publication goes: into `$topics` if it is for this broker, else into the queue for its broker.
-    fn way_of_repeated(&mut self, topics: StoreKey, carried: &Carried) -> Result<Way, Refusal> {
-        let transit = carried.transit.as_deref().cloned().unwrap_or_default();
-        let further = repeated_for(&transit).filter(|broker| broker.0 != self.state.broker_id);
-        let store = match further {
-            // A cluster with a member of an earlier release has no rosters. It passes the publication on by the ways.
-            Some(broker) if carried.topic.is_some() && self.state.has_rosters() => {
-                self.take_custody(broker)?
-            }
-            _ => topics,
-        };
-        Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
-    }
+/// Where a repeated publication goes: into `$topics` if it is for this broker, else into the queue for its broker.
+fn way_of_repeated(storage: &mut Storage, topics: StoreKey, carried: &Carried) -> Result<Way, Refusal> {
+    let transit = carried.transit.as_deref().cloned().unwrap_or_default();
+    let further = repeated_for(&transit).filter(|broker| broker.0 != storage.state.broker_id);
+    let store = match further {
+        // A cluster with a member of an earlier release has no rosters. It passes the publication on by the ways.
+        Some(broker) if carried.topic.is_some() && roster::has_rosters(&storage.state) => {
+            kept::take_custody(storage, broker)?
+        }
+        _ => topics,
+    };
+    Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
+}
 
-    /// Where an addressed message goes on.
-    fn way_of(&mut self, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
-        let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
-        else {
-            return Err(Refusal::new(Code::BadAddress, "", "the message names no destination"));
-        };
-        let shown = || format!("{}@{}", shorten(&to.store), shorten(&to.broker));
-        if self.state.is_on_path(transit) {
-            let text = format!("the message for {} came back to this broker: check its ways", shown());
-            return Err(Refusal::new(Code::RouteLoop, shown(), text));
-        }
-        if transit.path.len() > usize::from(self.state.settings.max_hops) {
-            let text = format!("the message for {} has passed {} brokers", shown(), transit.path.len());
-            return Err(Refusal::new(Code::HopLimit, shown(), text));
-        }
-        let ask = Ask {
-            queue: &to.store,
-            broker: Some(&to.broker),
-            kind: None,
-            named_object: false,
-            intent: Intent::Arrive,
-        };
-        let placed = self.place_asked(&ask);
-        // This broker knows of that one by hearsay, and has no way to it yet.
-        if placed.as_ref().is_err_and(|refusal| refusal.code == Code::UnknownBroker)
-            && self.state.settings.routing == Routing::Learned
-            && self.state.links.rosters.is_present(&to.broker)
-        {
-            self.state.check_passing(conn, &to.store, &to.broker)?;
-            if let Some(store) = self.queue_for_way(&to.broker) {
-                return Ok(Way { store, transit: Some(Arc::clone(transit)) });
-            }
-        }
-        let placed = placed.map_err(|refusal| self.state.refusal_for_neighbour(conn, &to.store, refusal));
-        let allowed = |placed: Placed| match placed.envelope {
-            Some(_) => self.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
-            None => self.state.check_bringing_to(conn, placed.store).map(|()| placed),
-        };
-        let placed = placed.and_then(allowed)?;
-        let next = placed.envelope.and_then(|envelope| envelope.destination.clone());
-        let store = self.way_onward(placed.store, &next.as_ref().unwrap_or(to).broker, &transit.path);
-        let transit = match next {
-            Some(next) if next != *to => {
-                Arc::new(Transit { destination: Some(next), ..Transit::clone(transit) })
-            }
-            _ => Arc::clone(transit),
-        };
-        Ok(Way { store, transit: Some(transit) })
+/// Where an addressed message goes on.
+fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
+    let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
+    else {
+        return Err(Refusal::new(Code::BadAddress, "", "the message names no destination"));
+    };
+    let shown = || format!("{}@{}", shorten(&to.store), shorten(&to.broker));
+    if storage.state.is_on_path(transit) {
+        let text = format!("the message for {} came back to this broker: check its ways", shown());
+        return Err(Refusal::new(Code::RouteLoop, shown(), text));
     }
+    if transit.path.len() > usize::from(storage.state.settings.max_hops) {
+        let text = format!("the message for {} has passed {} brokers", shown(), transit.path.len());
+        return Err(Refusal::new(Code::HopLimit, shown(), text));
+    }
+    let ask = Ask {
+        queue: &to.store,
+        broker: Some(&to.broker),
+        kind: None,
+        named_object: false,
+        intent: Intent::Arrive,
+    };
+    let placed = storage.place_asked(&ask);
+    // This broker knows of that one by hearsay, and has no way to it yet.
+    if placed.as_ref().is_err_and(|refusal| refusal.code == Code::UnknownBroker)
+        && storage.state.settings.routing == Routing::Learned
+        && storage.state.links.rosters.is_present(&to.broker)
+    {
+        storage.state.check_passing(conn, &to.store, &to.broker)?;
+        if let Some(store) = no_route::queue_for_way(storage, &to.broker) {
+            return Ok(Way { store, transit: Some(Arc::clone(transit)) });
+        }
+    }
+    let placed = placed.map_err(|refusal| storage.state.refusal_for_neighbour(conn, &to.store, refusal));
+    let allowed = |placed: Placed| match placed.envelope {
+        Some(_) => storage.state.check_passing(conn, &to.store, &to.broker).map(|()| placed),
+        None => storage.state.check_bringing_to(conn, placed.store).map(|()| placed),
+    };
+    let placed = placed.and_then(allowed)?;
+    let next = placed.envelope.and_then(|envelope| envelope.destination.clone());
+    let store =
+        no_route::way_onward(storage, placed.store, &next.as_ref().unwrap_or(to).broker, &transit.path);
+    let transit = match next {
+        Some(next) if next != *to => Arc::new(Transit { destination: Some(next), ..Transit::clone(transit) }),
+        _ => Arc::clone(transit),
+    };
+    Ok(Way { store, transit: Some(transit) })
 }
 
 fn is_addressed(carried: &Carried) -> bool {
     carried.transit.as_ref().is_some_and(|transit| transit.destination.is_some())
 }
 
-impl State {
-    /// The transit of a message that a join brings. The join has named this broker's queue, so the message stays there.
-    fn pinned(&self, store: StoreKey, carried: &Carried) -> Option<Arc<Transit>> {
-        let (store, transit) = (&self.stores[store], carried.transit.as_ref()?);
-        if !store.is_queue() {
-            return Some(Arc::clone(transit));
-        }
-        let destination =
-            Some(Destination { store: store.name.to_string(), broker: self.settings.name.clone() });
-        Some(Arc::new(Transit { destination, ..Transit::clone(transit) }))
+/// The transit of a message that a join brings. The join has named this broker's queue, so the message stays there.
+fn pinned(state: &State, store: StoreKey, carried: &Carried) -> Option<Arc<Transit>> {
+    let (store, transit) = (&state.stores[store], carried.transit.as_ref()?);
+    if !store.is_queue() {
+        return Some(Arc::clone(transit));
     }
+    let destination =
+        Some(Destination { store: store.name.to_string(), broker: state.settings.name.clone() });
+    Some(Arc::new(Transit { destination, ..Transit::clone(transit) }))
+}
 
-    /// The message-id by which a store recognises a message that a client has addressed to it from another broker (DUP-11).
-    fn known_by<'m>(&self, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
-        let id = message.message_id.as_deref()?;
-        let dedupes = self.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
-        (dedupes && is_addressed(carried) && carried.path.is_empty()).then_some(id)
+/// The message-id by which a store recognises a message that a client has addressed to it from another broker (DUP-11).
+fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
+    let id = message.message_id.as_deref()?;
+    let dedupes = state.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
+    (dedupes && is_addressed(carried) && carried.path.is_empty()).then_some(id)
+}
+
+fn is_sent_again(state: &State, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {
+    let id = known_by(state, store, message, carried);
+    id.is_some() && state.repeats(&state.stores[store], id).is_some()
+}
+
+/// Refuses messages of ever new stores: a store remembers from which it took which messages.
+fn check_room_for_origin(state: &State, store: StoreKey, origin: StoreUid) -> Result<(), Refusal> {
+    let target = state.store(store).filter(|store| !store.forgets_origins());
+    if target.is_none_or(|store| store.origins.has_room_for(origin, state.now.wall, &store.dedupe())) {
+        return Ok(());
     }
+    let name = state.address_of(store);
+    let text = format!("'{name}' has messages of {MAX_STORES} other queues and channels, which is the limit");
+    Err(Refusal::new(Code::LimitReached, name, text))
+}
 
-    fn is_sent_again(&self, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {
-        let id = self.known_by(store, message, carried);
-        id.is_some() && self.repeats(&self.stores[store], id).is_some()
+/// The event that an arriving message becomes. Its message is among the bodies, held until it is let go.
+fn arriving_event(
+    state: &mut State,
+    conn: ConnId,
+    store: StoreKey,
+    mut message: Incoming,
+    carried: Carried,
+    transit: Option<Arc<Transit>>,
+) -> StoredEvent {
+    let message_id = known_by(state, store, &message, &carried).map(str::to_owned);
+    match (message.ttl_ms, message.absolute_expiry) {
+        // More than the 49 days that a header can say.
+        (Some(u32::MAX), Some(_)) => message.ttl_ms = None,
+        // Clocks differ: only the time to live that is left counts.
+        _ => message.absolute_expiry = None,
     }
-
-    /// Refuses messages of ever new stores: a store remembers from which it took which messages.
-    fn check_room_for_origin(&self, store: StoreKey, origin: StoreUid) -> Result<(), Refusal> {
-        let target = self.store(store).filter(|store| !store.forgets_origins());
-        if target.is_none_or(|store| store.origins.has_room_for(origin, self.now.wall, &store.dedupe())) {
-            return Ok(());
-        }
-        let name = self.address_of(store);
-        let text =
-            format!("'{name}' has messages of {MAX_STORES} other queues and channels, which is the limit");
-        Err(Refusal::new(Code::LimitReached, name, text))
-    }
-
-    /// The event that an arriving message becomes. Its message is among the bodies, held until it is let go.
-    fn arriving_event(
-        &mut self,
-        conn: ConnId,
-        store: StoreKey,
-        mut message: Incoming,
-        carried: Carried,
-        transit: Option<Arc<Transit>>,
-    ) -> StoredEvent {
-        let message_id = self.known_by(store, &message, &carried).map(str::to_owned);
-        match (message.ttl_ms, message.absolute_expiry) {
-            // More than the 49 days that a header can say.
-            (Some(u32::MAX), Some(_)) => message.ttl_ms = None,
-            // Clocks differ: only the time to live that is left counts.
-            _ => message.absolute_expiry = None,
-        }
-        let expires =
-            self.store(store).map_or(0, |store| self.facts(store, &Options::default(), &message).expires);
-        let body = self.bodies.next_id();
-        self.bodies.insert(body, message.message);
-        self.bodies.hold(body, false);
-        let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
-        let published_as = carried.topic.as_ref().filter(|_| self.topics.log == Some(store));
-        let extra = Extra {
-            origin: carried.origin,
-            origin_store: published_as.or(from.map(|from| &from.store)).cloned(),
-            hops_left: carried.hops_left,
-            path: carried.path,
-            archived: carried.archived.is_some(),
-            archive_duplicate: carried.archived == Some(true),
-            interest_hops: carried.interest_hops,
-            report: carried.report,
-            message_id,
-            publisher: Extra::publisher_of(self.neighbour_user(conn), None),
-            topic: carried.topic.map(|name| self.topics.abroad.inward(&name)),
-            transit,
-            ..Extra::default()
-        };
-        StoredEvent {
-            id: 0,
-            body,
-            arrived: self.now.wall,
-            expires,
-            priority: message.priority.min(9),
-            durable: message.durable,
-            extra: Some(Arc::new(extra)),
-        }
+    let expires =
+        state.store(store).map_or(0, |store| state.facts(store, &Options::default(), &message).expires);
+    let body = state.bodies.next_id();
+    state.bodies.insert(body, message.message);
+    state.bodies.hold(body, false);
+    let from = transit.as_ref().and_then(|transit| transit.from.as_ref());
+    let published_as = carried.topic.as_ref().filter(|_| state.fanout.log == Some(store));
+    let extra = Extra {
+        origin: carried.origin,
+        origin_store: published_as.or(from.map(|from| &from.store)).cloned(),
+        hops_left: carried.hops_left,
+        path: carried.path,
+        archived: carried.archived.is_some(),
+        archive_duplicate: carried.archived == Some(true),
+        interest_hops: carried.interest_hops,
+        report: carried.report,
+        message_id,
+        publisher: Extra::publisher_of(state.neighbour_user(conn), None),
+        topic: carried.topic.map(|name| state.topics.abroad.inward(&name)),
+        transit,
+        ..Extra::default()
+    };
+    StoredEvent {
+        id: 0,
+        body,
+        arrived: state.now.wall,
+        expires,
+        priority: message.priority.min(9),
+        durable: message.durable,
+        extra: Some(Arc::new(extra)),
     }
 }

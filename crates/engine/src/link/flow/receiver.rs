@@ -2,14 +2,13 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
+use crate::channel::fanout::TOPICS;
 use crate::client::producer::Producer;
 use crate::command::{ConnId, LinkNo, ProducerKey};
 use crate::effect::{Effect, Step};
-use crate::engine::Engine;
 use crate::link::JOIN_QUEUE;
 use crate::link::routing::interest::INTEREST_JOIN;
 use crate::storage::Storage;
-use crate::topic::TOPICS;
 use postroad_model::address::Address;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey};
@@ -22,183 +21,178 @@ use postroad_resolver::Intent;
 /// Flows that one neighbour may have here.
 const FLOWS: usize = 10_000;
 
-impl Engine {
-    /// A neighbour wants to send on a flow. It is told what was taken before, even if nothing can be taken now: so nothing
-    /// stays in doubt for longer than nobody answers.
-    pub(crate) fn open_flow(&mut self, conn: ConnId, link: LinkNo, request: &FlowRequest) {
-        match self.inflow_for(conn, request) {
-            Ok(inflow) => self.answer_flow(conn, link, inflow, request),
-            Err(refusal) => self.storage().work.refuse_link(conn, link, refusal),
-        }
+/// A neighbour wants to send on a flow. It is told what was taken before, even if nothing can be taken now: so nothing
+/// stays in doubt for longer than nobody answers.
+pub(crate) fn open_flow(broker: &mut Broker, conn: ConnId, link: LinkNo, request: &FlowRequest) {
+    match inflow_for(broker, conn, request) {
+        Ok(inflow) => answer_flow(broker, conn, link, inflow, request),
+        Err(refusal) => broker.storage.work.refuse_link(conn, link, refusal),
     }
+}
 
-    /// The receiving end of a flow, made now if it is new, and fenced off from its older lines.
-    fn inflow_for(&mut self, conn: ConnId, request: &FlowRequest) -> Result<InflowKey, Refusal> {
-        let link = self.state().links.of_conn(conn);
-        let Some((link, neighbour)) = link.and_then(|link| Some((link, link.neighbour.as_ref()?))) else {
-            let text = "only a neighbour broker can attach a flow: log in as a link";
-            return Err(Refusal::new(Code::NotAuthorized, shorten(&request.name), text));
-        };
-        if !link.takes() {
-            let text = format!("link '{}' only sends: its direction is \"out\"", link.name);
-            return Err(Refusal::new(Code::NotAuthorized, shorten(&request.name), text));
-        }
-        let (peer, attach) = (neighbour.hello.id, (neighbour.hello.incarnation, request.attach));
-        let name = request.name.clone();
-        let known = self.state().links.inflow_names.get(&(peer, name.clone())).copied();
-        let before = known.and_then(|inflow| self.state().links.inflows.get(&inflow));
-        if before.is_some_and(|before| attach < before.attach) {
-            let text = "a later attach of this flow has come already";
-            return Err(Refusal::new(Code::IllegalState, shorten(&request.name), text));
-        }
-        let has_numbers = before.is_some_and(|before| before.seen > 0);
-        let inflow = match known {
-            Some(inflow) if !request.anew || !has_numbers => inflow,
-            Some(inflow) => {
-                self.storage().record(Record::InflowMade { inflow, peer, name, stored: 0 }, true);
-                inflow
-            }
-            None => {
-                let all = self.state().links.inflow_names.range((peer, String::new())..);
-                if name.len() > 512 || all.take_while(|((of, _), _)| *of == peer).take(FLOWS).count() == FLOWS
-                {
-                    let text = format!("a neighbour may have {FLOWS} flows, with names of 512 bytes at most");
-                    return Err(Refusal::new(Code::LimitReached, shorten(&name), text));
-                }
-                let inflow = self.state().links.next_inflow();
-                self.storage().record(Record::InflowMade { inflow, peer, name, stored: 0 }, true);
-                inflow
-            }
-        };
-        let Some(state) = self.broker.storage.state.links.inflows.get_mut(&inflow) else { return Ok(inflow) };
-        state.attach = attach;
-        if let Some(older) = state.producer.take()
-            && let Some(older) = self.broker.close_producer_quietly(older)
-        {
-            let refusal = Refusal::new(Code::Stolen, shorten(&request.name), "the flow was attached again");
-            self.storage()
-                .work
-                .emit(Step(0), Effect::DetachLink { conn: older.conn(), link: older.link(), refusal });
-        }
-        Ok(inflow)
+/// The receiving end of a flow, made now if it is new, and fenced off from its older lines.
+fn inflow_for(broker: &mut Broker, conn: ConnId, request: &FlowRequest) -> Result<InflowKey, Refusal> {
+    let link = broker.storage.state.links.of_conn(conn);
+    let Some((link, neighbour)) = link.and_then(|link| Some((link, link.neighbour.as_ref()?))) else {
+        let text = "only a neighbour broker can attach a flow: log in as a link";
+        return Err(Refusal::new(Code::NotAuthorized, shorten(&request.name), text));
+    };
+    if !link.takes() {
+        let text = format!("link '{}' only sends: its direction is \"out\"", link.name);
+        return Err(Refusal::new(Code::NotAuthorized, shorten(&request.name), text));
     }
-
-    fn answer_flow(&mut self, conn: ConnId, link: LinkNo, key: InflowKey, request: &FlowRequest) {
-        let target = request.target.as_deref();
-        let target = target.map(|target| self.storage().flow_target(conn, target, request)).transpose();
-        let store = target.as_ref().ok().copied().flatten();
-        let peer = self.state().links.inflows.get(&key).map(|inflow| inflow.peer);
-        let demand = peer.zip(request.window);
-        let was_full = self.state().links.inflows.get(&key).is_some_and(|inflow| inflow.was_full);
-        let producer = self.broker.insert_producer(|own| {
-            Producer::of_flow(own, (conn, link), store, key, demand).begin_slowly(was_full)
-        });
-        let Some((producer, credit)) = producer else { return };
-        let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&key) else { return };
-        (inflow.producer, inflow.was_full) = (Some(producer), false);
-        let answer = FlowAnswer { seen: inflow.seen, stored: inflow.stored };
-        let limit =
-            store.and_then(|store| self.state().store(store)).map(|store| self.state().size_limit(store));
-        let max_message_size = limit.unwrap_or(self.state().settings.max_message_size);
-        // Messages that this broker claims to have must be on disk.
-        let after = self.storage().work.latest_step();
-        let credit = if target.is_ok() { credit } else { 0 };
-        self.storage()
+    let (peer, attach) = (neighbour.hello.id, (neighbour.hello.incarnation, request.attach));
+    let name = request.name.clone();
+    let known = broker.storage.state.links.inflow_names.get(&(peer, name.clone())).copied();
+    let before = known.and_then(|inflow| broker.storage.state.links.inflows.get(&inflow));
+    if before.is_some_and(|before| attach < before.attach) {
+        let text = "a later attach of this flow has come already";
+        return Err(Refusal::new(Code::IllegalState, shorten(&request.name), text));
+    }
+    let has_numbers = before.is_some_and(|before| before.seen > 0);
+    let inflow = match known {
+        Some(inflow) if !request.anew || !has_numbers => inflow,
+        Some(inflow) => {
+            broker.storage.record(Record::InflowMade { inflow, peer, name, stored: 0 }, true);
+            inflow
+        }
+        None => {
+            let all = broker.storage.state.links.inflow_names.range((peer, String::new())..);
+            if name.len() > 512 || all.take_while(|((of, _), _)| *of == peer).take(FLOWS).count() == FLOWS {
+                let text = format!("a neighbour may have {FLOWS} flows, with names of 512 bytes at most");
+                return Err(Refusal::new(Code::LimitReached, shorten(&name), text));
+            }
+            let inflow = broker.storage.state.links.next_inflow();
+            broker.storage.record(Record::InflowMade { inflow, peer, name, stored: 0 }, true);
+            inflow
+        }
+    };
+    let Some(state) = broker.storage.state.links.inflows.get_mut(&inflow) else { return Ok(inflow) };
+    state.attach = attach;
+    if let Some(older) = state.producer.take()
+        && let Some(older) = broker.close_producer_quietly(older)
+    {
+        let refusal = Refusal::new(Code::Stolen, shorten(&request.name), "the flow was attached again");
+        broker
+            .storage
             .work
-            .emit(after, Effect::FlowOpened { conn, link, producer, answer, credit, max_message_size });
-        if let Err(refusal) = target {
-            self.broker.stop_flow(producer, refusal);
-        }
+            .emit(Step(0), Effect::DetachLink { conn: older.conn(), link: older.link(), refusal });
     }
+    Ok(inflow)
+}
 
-    /// The neighbour has nothing more to send on a flow, ever.
-    pub(crate) fn forget_flow(&mut self, producer: ProducerKey) {
-        let inflow = self.broker.clients.producers.get(producer).and_then(Producer::inflow);
-        self.broker.close_producer(producer);
-        if let Some(inflow) = inflow {
-            self.storage().record(Record::InflowEnded { inflow }, true);
+fn answer_flow(broker: &mut Broker, conn: ConnId, link: LinkNo, key: InflowKey, request: &FlowRequest) {
+    let target = request.target.as_deref();
+    let target = target.map(|target| flow_target(&mut broker.storage, conn, target, request)).transpose();
+    let store = target.as_ref().ok().copied().flatten();
+    let peer = broker.storage.state.links.inflows.get(&key).map(|inflow| inflow.peer);
+    let demand = peer.zip(request.window);
+    let was_full = broker.storage.state.links.inflows.get(&key).is_some_and(|inflow| inflow.was_full);
+    let producer = broker.insert_producer(|own| {
+        Producer::of_flow(own, (conn, link), store, key, demand).begin_slowly(was_full)
+    });
+    let Some((producer, credit)) = producer else { return };
+    let Some(inflow) = broker.storage.state.links.inflows.get_mut(&key) else { return };
+    (inflow.producer, inflow.was_full) = (Some(producer), false);
+    let answer = FlowAnswer { seen: inflow.seen, stored: inflow.stored };
+    let limit = store
+        .and_then(|store| broker.storage.state.store(store))
+        .map(|store| broker.storage.state.size_limit(store));
+    let max_message_size = limit.unwrap_or(broker.storage.state.settings.max_message_size);
+    // Messages that this broker claims to have must be on disk.
+    let after = broker.storage.work.latest_step();
+    let credit = if target.is_ok() { credit } else { 0 };
+    broker
+        .storage
+        .work
+        .emit(after, Effect::FlowOpened { conn, link, producer, answer, credit, max_message_size });
+    if let Err(refusal) = target {
+        stop_flow(broker, producer, refusal);
+    }
+}
+
+/// The neighbour has nothing more to send on a flow, ever.
+pub(crate) fn forget_flow(broker: &mut Broker, producer: ProducerKey) {
+    let inflow = broker.clients.producers.get(producer).and_then(Producer::inflow);
+    broker.close_producer(producer);
+    if let Some(inflow) = inflow {
+        broker.storage.record(Record::InflowEnded { inflow }, true);
+    }
+}
+
+/// Nothing more can be taken on a flow now: the neighbour keeps what it has, and comes again.
+pub(crate) fn stop_flow(broker: &mut Broker, producer: ProducerKey, refusal: Refusal) {
+    let Some(producer) = broker.close_producer_quietly(producer) else { return };
+    let inflow = producer.inflow().and_then(|key| broker.storage.state.links.inflows.get_mut(&key));
+    if let Some(inflow) = inflow {
+        (inflow.producer, inflow.was_full) = (None, producer.received() > 0);
+    }
+    let (conn, link) = (producer.conn(), producer.link());
+    broker.storage.work.emit(broker.storage.work.latest_step(), Effect::DetachLink { conn, link, refusal });
+}
+
+/// The store that a flow names. What arrives makes nothing (ARR-5), except that messages on their way to consumers
+/// pass through a queue of the same name.
+fn flow_target(
+    storage: &mut Storage,
+    conn: ConnId,
+    target: &str,
+    request: &FlowRequest,
+) -> Result<StoreKey, Refusal> {
+    let (address, on_demand) = (Address::parse(target, None)?, request.window.is_some());
+    storage.state.check_flows(conn)?;
+    if address.name == TOPICS {
+        return storage.topic_log_for(TOPICS);
+    }
+    if on_demand {
+        storage.state.check_filters(conn, DestinationKind::Queue, &address.name)?;
+    } else if request.name.strip_prefix(JOIN_QUEUE).is_some_and(|join| join.starts_with(INTEREST_JOIN)) {
+        storage.state.check_filters(conn, DestinationKind::Topic, &address.name)?;
+    }
+    let store = store_for_flow(storage, conn, target, &address, on_demand);
+    store.map_err(|refusal| storage.state.refusal_for_neighbour(conn, &address.name, refusal))
+}
+
+fn store_for_flow(
+    storage: &mut Storage,
+    conn: ConnId,
+    target: &str,
+    address: &Address,
+    on_demand: bool,
+) -> Result<StoreKey, Refusal> {
+    if on_demand && storage.state.is_name_free(&address.name) && !address.name.starts_with('$') {
+        storage.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;
+        return make_queue_in_transit(storage, &address.name);
+    }
+    let placed = storage.place(address, Intent::Arrive)?;
+    let store = &storage.state.stores[placed.store];
+    match placed.envelope {
+        None if store.is_transmission() || (on_demand && !store.is_queue()) => {
+            let (name, broker) = (shorten(target), &storage.state.settings.name);
+            let text = format!(
+                "'{name}' is no ordinary queue at broker '{broker}': create a queue of that name there, or rename one"
+            );
+            Err(Refusal::new(Code::NameTaken, name, text))
+        }
+        None => storage.state.check_bringing_to(conn, placed.store).map(|()| placed.store),
+        Some(_) => {
+            let text = format!("'{}' is on another broker: name that broker", shorten(target));
+            Err(Refusal::new(Code::NotLocal, shorten(target), text))
         }
     }
 }
 
-impl Broker {
-    /// Nothing more can be taken on a flow now: the neighbour keeps what it has, and comes again.
-    pub(crate) fn stop_flow(&mut self, producer: ProducerKey, refusal: Refusal) {
-        let Some(producer) = self.close_producer_quietly(producer) else { return };
-        let inflow = producer.inflow().and_then(|key| self.storage.state.links.inflows.get_mut(&key));
-        if let Some(inflow) = inflow {
-            (inflow.producer, inflow.was_full) = (None, producer.received() > 0);
-        }
-        let (conn, link) = (producer.conn(), producer.link());
-        self.storage.work.emit(self.storage.work.latest_step(), Effect::DetachLink { conn, link, refusal });
+/// Makes a queue for messages that pass through this broker. It goes when nothing uses it any more.
+fn make_queue_in_transit(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
+    check_queue_name(name)?;
+    if *name == *storage.state.settings.name || storage.state.links.named_brokers.contains_key(name) {
+        let text = format!("'{name}' is the name of a broker, whose messages wait in a queue of that name");
+        return Err(Refusal::new(Code::NameTaken, name, text));
     }
-}
-
-impl Storage {
-    /// The store that a flow names. What arrives makes nothing (ARR-5), except that messages on their way to consumers
-    /// pass through a queue of the same name.
-    fn flow_target(
-        &mut self,
-        conn: ConnId,
-        target: &str,
-        request: &FlowRequest,
-    ) -> Result<StoreKey, Refusal> {
-        let (address, on_demand) = (Address::parse(target, None)?, request.window.is_some());
-        self.state.check_flows(conn)?;
-        if address.name == TOPICS {
-            return self.topic_log_for(TOPICS);
-        }
-        if on_demand {
-            self.state.check_filters(conn, DestinationKind::Queue, &address.name)?;
-        } else if request.name.strip_prefix(JOIN_QUEUE).is_some_and(|join| join.starts_with(INTEREST_JOIN)) {
-            self.state.check_filters(conn, DestinationKind::Topic, &address.name)?;
-        }
-        let store = self.store_for_flow(conn, target, &address, on_demand);
-        store.map_err(|refusal| self.state.refusal_for_neighbour(conn, &address.name, refusal))
-    }
-
-    fn store_for_flow(
-        &mut self,
-        conn: ConnId,
-        target: &str,
-        address: &Address,
-        on_demand: bool,
-    ) -> Result<StoreKey, Refusal> {
-        if on_demand && self.state.is_name_free(&address.name) && !address.name.starts_with('$') {
-            self.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;
-            return self.make_queue_in_transit(&address.name);
-        }
-        let placed = self.place(address, Intent::Arrive)?;
-        let store = &self.state.stores[placed.store];
-        match placed.envelope {
-            None if store.is_transmission() || (on_demand && !store.is_queue()) => {
-                let (name, broker) = (shorten(target), &self.state.settings.name);
-                let text = format!(
-                    "'{name}' is no ordinary queue at broker '{broker}': create a queue of that name there, or rename one"
-                );
-                Err(Refusal::new(Code::NameTaken, name, text))
-            }
-            None => self.state.check_bringing_to(conn, placed.store).map(|()| placed.store),
-            Some(_) => {
-                let text = format!("'{}' is on another broker: name that broker", shorten(target));
-                Err(Refusal::new(Code::NotLocal, shorten(target), text))
-            }
-        }
-    }
-
-    /// Makes a queue for messages that pass through this broker. It goes when nothing uses it any more.
-    fn make_queue_in_transit(&mut self, name: &str) -> Result<StoreKey, Refusal> {
-        check_queue_name(name)?;
-        if *name == *self.state.settings.name || self.state.links.named_brokers.contains_key(name) {
-            let text =
-                format!("'{name}' is the name of a broker, whose messages wait in a queue of that name");
-            return Err(Refusal::new(Code::NameTaken, name, text));
-        }
-        self.state.check_disk(name)?;
-        let definition = StoreDefinition::Queue(self.state.settings.defaults.queue.clone());
-        let queue = self.create_store(name, definition, MadeBy::Transit, true);
-        let now = self.state.now.mono;
-        self.state.links.demand.note_in_transit(queue, now);
-        Ok(queue)
-    }
+    storage.state.check_disk(name)?;
+    let definition = StoreDefinition::Queue(storage.state.settings.defaults.queue.clone());
+    let queue = storage.create_store(name, definition, MadeBy::Transit, true);
+    let now = storage.state.now.mono;
+    storage.state.links.demand.note_in_transit(queue, now);
+    Ok(queue)
 }

@@ -4,6 +4,7 @@ use crate::broker::Broker;
 use crate::client::consumer::Source;
 use crate::effect::{Effect, Step, Transfer};
 use crate::link::flow::{Outflow, Outline};
+use crate::link::routing::demand;
 use crate::queue::dispatch::Choice;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -246,7 +247,7 @@ impl<'a> Giver<'a> {
     /// A message that leaves the broker where it was published says where answers go, for brokers that don't know the names
     /// here (RPL-1).
     fn answerable(&self, message: Message, extra: Option<&Extra>) -> Message {
-        if State::came_from(extra).is_some() {
+        if demand::came_from(extra).is_some() {
             return message;
         }
         let address = message.reply_to().and_then(|_| self.reply_address(&message));

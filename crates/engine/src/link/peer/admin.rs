@@ -8,6 +8,7 @@ use crate::access::sight::{Cursors, Screen};
 use crate::admin::Response;
 use crate::command::ConnId;
 use crate::effect::{Effect, RemoteRequest};
+use crate::link::peer::explain;
 use crate::link::peer::explain::Asker;
 use crate::scheduler::Task;
 use crate::storage::Storage;
@@ -60,130 +61,136 @@ pub(crate) struct RemoteRequests {
     pub(crate) cursors: Cursors,
 }
 
-impl Storage {
-    /// An operator here asks another broker.
-    pub(crate) fn ask_broker(&mut self, reply: u64, broker: String, text: String) -> Option<Response> {
-        let errand =
-            Errand { to: broker, text, may: Operators::Manage, within_ms: WITHIN_MS, passed: Vec::new() };
-        self.pass_on(Asker::Operator(reply), errand, None);
+/// An operator here asks another broker.
+pub(crate) fn ask_broker(
+    storage: &mut Storage,
+    reply: u64,
+    broker: String,
+    text: String,
+) -> Option<Response> {
+    let errand =
+        Errand { to: broker, text, may: Operators::Manage, within_ms: WITHIN_MS, passed: Vec::new() };
+    pass_on(storage, Asker::Operator(reply), errand, None);
+    None
+}
+
+/// A neighbour passes an operator's request on.
+pub(super) fn hear_request(storage: &mut Storage, conn: ConnId, number: u64, errand: &serde_json::Value) {
+    // Requests in the format of a later version get no answer, and the broker that asked goes on without one.
+    let Ok(mut errand) = Errand::deserialize(errand) else { return };
+    let Some(link) = storage.state.links.of_conn(conn) else { return };
+    let asker = Asker::Neighbour { conn, number };
+    errand.may = errand.may.min(storage.state.operators_of(link));
+    errand.within_ms = errand.within_ms.min(WITHIN_MS);
+    if errand.may == Operators::None {
+        let (name, own) = (link.name.to_string(), &storage.state.settings.name);
+        let text = format!(
+            "link '{name}' of broker {own} lets no operators in: set its 'operators' to view or manage"
+        );
+        return answer_request(storage, asker, Err(Refusal::new(Code::NotAuthorized, name, text)));
+    }
+    let screened = match errand.may {
+        Operators::Manage => Ok(None),
+        _ => storage.state.screen_request(link, &mut errand.text),
+    };
+    match screened {
+        Ok(screen) => pass_on(storage, asker, errand, screen),
+        Err(refusal) => answer_request(storage, asker, Err(refusal)),
+    }
+}
+
+fn pass_on(storage: &mut Storage, asker: Asker, mut errand: Errand, screen: Option<Screen>) {
+    let own = storage.state.settings.name.clone();
+    let is_here = errand.to == own;
+    let conn = if is_here { None } else { storage.state.next_to(&errand.to) };
+    let (to, text) = (errand.to.clone(), &errand.text);
+    let refused = if !is_here && (conn.is_none() || errand.passed.contains(&own)) {
+        Some((Code::BrokerUnreachable, format!("no links lead from {own} to broker {to} now")))
+    } else if text.len() > MAX_TEXT || storage.state.links.remote.open.len() >= MAX_OPEN {
+        let text = "too much is asked of other brokers at once: try again, or ask for less";
+        Some((Code::LimitReached, text.to_owned()))
+    } else if errand.within_ms <= STEP_MS {
+        Some((Code::BrokerUnreachable, format!("the way to broker {to} is too long")))
+    } else {
         None
+    };
+    if let Some((code, text)) = refused {
+        return answer_request(storage, asker, Err(Refusal::new(code, to, text)));
     }
-
-    /// A neighbour passes an operator's request on.
-    pub(crate) fn hear_request(&mut self, conn: ConnId, number: u64, errand: &serde_json::Value) {
-        // Requests in the format of a later version get no answer, and the broker that asked goes on without one.
-        let Ok(mut errand) = Errand::deserialize(errand) else { return };
-        let Some(link) = self.state.links.of_conn(conn) else { return };
-        let asker = Asker::Neighbour { conn, number };
-        errand.may = errand.may.min(self.state.operators_of(link));
-        errand.within_ms = errand.within_ms.min(WITHIN_MS);
-        if errand.may == Operators::None {
-            let (name, own) = (link.name.to_string(), &self.state.settings.name);
-            let text = format!(
-                "link '{name}' of broker {own} lets no operators in: set its 'operators' to view or manage"
+    let number = storage.state.links.questions.number();
+    let due = storage.state.now.mono.saturating_add(errand.within_ms);
+    storage.state.links.remote.open.insert(number, Open { asker, to, conn, due, screen });
+    storage.work.wake_at(due, Task::Talk);
+    match conn {
+        None => {
+            let may_manage = errand.may == Operators::Manage;
+            let request = RemoteRequest { number, may_manage, text: errand.text };
+            storage.work.emit(crate::effect::Step(0), Effect::Remote(Box::new(request)));
+        }
+        Some(conn) => {
+            errand.passed.push(own);
+            errand.within_ms -= STEP_MS;
+            explain::tell(
+                storage,
+                conn,
+                &Control::Ask { number, text: json!({ "operator": errand }).to_string() },
             );
-            return self.answer_request(asker, Err(Refusal::new(Code::NotAuthorized, name, text)));
-        }
-        let screened = match errand.may {
-            Operators::Manage => Ok(None),
-            _ => self.state.screen_request(link, &mut errand.text),
-        };
-        match screened {
-            Ok(screen) => self.pass_on(asker, errand, screen),
-            Err(refusal) => self.answer_request(asker, Err(refusal)),
         }
     }
+}
 
-    fn pass_on(&mut self, asker: Asker, mut errand: Errand, screen: Option<Screen>) {
-        let own = self.state.settings.name.clone();
-        let is_here = errand.to == own;
-        let conn = if is_here { None } else { self.state.next_to(&errand.to) };
-        let (to, text) = (errand.to.clone(), &errand.text);
-        let refused = if !is_here && (conn.is_none() || errand.passed.contains(&own)) {
-            Some((Code::BrokerUnreachable, format!("no links lead from {own} to broker {to} now")))
-        } else if text.len() > MAX_TEXT || self.state.links.remote.open.len() >= MAX_OPEN {
-            let text = "too much is asked of other brokers at once: try again, or ask for less";
-            Some((Code::LimitReached, text.to_owned()))
-        } else if errand.within_ms <= STEP_MS {
-            Some((Code::BrokerUnreachable, format!("the way to broker {to} is too long")))
-        } else {
-            None
-        };
-        if let Some((code, text)) = refused {
-            return self.answer_request(asker, Err(Refusal::new(code, to, text)));
-        }
-        let number = self.state.links.questions.number();
-        let due = self.state.now.mono.saturating_add(errand.within_ms);
-        self.state.links.remote.open.insert(number, Open { asker, to, conn, due, screen });
-        self.work.wake_at(due, Task::Talk);
-        match conn {
-            None => {
-                let may_manage = errand.may == Operators::Manage;
-                let request = RemoteRequest { number, may_manage, text: errand.text };
-                self.work.emit(crate::effect::Step(0), Effect::Remote(Box::new(request)));
-            }
-            Some(conn) => {
-                errand.passed.push(own);
-                errand.within_ms -= STEP_MS;
-                self.tell(conn, &Control::Ask { number, text: json!({ "operator": errand }).to_string() });
-            }
-        }
+/// This broker's HTTP interface has answered a request that came from elsewhere.
+pub(crate) fn answer_broker(storage: &mut Storage, number: u64, text: String) -> Response {
+    take_answer(storage, None, number, text);
+    Response::Done
+}
+
+/// An answer came, from a neighbour (`conn`) or from this broker's own HTTP interface.
+pub(super) fn take_answer(storage: &mut Storage, conn: Option<ConnId>, number: u64, text: String) {
+    let open = &mut storage.state.links.remote.open;
+    if open.get(&number).is_none_or(|open| open.conn != conn) {
+        return;
     }
+    let Some(open) = open.remove(&number) else { return };
+    let result = if text.len() <= MAX_TEXT {
+        Ok(match (open.asker, open.screen) {
+            (Asker::Neighbour { conn, .. }, Some(screen)) => storage.state.screen_answer(conn, screen, text),
+            _ => text,
+        })
+    } else {
+        let text = format!("the answer of broker {} is too long: ask for fewer items", open.to);
+        Err(Refusal::new(Code::LimitReached, open.to, text))
+    };
+    answer_request(storage, open.asker, result);
+}
 
-    /// This broker's HTTP interface has answered a request that came from elsewhere.
-    pub(crate) fn answer_broker(&mut self, number: u64, text: String) -> Response {
-        self.take_answer(None, number, text);
-        Response::Done
+/// Gives up what takes too long, or whose link is gone.
+pub(super) fn give_up_requests(storage: &mut Storage) {
+    let now = storage.state.now.mono;
+    let mut requests = std::mem::take(&mut storage.state.links.remote.open);
+    let is_over = |open: &Open| {
+        let is_lost = open.conn.is_some_and(|conn| storage.state.links.of_conn(conn).is_none());
+        open.due <= now || is_lost
+    };
+    let late: Vec<Open> = requests.extract_if(.., |_, open| is_over(open)).map(|(_, open)| open).collect();
+    storage.state.links.remote.open = requests;
+    for Open { asker, to, .. } in late {
+        let text = format!("broker {to} does not answer");
+        answer_request(storage, asker, Err(Refusal::new(Code::BrokerUnreachable, to, text)));
     }
+}
 
-    /// An answer came, from a neighbour (`conn`) or from this broker's own HTTP interface.
-    pub(crate) fn take_answer(&mut self, conn: Option<ConnId>, number: u64, text: String) {
-        let open = &mut self.state.links.remote.open;
-        if open.get(&number).is_none_or(|open| open.conn != conn) {
-            return;
+fn answer_request(storage: &mut Storage, asker: Asker, result: Result<String, Refusal>) {
+    match asker {
+        Asker::Operator(reply) => {
+            storage.work.answer_operator(reply, result.map(|text| Response::Answered { text }));
         }
-        let Some(open) = open.remove(&number) else { return };
-        let result = if text.len() <= MAX_TEXT {
-            Ok(match (open.asker, open.screen) {
-                (Asker::Neighbour { conn, .. }, Some(screen)) => self.state.screen_answer(conn, screen, text),
-                _ => text,
-            })
-        } else {
-            let text = format!("the answer of broker {} is too long: ask for fewer items", open.to);
-            Err(Refusal::new(Code::LimitReached, open.to, text))
-        };
-        self.answer_request(open.asker, result);
-    }
-
-    /// Gives up what takes too long, or whose link is gone.
-    pub(crate) fn give_up_requests(&mut self) {
-        let now = self.state.now.mono;
-        let mut requests = std::mem::take(&mut self.state.links.remote.open);
-        let is_over = |open: &Open| {
-            let is_lost = open.conn.is_some_and(|conn| self.state.links.of_conn(conn).is_none());
-            open.due <= now || is_lost
-        };
-        let late: Vec<Open> =
-            requests.extract_if(.., |_, open| is_over(open)).map(|(_, open)| open).collect();
-        self.state.links.remote.open = requests;
-        for Open { asker, to, .. } in late {
-            let text = format!("broker {to} does not answer");
-            self.answer_request(asker, Err(Refusal::new(Code::BrokerUnreachable, to, text)));
-        }
-    }
-
-    fn answer_request(&mut self, asker: Asker, result: Result<String, Refusal>) {
-        match asker {
-            Asker::Operator(reply) => {
-                self.work.answer_operator(reply, result.map(|text| Response::Answered { text }));
-            }
-            Asker::Neighbour { conn, number } => {
-                let text = result.unwrap_or_else(|Refusal { code, object, message }| {
-                    let body = json!({ "code": code, "message": message, "object": object, "detail": null });
-                    json!({ "status": code.http_status(), "body": body }).to_string()
-                });
-                self.tell(conn, &Control::Answer { number, text });
-            }
+        Asker::Neighbour { conn, number } => {
+            let text = result.unwrap_or_else(|Refusal { code, object, message }| {
+                let body = json!({ "code": code, "message": message, "object": object, "detail": null });
+                json!({ "status": code.http_status(), "body": body }).to_string()
+            });
+            explain::tell(storage, conn, &Control::Answer { number, text });
         }
     }
 }

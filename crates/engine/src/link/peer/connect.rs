@@ -4,12 +4,13 @@ use crate::client::Conn;
 use crate::command::{Call, Caller, Client, ConnId, Neighbour};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
-use crate::link::LinkKey;
-use crate::link::peer::identity::check_login;
-use crate::link::peer::identity::mismatch;
+use crate::link::flow::sender;
+use crate::link::peer::identity;
+use crate::link::peer::identity::{check_login, mismatch};
 use crate::link::routing::detour::Detours;
+use crate::link::routing::gossip;
 use crate::scheduler::Task;
-use crate::state::State;
+use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use postroad_api::LinkState;
 use postroad_model::definition::{Direction, Initiate, LinkLimits, LinkSettings};
@@ -253,264 +254,256 @@ impl Link {
     }
 }
 
-impl Engine {
-    /// Does what a link needs now: call, hang up, or attach what it carries.
-    pub(crate) fn run_link(&mut self, key: LinkKey) -> bool {
-        self.storage().make_served_queues(key);
-        let receiving = self.state().links.table.get(&key).filter(|link| !link.sends());
-        if let Some(queue) = receiving.and_then(Link::transmission_queue).map(str::to_owned) {
-            Detours::new(&mut self.broker).drop_unserved(&queue);
-        }
-        let Some(link) = self.state().links.table.get(&key) else { return false };
-        if let Some(conn) = link.conn {
-            if !link.settings.enabled {
-                self.hang_up(key, conn, "stopped by an operator");
-                self.broker.storage.state.enter(key, Phase::Stopped, "stopped by an operator");
-            } else if link.connected_with.as_ref() != Some(&link.settings) {
-                self.hang_up(key, conn, "its settings have changed");
-                // The neighbour is there, and expected again.
-                if let Some(link) = self.broker.storage.state.links.table.get_mut(&key) {
-                    link.next_call = 0;
-                }
-                return true;
-            } else {
-                self.storage().attach_flows(key);
-            }
-            return false;
-        }
+/// Does what a link needs now: call, hang up, or attach what it carries.
+pub(crate) fn run_link(engine: &mut Engine, key: LinkKey) -> bool {
+    sender::make_served_queues(engine.storage(), key);
+    let receiving = engine.state().links.table.get(&key).filter(|link| !link.sends());
+    if let Some(queue) = receiving.and_then(Link::transmission_queue).map(str::to_owned) {
+        Detours::new(&mut engine.broker).drop_unserved(&queue);
+    }
+    let Some(link) = engine.state().links.table.get(&key) else { return false };
+    if let Some(conn) = link.conn {
         if !link.settings.enabled {
-            self.broker.storage.state.enter(key, Phase::Stopped, "stopped by an operator");
-            return false;
-        }
-        if !link.calls_itself() {
-            if !matches!(link.phase, Phase::Waiting) {
-                let reason =
-                    if link.reason.is_empty() { "the neighbour has not called yet" } else { &link.reason };
-                let reason = reason.to_owned();
-                self.broker.storage.state.enter(key, Phase::Waiting, &reason);
+            hang_up(engine, key, conn, "stopped by an operator");
+            enter(&mut engine.broker.storage.state, key, Phase::Stopped, "stopped by an operator");
+        } else if link.connected_with.as_ref() != Some(&link.settings) {
+            hang_up(engine, key, conn, "its settings have changed");
+            // The neighbour is there, and expected again.
+            if let Some(link) = engine.broker.storage.state.links.table.get_mut(&key) {
+                link.next_call = 0;
             }
-            return false;
+            return true;
+        } else {
+            sender::attach_flows(engine.storage(), key);
         }
-        if link.given_up || link.phase == Phase::Calling {
-            return false;
-        }
-        if link.next_call > self.state().now.mono {
-            let next = link.next_call;
-            self.storage().work.wake_at(next, Task::Link(key));
-            return false;
-        }
-        self.storage().call(key);
-        false
+        return false;
     }
-
-    /// A neighbour is at the other end of a connection.
-    pub(crate) fn link_up(&mut self, conn: ConnId, neighbour: Neighbour) {
-        match self
-            .storage()
-            .place_neighbour(&neighbour)
-            .and_then(|key| self.broker.check_link_limit(key, &neighbour))
-        {
-            Ok(key) => self.connect_link(key, conn, neighbour),
-            Err(refusal) => {
-                let is_itself = neighbour.hello.id == BrokerId(self.state().broker_id);
-                let state = &mut self.broker.storage.state;
-                let is_itself = is_itself && check_login(&neighbour, state.may_link(&neighbour.user)).is_ok();
-                match &neighbour.call {
-                    Some(call) => self.storage().call_failed(call, &refusal.message),
-                    // The link that has called says so.
-                    None if is_itself && state.give_up_link(&neighbour.hello.link) => {}
-                    None => state.note_refused_caller(&Caller::of(&neighbour), &refusal),
-                }
-                self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
-            }
-        }
+    if !link.settings.enabled {
+        enter(&mut engine.broker.storage.state, key, Phase::Stopped, "stopped by an operator");
+        return false;
     }
-
-    /// A connection is a link's from now on, and replaces the one that it had: that may be dead without our knowing.
-    fn connect_link(&mut self, key: LinkKey, conn: ConnId, neighbour: Neighbour) {
-        let now = self.state().now.mono;
-        let own = BrokerId(self.state().broker_id);
-        let Some(link) = self.state().links.table.get(&key) else { return };
-        let direction = link.settings.direction;
-        if let (Some(old), Some(before)) = (link.conn, &link.neighbour) {
-            // Both ends have called at the same time: the call of the lower id counts, at both ends.
-            let both_called = before.call.is_some() != neighbour.call.is_some()
-                && now.saturating_sub(link.connected_at) < link.settings.dead;
-            let old_is_ours = before.call.is_some();
-            if both_called && old_is_ours == (own < neighbour.hello.id) {
-                let refusal =
-                    mismatch(&neighbour.hello.name, "both brokers have called: the other call counts".into());
-                self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
-                return;
-            }
-            self.hang_up(key, old, "another connection has taken its place");
+    if !link.calls_itself() {
+        if !matches!(link.phase, Phase::Waiting) {
+            let reason =
+                if link.reason.is_empty() { "the neighbour has not called yet" } else { &link.reason };
+            let reason = reason.to_owned();
+            enter(&mut engine.broker.storage.state, key, Phase::Waiting, &reason);
         }
-        // If it is refused again one day, that is news.
-        self.broker.storage.state.links.refused_callers.remove(&neighbour.hello.name);
-        let client = Client {
-            id: neighbour.hello.name.clone(),
-            user: neighbour.user.clone(),
-            address: neighbour.address.clone(),
-            sole: false,
-        };
-        self.broker.clients.admit(conn, Conn::of_neighbour(client));
-        let hello = self.state().hello(&neighbour.hello.link, direction);
-        let clock = self.state().clock_difference(&neighbour);
-        self.storage().remember_neighbour(key, &neighbour);
-        let Some(link) = self.broker.storage.state.links.table.get_mut(&key) else { return };
-        let settings = Arc::clone(&link.settings);
-        // They may have changed while the call was under way.
-        link.connected_with = link.called_with.take().filter(|_| neighbour.call.is_some());
-        link.connected_with.get_or_insert_with(|| Arc::clone(&settings));
-        (link.connected_at, link.given_up) = (now, false);
-        link.neighbour = Some(neighbour);
-        link.note(Concern::Clock, clock);
-        let (name, peer) = (Arc::clone(&link.name), link.peer());
-        self.broker.storage.state.links.connect(key, conn);
-        self.broker
-            .storage
-            .work
-            .emit(self.broker.storage.work.latest_step(), Effect::Linked { conn, hello, settings });
-        self.broker.storage.state.enter(key, Phase::Running, "");
-        if let Some(peer) = peer {
-            self.storage().announce_link(&name, peer);
-        }
-        self.storage().work.schedule(Task::Link(key));
+        return false;
     }
-
-    /// Ends the connection of a link that is about to be deleted.
-    pub(crate) fn hang_up_deleted(&mut self, name: &str) {
-        let link = self.state().links.named(name);
-        if let Some((key, conn)) = link.and_then(|link| Some((link.key, link.conn?))) {
-            self.hang_up(key, conn, "it was deleted");
-        }
+    if link.given_up || link.phase == Phase::Calling {
+        return false;
     }
-
-    /// Ends the connection of a link.
-    pub(crate) fn hang_up(&mut self, key: LinkKey, conn: ConnId, reason: &str) {
-        let name = self.state().links.table.get(&key).map_or_else(String::new, |link| link.name.to_string());
-        let refusal = Refusal::new(Code::IllegalState, name.clone(), format!("link '{name}': {reason}"));
-        self.storage().work.emit(Step(0), Effect::HangUp { conn, refusal });
-        self.storage().link_lost(conn, reason);
-        self.disconnect(conn);
+    if link.next_call > engine.state().now.mono {
+        let next = link.next_call;
+        engine.storage().work.wake_at(next, Task::Link(key));
+        return false;
     }
+    call(engine.storage(), key);
+    false
 }
 
-impl Storage {
-    fn call(&mut self, key: LinkKey) {
-        let Some(link) = self.state.links.table.get_mut(&key) else { return };
-        link.calls += 1;
-        link.phase = Phase::Calling;
-        if link.since == 0 {
-            link.since = self.state.now.wall;
-        }
-        let call = Call { link: link.name.to_string(), number: link.calls };
-        let (settings, name) = (Arc::clone(&link.settings), Arc::clone(&link.name));
-        link.called_with = Some(Arc::clone(&settings));
-        let hello = self.state.hello(&name, settings.direction);
-        // The neighbour must not learn of a start that a crash could take back.
-        self.work.emit(self.work.latest_step(), Effect::Dial { call, settings, hello });
-    }
-
-    /// A call came to nothing.
-    pub(crate) fn call_failed(&mut self, call: &Call, reason: &str) {
-        let Some(link) = self.state.links.named(&call.link) else { return };
-        if link.phase == Phase::Calling && link.calls == call.number {
-            let key = link.key;
-            self.call_again(key, reason);
-        }
-    }
-
-    /// Plans the next call of a link that has no connection.
-    fn call_again(&mut self, key: LinkKey, reason: &str) {
-        let now = self.state.now.mono;
-        let Some(link) = self.state.links.table.get(&key) else { return };
-        let failed = link.failed.saturating_add(1);
-        let chance = self.state.chance(u64::from(key.0), failed);
-        let delay = link.settings.backoff.delay_ms(failed, chance);
-        let Some(link) = self.state.links.table.get_mut(&key) else { return };
-        link.failed = failed;
-        link.next_call = now.saturating_add(delay.unwrap_or_default());
-        link.given_up |= delay.is_none();
-        let phase = match link.given_up {
-            _ if !link.calls_itself() => Phase::Waiting,
-            true => Phase::Stopped,
-            false => Phase::Retrying,
-        };
-        self.state.enter(key, phase, reason);
-        self.work.schedule(Task::Link(key));
-    }
-
-    /// The connection of a link is over. What was given over it stays given until the neighbour says what it has.
-    pub(crate) fn link_lost(&mut self, conn: ConnId, reason: &str) {
-        let Some(link) = self.state.links.of_conn(conn) else { return };
-        let (key, lived) = (link.key, self.state.now.mono.saturating_sub(link.connected_at));
-        let (to, name, peer) =
-            (link.neighbour_name().map(str::to_owned), Arc::clone(&link.name), link.peer());
-        self.state.links.disconnect(conn);
-        if let Some(link) = self.state.links.table.get_mut(&key)
-            && lived >= link.settings.backoff.min_uptime
-        {
-            link.failed = 0;
-        }
-        if let Some(peer) = peer {
-            self.withdraw_link(&name, peer);
-        }
-        self.call_again(key, reason);
-        // Another link to the same neighbour carries on.
-        let others = self.state.links.table.values().filter(|link| link.conn.is_some());
-        let others: Vec<LinkKey> =
-            others.filter(|link| link.neighbour_name() == to.as_deref()).map(|link| link.key).collect();
-        for other in others {
-            self.work.schedule(Task::Link(other));
+/// A neighbour is at the other end of a connection.
+pub(crate) fn link_up(engine: &mut Engine, conn: ConnId, neighbour: Neighbour) {
+    match identity::place_neighbour(engine.storage(), &neighbour)
+        .and_then(|key| engine.broker.check_link_limit(key, &neighbour))
+    {
+        Ok(key) => connect_link(engine, key, conn, neighbour),
+        Err(refusal) => {
+            let is_itself = neighbour.hello.id == BrokerId(engine.state().broker_id);
+            let state = &mut engine.broker.storage.state;
+            let is_itself = is_itself && check_login(&neighbour, state.may_link(&neighbour.user)).is_ok();
+            match &neighbour.call {
+                Some(call) => call_failed(engine.storage(), call, &refusal.message),
+                // The link that has called says so.
+                None if is_itself && give_up_link(state, &neighbour.hello.link) => {}
+                None => identity::note_refused_caller(state, &Caller::of(&neighbour), &refusal),
+            }
+            engine.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
         }
     }
 }
 
-impl State {
-    /// The description that this broker gives of itself on a link.
-    fn hello(&self, link: &str, direction: Direction) -> Box<Hello> {
-        Box::new(Hello {
-            name: self.settings.name.clone(),
-            id: BrokerId(self.broker_id),
-            incarnation: self.links.incarnation,
-            link: link.to_owned(),
-            direction,
-            time: self.now.wall,
-        })
-    }
-
-    fn enter(&mut self, key: LinkKey, phase: Phase, reason: &str) {
-        let wall = self.now.wall;
-        let Some(link) = self.links.table.get_mut(&key) else { return };
-        let ran = link.phase == Phase::Running;
-        let is_known = !ran && phase != Phase::Running && link.reason == reason;
-        link.phase = phase;
-        if is_known {
-            // The link called again, and the result is the same.
+/// A connection is a link's from now on, and replaces the one that it had: that may be dead without our knowing.
+fn connect_link(engine: &mut Engine, key: LinkKey, conn: ConnId, neighbour: Neighbour) {
+    let now = engine.state().now.mono;
+    let own = BrokerId(engine.state().broker_id);
+    let Some(link) = engine.state().links.table.get(&key) else { return };
+    let direction = link.settings.direction;
+    if let (Some(old), Some(before)) = (link.conn, &link.neighbour) {
+        // Both ends have called at the same time: the call of the lower id counts, at both ends.
+        let both_called = before.call.is_some() != neighbour.call.is_some()
+            && now.saturating_sub(link.connected_at) < link.settings.dead;
+        let old_is_ours = before.call.is_some();
+        if both_called && old_is_ours == (own < neighbour.hello.id) {
+            let refusal =
+                mismatch(&neighbour.hello.name, "both brokers have called: the other call counts".into());
+            engine.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
             return;
         }
-        link.since = wall;
-        reason.clone_into(&mut link.reason);
-        match phase {
-            Phase::Running => tracing::info!(link = %link.name, "link runs"),
-            _ if ran => tracing::warn!(link = %link.name, reason, "link is down"),
-            Phase::Retrying => tracing::warn!(link = %link.name, reason, "link can't be connected"),
-            Phase::Stopped if link.settings.enabled => {
-                tracing::warn!(link = %link.name, reason, "link was given up: correct its settings");
-            }
-            Phase::Stopped | Phase::Waiting | Phase::Calling => {
-                tracing::info!(link = %link.name, state = phase.as_str(), reason, "link does not run");
-            }
+        hang_up(engine, key, old, "another connection has taken its place");
+    }
+    // If it is refused again one day, that is news.
+    engine.broker.storage.state.links.refused_callers.remove(&neighbour.hello.name);
+    let client = Client {
+        id: neighbour.hello.name.clone(),
+        user: neighbour.user.clone(),
+        address: neighbour.address.clone(),
+        sole: false,
+    };
+    engine.broker.clients.admit(conn, Conn::of_neighbour(client));
+    let hello = hello(engine.state(), &neighbour.hello.link, direction);
+    let clock = identity::clock_difference(engine.state(), &neighbour);
+    identity::remember_neighbour(engine.storage(), key, &neighbour);
+    let Some(link) = engine.broker.storage.state.links.table.get_mut(&key) else { return };
+    let settings = Arc::clone(&link.settings);
+    // They may have changed while the call was under way.
+    link.connected_with = link.called_with.take().filter(|_| neighbour.call.is_some());
+    link.connected_with.get_or_insert_with(|| Arc::clone(&settings));
+    (link.connected_at, link.given_up) = (now, false);
+    link.neighbour = Some(neighbour);
+    link.note(Concern::Clock, clock);
+    let (name, peer) = (Arc::clone(&link.name), link.peer());
+    engine.broker.storage.state.links.connect(key, conn);
+    engine
+        .broker
+        .storage
+        .work
+        .emit(engine.broker.storage.work.latest_step(), Effect::Linked { conn, hello, settings });
+    enter(&mut engine.broker.storage.state, key, Phase::Running, "");
+    if let Some(peer) = peer {
+        gossip::announce_link(engine.storage(), &name, peer);
+    }
+    engine.storage().work.schedule(Task::Link(key));
+}
+
+/// Ends the connection of a link that is about to be deleted.
+pub(crate) fn hang_up_deleted(engine: &mut Engine, name: &str) {
+    let link = engine.state().links.named(name);
+    if let Some((key, conn)) = link.and_then(|link| Some((link.key, link.conn?))) {
+        hang_up(engine, key, conn, "it was deleted");
+    }
+}
+
+/// Ends the connection of a link.
+pub(crate) fn hang_up(engine: &mut Engine, key: LinkKey, conn: ConnId, reason: &str) {
+    let name = engine.state().links.table.get(&key).map_or_else(String::new, |link| link.name.to_string());
+    let refusal = Refusal::new(Code::IllegalState, name.clone(), format!("link '{name}': {reason}"));
+    engine.storage().work.emit(Step(0), Effect::HangUp { conn, refusal });
+    link_lost(engine.storage(), conn, reason);
+    engine.disconnect(conn);
+}
+
+fn call(storage: &mut Storage, key: LinkKey) {
+    let Some(link) = storage.state.links.table.get_mut(&key) else { return };
+    link.calls += 1;
+    link.phase = Phase::Calling;
+    if link.since == 0 {
+        link.since = storage.state.now.wall;
+    }
+    let call = Call { link: link.name.to_string(), number: link.calls };
+    let (settings, name) = (Arc::clone(&link.settings), Arc::clone(&link.name));
+    link.called_with = Some(Arc::clone(&settings));
+    let hello = hello(&storage.state, &name, settings.direction);
+    // The neighbour must not learn of a start that a crash could take back.
+    storage.work.emit(storage.work.latest_step(), Effect::Dial { call, settings, hello });
+}
+
+/// A call came to nothing.
+pub(crate) fn call_failed(storage: &mut Storage, call: &Call, reason: &str) {
+    let Some(link) = storage.state.links.named(&call.link) else { return };
+    if link.phase == Phase::Calling && link.calls == call.number {
+        let key = link.key;
+        call_again(storage, key, reason);
+    }
+}
+
+/// Plans the next call of a link that has no connection.
+fn call_again(storage: &mut Storage, key: LinkKey, reason: &str) {
+    let now = storage.state.now.mono;
+    let Some(link) = storage.state.links.table.get(&key) else { return };
+    let failed = link.failed.saturating_add(1);
+    let chance = storage.state.chance(u64::from(key.0), failed);
+    let delay = link.settings.backoff.delay_ms(failed, chance);
+    let Some(link) = storage.state.links.table.get_mut(&key) else { return };
+    link.failed = failed;
+    link.next_call = now.saturating_add(delay.unwrap_or_default());
+    link.given_up |= delay.is_none();
+    let phase = match link.given_up {
+        _ if !link.calls_itself() => Phase::Waiting,
+        true => Phase::Stopped,
+        false => Phase::Retrying,
+    };
+    enter(&mut storage.state, key, phase, reason);
+    storage.work.schedule(Task::Link(key));
+}
+
+/// The connection of a link is over. What was given over it stays given until the neighbour says what it has.
+pub(crate) fn link_lost(storage: &mut Storage, conn: ConnId, reason: &str) {
+    let Some(link) = storage.state.links.of_conn(conn) else { return };
+    let (key, lived) = (link.key, storage.state.now.mono.saturating_sub(link.connected_at));
+    let (to, name, peer) = (link.neighbour_name().map(str::to_owned), Arc::clone(&link.name), link.peer());
+    storage.state.links.disconnect(conn);
+    if let Some(link) = storage.state.links.table.get_mut(&key)
+        && lived >= link.settings.backoff.min_uptime
+    {
+        link.failed = 0;
+    }
+    if let Some(peer) = peer {
+        gossip::withdraw_link(storage, &name, peer);
+    }
+    call_again(storage, key, reason);
+    // Another link to the same neighbour carries on.
+    let others = storage.state.links.table.values().filter(|link| link.conn.is_some());
+    let others: Vec<LinkKey> =
+        others.filter(|link| link.neighbour_name() == to.as_deref()).map(|link| link.key).collect();
+    for other in others {
+        storage.work.schedule(Task::Link(other));
+    }
+}
+
+/// The description that this broker gives of itself on a link.
+fn hello(state: &State, link: &str, direction: Direction) -> Box<Hello> {
+    Box::new(Hello {
+        name: state.settings.name.clone(),
+        id: BrokerId(state.broker_id),
+        incarnation: state.links.incarnation,
+        link: link.to_owned(),
+        direction,
+        time: state.now.wall,
+    })
+}
+
+fn enter(here: &mut State, key: LinkKey, phase: Phase, reason: &str) {
+    let wall = here.now.wall;
+    let Some(link) = here.links.table.get_mut(&key) else { return };
+    let ran = link.phase == Phase::Running;
+    let is_known = !ran && phase != Phase::Running && link.reason == reason;
+    link.phase = phase;
+    if is_known {
+        // The link called again, and the result is the same.
+        return;
+    }
+    link.since = wall;
+    reason.clone_into(&mut link.reason);
+    match phase {
+        Phase::Running => tracing::info!(link = %link.name, "link runs"),
+        _ if ran => tracing::warn!(link = %link.name, reason, "link is down"),
+        Phase::Retrying => tracing::warn!(link = %link.name, reason, "link can't be connected"),
+        Phase::Stopped if link.settings.enabled => {
+            tracing::warn!(link = %link.name, reason, "link was given up: correct its settings");
+        }
+        Phase::Stopped | Phase::Waiting | Phase::Calling => {
+            tracing::info!(link = %link.name, state = phase.as_str(), reason, "link does not run");
         }
     }
+}
 
-    /// Another call of a link would come to the same (NET-108). False if the link is not calling: anybody could say that he is
-    /// this broker.
-    fn give_up_link(&mut self, name: &str) -> bool {
-        let links = &mut self.links;
-        let link = links.names.get(name).and_then(|key| links.table.get_mut(key));
-        let calling = link.filter(|link| link.phase == Phase::Calling);
-        calling.map(|link| link.given_up = true).is_some()
-    }
+/// Another call of a link would come to the same (NET-108). False if the link is not calling: anybody could say that he is
+/// this broker.
+fn give_up_link(state: &mut State, name: &str) -> bool {
+    let links = &mut state.links;
+    let link = links.names.get(name).and_then(|key| links.table.get_mut(key));
+    let calling = link.filter(|link| link.phase == Phase::Calling);
+    calling.map(|link| link.given_up = true).is_some()
 }

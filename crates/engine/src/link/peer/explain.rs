@@ -3,6 +3,8 @@
 use crate::admin::Response;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
+use crate::link::peer::admin;
+use crate::manage::network;
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use bytes::Bytes;
@@ -72,124 +74,119 @@ struct Trace {
     passed: Vec<Value>,
 }
 
-impl Storage {
-    /// Explains an address here and at every broker on the way; the operator is answered when all have, or are too late.
-    pub(crate) fn trace_address(&mut self, reply: u64, explanation: &Explanation, verbose: bool) {
-        let trace = Trace { verbose, within_ms: WITHIN_MS, passed: Vec::new() };
-        self.trace_on(Asker::Operator(reply), explanation, trace);
-    }
+/// Explains an address here and at every broker on the way; the operator is answered when all have, or are too late.
+pub(crate) fn trace_address(storage: &mut Storage, reply: u64, explanation: &Explanation, verbose: bool) {
+    let trace = Trace { verbose, within_ms: WITHIN_MS, passed: Vec::new() };
+    trace_on(storage, Asker::Operator(reply), explanation, trace);
+}
 
-    /// A neighbour asks how this broker resolves an address that would arrive from there.
-    pub(crate) fn hear_question(&mut self, conn: ConnId, number: u64, text: &str) {
-        // Questions in the format of a later version get no answer, and the broker that asked goes on without one.
-        let Ok(question) = serde_json::from_str::<Value>(text) else { return };
-        if let Some(request) = question.get("operator") {
-            return self.hear_request(conn, number, request);
-        }
-        let word = |name: &str| question.get(name).and_then(Value::as_str);
-        let (Some(queue), Some(broker)) = (word("queue"), word("broker")) else { return };
-        if !self.state.may_trace(conn, queue) {
-            let (code, own) = (Code::NotAuthorized.as_str(), &self.state.settings.name);
-            let message = format!("the neighbour has no right for '{}' at broker {own}", shorten(queue));
-            let error = json!({ "reason": code, "object": shorten(queue), "message": message });
-            let station =
-                json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });
-            return self.answer_trace(Asker::Neighbour { conn, number }, vec![station]);
-        }
-        let ask =
-            Ask { queue, broker: Some(broker), kind: None, named_object: false, intent: Intent::Arrive };
-        let explanation = self.state.explain_asked(&ask);
-        let trace = Trace {
-            verbose: question.get("verbose").and_then(Value::as_bool).unwrap_or_default(),
-            within_ms: question.get("within_ms").and_then(Value::as_u64).unwrap_or_default().min(WITHIN_MS),
-            passed: question.get("passed").and_then(Value::as_array).cloned().unwrap_or_default(),
-        };
-        self.trace_on(Asker::Neighbour { conn, number }, &explanation, trace);
+/// A neighbour asks how this broker resolves an address that would arrive from there.
+pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, number: u64, text: &str) {
+    // Questions in the format of a later version get no answer, and the broker that asked goes on without one.
+    let Ok(question) = serde_json::from_str::<Value>(text) else { return };
+    if let Some(request) = question.get("operator") {
+        return admin::hear_request(storage, conn, number, request);
     }
-
-    /// Asks the next broker, if the address leads further on.
-    fn trace_on(&mut self, asker: Asker, explanation: &Explanation, mut trace: Trace) {
-        let mut own = explanation.json(trace.verbose);
-        let next = self.state.next_on_way(explanation);
-        let name = Value::from(self.state.settings.name.as_str());
-        let is_loop = trace.passed.contains(&name);
-        if is_loop {
-            let (code, message) = (
-                Code::RouteLoop.as_str(),
-                "the message comes back to this broker, and is a dead letter here",
-            );
-            own["text"] = format!("{}  {code} {message}\n", own["text"].as_str().unwrap_or_default()).into();
-            own["error"] = json!({ "reason": code, "object": name, "message": message });
-        }
-        let may_ask =
-            !is_loop && trace.within_ms > STEP_MS && self.state.links.questions.open.len() < MAX_OPEN;
-        let (Some((conn, to)), Ok(Place::Away { queue, broker, .. }), true) =
-            (next, &explanation.result, may_ask)
-        else {
-            return self.answer_trace(asker, vec![own]);
-        };
-        trace.passed.push(name);
-        let text = json!({
-            "queue": queue, "broker": broker, "verbose": trace.verbose,
-            "within_ms": trace.within_ms - STEP_MS, "passed": trace.passed,
-        });
-        let due = self.state.now.mono.saturating_add(trace.within_ms);
-        let questions = &mut self.state.links.questions;
-        let number = questions.number();
-        questions.open.insert(number, Question { asker, conn, to, due, own });
-        self.tell(conn, &Control::Ask { number, text: text.to_string() });
-        self.work.wake_at(due, Task::Talk);
+    let word = |name: &str| question.get(name).and_then(Value::as_str);
+    let (Some(queue), Some(broker)) = (word("queue"), word("broker")) else { return };
+    if !storage.state.may_trace(conn, queue) {
+        let (code, own) = (Code::NotAuthorized.as_str(), &storage.state.settings.name);
+        let message = format!("the neighbour has no right for '{}' at broker {own}", shorten(queue));
+        let error = json!({ "reason": code, "object": shorten(queue), "message": message });
+        let station =
+            json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });
+        return answer_trace(storage, Asker::Neighbour { conn, number }, vec![station]);
     }
+    let ask = Ask { queue, broker: Some(broker), kind: None, named_object: false, intent: Intent::Arrive };
+    let explanation = network::explain_asked(&storage.state, &ask);
+    let trace = Trace {
+        verbose: question.get("verbose").and_then(Value::as_bool).unwrap_or_default(),
+        within_ms: question.get("within_ms").and_then(Value::as_u64).unwrap_or_default().min(WITHIN_MS),
+        passed: question.get("passed").and_then(Value::as_array).cloned().unwrap_or_default(),
+    };
+    trace_on(storage, Asker::Neighbour { conn, number }, &explanation, trace);
+}
 
-    /// A neighbour answers: how the address is resolved from there on, or what an operator asked.
-    pub(crate) fn hear_answer(&mut self, conn: ConnId, number: u64, text: &str) {
-        let open = &mut self.state.links.questions.open;
-        if open.get(&number).is_none_or(|question| question.conn != conn) {
-            return self.take_answer(Some(conn), number, text.to_owned());
-        }
-        let Some(question) = open.remove(&number) else { return };
-        let further = Some(text).filter(|text| text.len() <= MAX_ANSWER);
-        let further = further.and_then(|text| serde_json::from_str::<Vec<Value>>(text).ok());
-        let stations = std::iter::once(question.own).chain(further.unwrap_or_default());
-        self.answer_trace(question.asker, stations.collect());
+/// Asks the next broker, if the address leads further on.
+fn trace_on(storage: &mut Storage, asker: Asker, explanation: &Explanation, mut trace: Trace) {
+    let mut own = explanation.json(trace.verbose);
+    let next = network::next_on_way(&storage.state, explanation);
+    let name = Value::from(storage.state.settings.name.as_str());
+    let is_loop = trace.passed.contains(&name);
+    if is_loop {
+        let (code, message) =
+            (Code::RouteLoop.as_str(), "the message comes back to this broker, and is a dead letter here");
+        own["text"] = format!("{}  {code} {message}\n", own["text"].as_str().unwrap_or_default()).into();
+        own["error"] = json!({ "reason": code, "object": name, "message": message });
     }
+    let may_ask =
+        !is_loop && trace.within_ms > STEP_MS && storage.state.links.questions.open.len() < MAX_OPEN;
+    let (Some((conn, to)), Ok(Place::Away { queue, broker, .. }), true) =
+        (next, &explanation.result, may_ask)
+    else {
+        return answer_trace(storage, asker, vec![own]);
+    };
+    trace.passed.push(name);
+    let text = json!({
+        "queue": queue, "broker": broker, "verbose": trace.verbose,
+        "within_ms": trace.within_ms - STEP_MS, "passed": trace.passed,
+    });
+    let due = storage.state.now.mono.saturating_add(trace.within_ms);
+    let questions = &mut storage.state.links.questions;
+    let number = questions.number();
+    questions.open.insert(number, Question { asker, conn, to, due, own });
+    tell(storage, conn, &Control::Ask { number, text: text.to_string() });
+    storage.work.wake_at(due, Task::Talk);
+}
 
-    /// Goes on without the answers that are too late, or whose link is gone.
-    pub(crate) fn give_up_questions(&mut self) {
-        self.give_up_requests();
-        let now = self.state.now.mono;
-        let mut questions = std::mem::take(&mut self.state.links.questions.open);
-        let over =
-            |question: &Question| question.due <= now || self.state.links.of_conn(question.conn).is_none();
-        let late: Vec<Question> =
-            questions.extract_if(.., |_, question| over(question)).map(|(_, question)| question).collect();
-        self.state.links.questions.open = questions;
-        for Question { asker, to, mut own, .. } in late {
-            let note = format!("broker {to} does not answer");
-            own["text"] = format!("{}  {note}\n", own["text"].as_str().unwrap_or_default()).into();
-            if let Some(notes) = own["notes"].as_array_mut() {
-                notes.push(note.into());
-            }
-            self.answer_trace(asker, vec![own]);
-        }
+/// A neighbour answers: how the address is resolved from there on, or what an operator asked.
+pub(crate) fn hear_answer(storage: &mut Storage, conn: ConnId, number: u64, text: &str) {
+    let open = &mut storage.state.links.questions.open;
+    if open.get(&number).is_none_or(|question| question.conn != conn) {
+        return admin::take_answer(storage, Some(conn), number, text.to_owned());
     }
+    let Some(question) = open.remove(&number) else { return };
+    let further = Some(text).filter(|text| text.len() <= MAX_ANSWER);
+    let further = further.and_then(|text| serde_json::from_str::<Vec<Value>>(text).ok());
+    let stations = std::iter::once(question.own).chain(further.unwrap_or_default());
+    answer_trace(storage, question.asker, stations.collect());
+}
 
-    fn answer_trace(&mut self, asker: Asker, stations: Vec<Value>) {
-        match asker {
-            Asker::Operator(reply) => self.work.answer_operator(reply, Ok(Response::Traced { stations })),
-            Asker::Neighbour { conn, number } => {
-                let text = self.state.told_to(conn, Value::Array(stations).to_string());
-                self.tell(conn, &Control::Answer { number, text });
-            }
+/// Goes on without the answers that are too late, or whose link is gone.
+pub(crate) fn give_up_questions(storage: &mut Storage) {
+    admin::give_up_requests(storage);
+    let now = storage.state.now.mono;
+    let mut questions = std::mem::take(&mut storage.state.links.questions.open);
+    let over =
+        |question: &Question| question.due <= now || storage.state.links.of_conn(question.conn).is_none();
+    let late: Vec<Question> =
+        questions.extract_if(.., |_, question| over(question)).map(|(_, question)| question).collect();
+    storage.state.links.questions.open = questions;
+    for Question { asker, to, mut own, .. } in late {
+        let note = format!("broker {to} does not answer");
+        own["text"] = format!("{}  {note}\n", own["text"].as_str().unwrap_or_default()).into();
+        if let Some(notes) = own["notes"].as_array_mut() {
+            notes.push(note.into());
+        }
+        answer_trace(storage, asker, vec![own]);
+    }
+}
+
+fn answer_trace(storage: &mut Storage, asker: Asker, stations: Vec<Value>) {
+    match asker {
+        Asker::Operator(reply) => storage.work.answer_operator(reply, Ok(Response::Traced { stations })),
+        Asker::Neighbour { conn, number } => {
+            let text = storage.state.told_to(conn, Value::Array(stations).to_string());
+            tell(storage, conn, &Control::Answer { number, text });
         }
     }
+}
 
-    pub(crate) fn tell(&mut self, conn: ConnId, control: &Control) {
-        // The link may have gone while somebody further on was asked.
-        if self.state.links.of_conn(conn).is_some() {
-            let mut words = Vec::new();
-            control.encode(&mut words);
-            self.work.emit(Step(0), Effect::Tell { conn, words: Bytes::from(words) });
-        }
+pub(crate) fn tell(storage: &mut Storage, conn: ConnId, control: &Control) {
+    // The link may have gone while somebody further on was asked.
+    if storage.state.links.of_conn(conn).is_some() {
+        let mut words = Vec::new();
+        control.encode(&mut words);
+        storage.work.emit(Step(0), Effect::SendControl { conn, words: Bytes::from(words) });
     }
 }

@@ -3,9 +3,11 @@
 //! it.
 
 use crate::command::{Call, Caller, Neighbour};
-use crate::link::LinkKey;
+use crate::link::flow::sender;
 use crate::link::peer::connect::{Concern, Link, Login};
-use crate::state::State;
+use crate::link::roster;
+use crate::manage::links;
+use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use postroad_model::definition::{Definition, Direction, Initiate, LinkSettings, Noun};
 use postroad_model::id::BrokerId;
@@ -66,247 +68,237 @@ fn own_name_for(hello: &Hello, own: &str) -> String {
     if hello.link == own { hello.name.clone() } else { format!("{}.{}", hello.name, hello.link) }
 }
 
-impl Storage {
-    /// The link that a neighbour belongs to; one that called and is not known gets a link of its own.
-    pub(crate) fn place_neighbour(&mut self, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
-        if neighbour.call.is_none() {
-            // First of all: other refusals name brokers and their addresses.
-            check_login(neighbour, self.state.may_link(&neighbour.user))?;
-        }
-        self.state.check_neighbour(&neighbour.hello)?;
-        if !self.state.knows_users() && neighbour.speaks_for.is_none() {
-            self.state.check_not_copied(&neighbour.hello)?;
-        }
-        if let Some(call) = &neighbour.call {
-            self.state.check_id(neighbour)?;
-            return self.state.called_link(call, neighbour);
-        }
-        self.state.check_id(neighbour)?;
-        let hello = &neighbour.hello;
-        let Some(key) = self.state.waiting_link(hello)? else { return self.make_link_for(hello) };
-        let Some(link) = self.state.links.table.get(&key) else { return Ok(key) };
-        let (name, direction) = (link.name.to_string(), mirrored(hello.direction));
-        let made_by = self.state.definitions.get(&(Noun::Link, name.clone())).map(|defined| defined.made_by);
-        if made_by == Some(MadeBy::FirstUse) && link.settings.direction != direction {
-            let settings = LinkSettings { direction, ..LinkSettings::clone(&link.settings) };
-            let definition = Definition::Link(Box::new(settings));
-            if let Err(refusal) = self.state.check_strands_nothing(&name, &definition) {
-                tracing::warn!(link = %name, error = %refusal, "messages wait until the neighbour's link receives again");
-            }
-            self.record(Record::Defined { name, definition, made_by: MadeBy::FirstUse }, true);
-        }
-        Ok(key)
+/// The link that a neighbour belongs to; one that called and is not known gets a link of its own.
+pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+    if neighbour.call.is_none() {
+        // First of all: other refusals name brokers and their addresses.
+        check_login(neighbour, storage.state.may_link(&neighbour.user))?;
     }
-
-    /// Keeps on disk which broker a link leads to, and how that has come.
-    pub(crate) fn remember_neighbour(&mut self, key: LinkKey, neighbour: &Neighbour) {
-        self.meet(neighbour.hello.id, &neighbour.hello.name, true);
-        let (link, hello, login) = (&self.state.links.table[&key], &neighbour.hello, Login::of(neighbour));
-        let is_new = link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id));
-        let met = Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id };
-        let has_new_login = link.login.as_ref() != Some(&login);
-        let logged_in = Record::LoggedIn { link: link.name.to_string(), user: login.user };
-        for (record, is_news) in [(met, is_new), (logged_in, has_new_login)] {
-            if is_news && record.level() <= self.state.level {
-                self.record(record, true);
-            }
-        }
+    check_neighbour(&storage.state, &neighbour.hello)?;
+    if !storage.state.knows_users() && neighbour.speaks_for.is_none() {
+        check_not_copied(&mut storage.state, &neighbour.hello)?;
     }
-
-    fn make_link_for(&mut self, hello: &Hello) -> Result<LinkKey, Refusal> {
-        let name = own_name_for(hello, &self.state.settings.name);
-        if self.state.links.names.contains_key(name.as_str()) {
-            let text = format!("link '{name}' leads to another broker than '{}'", hello.name);
-            return Err(mismatch(&hello.name, text));
-        }
-        self.state.check_made_links(&hello.name)?;
-        // Messages for the neighbour wait in a queue of its name.
-        self.state.check_transmission(&hello.name)?;
-        let (to, direction) = (hello.name.clone(), mirrored(hello.direction));
-        let settings = LinkSettings { to, direction, initiate: Initiate::Never, ..LinkSettings::default() };
+    if let Some(call) = &neighbour.call {
+        check_id(&storage.state, neighbour)?;
+        return called_link(&storage.state, call, neighbour);
+    }
+    check_id(&storage.state, neighbour)?;
+    let hello = &neighbour.hello;
+    let Some(key) = waiting_link(&storage.state, hello)? else { return make_link_for(storage, hello) };
+    let Some(link) = storage.state.links.table.get(&key) else { return Ok(key) };
+    let (name, direction) = (link.name.to_string(), mirrored(hello.direction));
+    let made_by = storage.state.definitions.get(&(Noun::Link, name.clone())).map(|defined| defined.made_by);
+    if made_by == Some(MadeBy::FirstUse) && link.settings.direction != direction {
+        let settings = LinkSettings { direction, ..LinkSettings::clone(&link.settings) };
         let definition = Definition::Link(Box::new(settings));
-        definition.check(&name)?;
-        self.record(Record::Defined { name: name.clone(), definition, made_by: MadeBy::FirstUse }, true);
-        self.state.links.names.get(name.as_str()).copied().ok_or_else(|| mismatch(&name, "it is gone".into()))
+        if let Err(refusal) = links::check_strands_nothing(&storage.state, &name, &definition) {
+            tracing::warn!(link = %name, error = %refusal, "messages wait until the neighbour's link receives again");
+        }
+        storage.record(Record::Defined { name, definition, made_by: MadeBy::FirstUse }, true);
+    }
+    Ok(key)
+}
+
+/// Keeps on disk which broker a link leads to, and how that has come.
+pub(super) fn remember_neighbour(storage: &mut Storage, key: LinkKey, neighbour: &Neighbour) {
+    roster::meet(storage, neighbour.hello.id, &neighbour.hello.name, true);
+    let (link, hello, login) = (&storage.state.links.table[&key], &neighbour.hello, Login::of(neighbour));
+    let is_new = link.met.as_ref().is_none_or(|(name, id)| (name, *id) != (&hello.name, hello.id));
+    let met = Record::Met { link: link.name.to_string(), name: hello.name.clone(), id: hello.id };
+    let has_new_login = link.login.as_ref() != Some(&login);
+    let logged_in = Record::LoggedIn { link: link.name.to_string(), user: login.user };
+    for (record, is_news) in [(met, is_new), (logged_in, has_new_login)] {
+        if is_news && record.level() <= storage.state.level {
+            storage.record(record, true);
+        }
     }
 }
 
-impl State {
-    /// The link that called a neighbour, if the neighbour is who it should be.
-    fn called_link(&self, call: &Call, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
-        let link = self.links.named(&call.link).filter(|link| link.calls == call.number);
-        let link = link.ok_or_else(|| mismatch(&call.link, "another call has taken its place".into()))?;
-        let (to, name) = (link.settings.to.as_str(), neighbour.hello.name.as_str());
-        let (address, said) = (&neighbour.address, shorten(name));
-        if !to.is_empty() && to != name {
+fn make_link_for(storage: &mut Storage, hello: &Hello) -> Result<LinkKey, Refusal> {
+    let name = own_name_for(hello, &storage.state.settings.name);
+    if storage.state.links.names.contains_key(name.as_str()) {
+        let text = format!("link '{name}' leads to another broker than '{}'", hello.name);
+        return Err(mismatch(&hello.name, text));
+    }
+    check_made_links(&storage.state, &hello.name)?;
+    // Messages for the neighbour wait in a queue of its name.
+    sender::check_transmission(&storage.state, &hello.name)?;
+    let (to, direction) = (hello.name.clone(), mirrored(hello.direction));
+    let settings = LinkSettings { to, direction, initiate: Initiate::Never, ..LinkSettings::default() };
+    let definition = Definition::Link(Box::new(settings));
+    definition.check(&name)?;
+    storage.record(Record::Defined { name: name.clone(), definition, made_by: MadeBy::FirstUse }, true);
+    storage.state.links.names.get(name.as_str()).copied().ok_or_else(|| mismatch(&name, "it is gone".into()))
+}
+
+/// The link that called a neighbour, if the neighbour is who it should be.
+fn called_link(state: &State, call: &Call, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+    let link = state.links.named(&call.link).filter(|link| link.calls == call.number);
+    let link = link.ok_or_else(|| mismatch(&call.link, "another call has taken its place".into()))?;
+    let (to, name) = (link.settings.to.as_str(), neighbour.hello.name.as_str());
+    let (address, said) = (&neighbour.address, shorten(name));
+    if !to.is_empty() && to != name {
+        let text = format!(
+            "the broker at {address} is '{said}', not '{to}': correct the address or 'to' of link '{}'",
+            link.name
+        );
+        return Err(mismatch(name, text));
+    }
+    // Else any broker that is called could take the messages of another one. Without logins any caller can take
+    // a link that was made for a caller, so there is nothing to protect: two brokers may simply call each other.
+    let mut others =
+        state.links.table.values().filter(|other| other.key != link.key && other.settings.to == name);
+    let other = others.find(|other| state.knows_users() || !is_made_for_caller(state, other));
+    match other.filter(|_| to.is_empty()) {
+        Some(other) => {
             let text = format!(
-                "the broker at {address} is '{said}', not '{to}': correct the address or 'to' of link '{}'",
-                link.name
+                "the broker at {address} says that it is '{said}', to which link '{}' leads: if that is right, set to = \
+                 \"{said}\" for link '{}'",
+                other.name, link.name
             );
-            return Err(mismatch(name, text));
+            Err(mismatch(name, text))
         }
-        // Else any broker that is called could take the messages of another one. Without logins any caller can take
-        // a link that was made for a caller, so there is nothing to protect: two brokers may simply call each other.
-        let mut others =
-            self.links.table.values().filter(|other| other.key != link.key && other.settings.to == name);
-        let other = others.find(|other| self.knows_users() || !self.is_made_for_caller(other));
-        match other.filter(|_| to.is_empty()) {
-            Some(other) => {
-                let text = format!(
-                    "the broker at {address} says that it is '{said}', to which link '{}' leads: if that is right, set to = \
-                     \"{said}\" for link '{}'",
-                    other.name, link.name
-                );
-                Err(mismatch(name, text))
-            }
-            None => Ok(link.key),
-        }
+        None => Ok(link.key),
     }
+}
 
-    fn is_made_for_caller(&self, link: &Link) -> bool {
-        let defined = self.definitions.get(&(Noun::Link, link.name.to_string()));
-        defined.is_some_and(|defined| defined.made_by == MadeBy::FirstUse)
-    }
+fn is_made_for_caller(state: &State, link: &Link) -> bool {
+    let defined = state.definitions.get(&(Noun::Link, link.name.to_string()));
+    defined.is_some_and(|defined| defined.made_by == MadeBy::FirstUse)
+}
 
-    /// Refuses callers that come with ever new names: each leaves a definition here.
-    fn check_made_links(&self, neighbour: &str) -> Result<(), Refusal> {
-        let (mut for_it, mut all) = (0, 0);
-        for link in self.links.table.values().filter(|link| self.is_made_for_caller(link)) {
-            for_it += usize::from(link.settings.to == neighbour);
-            all += 1;
-        }
-        if for_it < MADE_LINKS.0 && all < MADE_LINKS.1 {
-            return Ok(());
-        }
-        let text = format!(
-            "broker '{}' has made {for_it} links for '{}' and {all} for all callers: delete those that are not needed there",
-            self.settings.name,
-            shorten(neighbour)
-        );
-        Err(Refusal::new(Code::LimitReached, shorten(neighbour), text))
+/// Refuses callers that come with ever new names: each leaves a definition here.
+fn check_made_links(state: &State, neighbour: &str) -> Result<(), Refusal> {
+    let (mut for_it, mut all) = (0, 0);
+    for link in state.links.table.values().filter(|link| is_made_for_caller(state, link)) {
+        for_it += usize::from(link.settings.to == neighbour);
+        all += 1;
     }
+    if for_it < MADE_LINKS.0 && all < MADE_LINKS.1 {
+        return Ok(());
+    }
+    let text = format!(
+        "broker '{}' has made {for_it} links for '{}' and {all} for all callers: delete those that are not needed there",
+        state.settings.name,
+        shorten(neighbour)
+    );
+    Err(Refusal::new(Code::LimitReached, shorten(neighbour), text))
+}
 
-    /// The link that is defined here for a neighbour that calls.
-    fn waiting_link(&self, hello: &Hello) -> Result<Option<LinkKey>, Refusal> {
-        let links = self.links.table.values();
-        let mut links = links.filter(|link| {
-            link.settings.to == hello.name || *link.name == *hello.name || link.waits_for(hello)
-        });
-        // A link that both ends define has one name, or waits to be called.
-        let found = links.clone().find(|link| *link.name == *hello.link).or_else(|| {
-            let own = own_name_for(hello, &self.settings.name);
-            // The neighbour may have noticed the end of its last connection before this broker has.
-            let is_its = |link: &&Link| {
-                let before =
-                    link.neighbour.as_ref().filter(|before| before.call.is_none() && link.conn.is_some());
-                *link.name == *own
-                    || before.is_some_and(|it| it.hello.id == hello.id && it.hello.link == hello.link)
-            };
-            links
-                .clone()
-                .find(is_its)
-                .or_else(|| links.find(|link| !link.calls_itself() && link.conn.is_none()))
-        });
-        match found {
-            Some(link) if !link.settings.enabled => {
-                let text = format!("link '{}' is stopped at broker '{}'", link.name, self.settings.name);
-                Err(mismatch(&hello.name, text))
-            }
-            found => Ok(found.map(|link| link.key)),
+/// The link that is defined here for a neighbour that calls.
+fn waiting_link(state: &State, hello: &Hello) -> Result<Option<LinkKey>, Refusal> {
+    let links = state.links.table.values();
+    let mut links = links
+        .filter(|link| link.settings.to == hello.name || *link.name == *hello.name || link.waits_for(hello));
+    // A link that both ends define has one name, or waits to be called.
+    let found = links.clone().find(|link| *link.name == *hello.link).or_else(|| {
+        let own = own_name_for(hello, &state.settings.name);
+        // The neighbour may have noticed the end of its last connection before this broker has.
+        let is_its = |link: &&Link| {
+            let before =
+                link.neighbour.as_ref().filter(|before| before.call.is_none() && link.conn.is_some());
+            *link.name == *own
+                || before.is_some_and(|it| it.hello.id == hello.id && it.hello.link == hello.link)
+        };
+        links.clone().find(is_its).or_else(|| links.find(|link| !link.calls_itself() && link.conn.is_none()))
+    });
+    match found {
+        Some(link) if !link.settings.enabled => {
+            let text = format!("link '{}' is stopped at broker '{}'", link.name, state.settings.name);
+            Err(mismatch(&hello.name, text))
         }
+        found => Ok(found.map(|link| link.key)),
     }
+}
 
-    /// A neighbour must be another broker, with a name that no other broker here has.
-    fn check_neighbour(&self, hello: &Hello) -> Result<(), Refusal> {
-        let own = &self.settings.name;
-        if hello.id == BrokerId(self.broker_id) {
-            let text = format!("the link leads back to the broker itself ('{own}'): correct its address");
-            return Err(mismatch(&hello.name, text));
-        }
-        check_broker_name(&hello.name)?;
-        if hello.name == *own {
-            let text = format!("two brokers are named '{own}': give one of them another name");
-            return Err(mismatch(&hello.name, text));
-        }
-        let live = self.links.table.values().filter(|link| link.conn.is_some());
-        let mut live = live.filter_map(|link| link.neighbour.as_ref());
-        match live.find(|other| other.hello.name == hello.name && other.hello.id != hello.id) {
-            Some(other) => {
-                let text = format!(
-                    "another broker named '{}' is connected from {}: give one of them another name",
-                    hello.name, other.address
-                );
-                Err(mismatch(&hello.name, text))
-            }
-            None => Ok(()),
-        }
+/// A neighbour must be another broker, with a name that no other broker here has.
+fn check_neighbour(state: &State, hello: &Hello) -> Result<(), Refusal> {
+    let own = &state.settings.name;
+    if hello.id == BrokerId(state.broker_id) {
+        let text = format!("the link leads back to the broker itself ('{own}'): correct its address");
+        return Err(mismatch(&hello.name, text));
     }
+    check_broker_name(&hello.name)?;
+    if hello.name == *own {
+        let text = format!("two brokers are named '{own}': give one of them another name");
+        return Err(mismatch(&hello.name, text));
+    }
+    let live = state.links.table.values().filter(|link| link.conn.is_some());
+    let mut live = live.filter_map(|link| link.neighbour.as_ref());
+    match live.find(|other| other.hello.name == hello.name && other.hello.id != hello.id) {
+        Some(other) => {
+            let text = format!(
+                "another broker named '{}' is connected from {}: give one of them another name",
+                hello.name, other.address
+            );
+            Err(mismatch(&hello.name, text))
+        }
+        None => Ok(()),
+    }
+}
 
-    /// An id that is in the network under another name is that of a copied data folder. Where there are logins, `check_id` refuses it.
-    fn check_not_copied(&mut self, Hello { name, id, .. }: &Hello) -> Result<(), Refusal> {
-        let links = &mut self.links;
-        if !links.is_there(*id) {
-            return Ok(());
-        }
-        let connected = links.table.values().find(|link| link.conn.is_some() && link.peer() == Some(*id));
-        let told = || links.network.as_ref()?.name(*id).map(|name| &**name);
-        let other = connected.and_then(Link::neighbour_name).or_else(told);
-        let Some(other) = other.filter(|other| !other.is_empty() && other != name) else { return Ok(()) };
-        let text = format!(
-            "broker '{name}' has the id of broker '{other}', which is running: its data folder was copied. Start the copy with an empty one"
-        );
-        Err(mismatch(name, text))
+/// An id that is in the network under another name is that of a copied data folder. Where there are logins, `check_id` refuses it.
+fn check_not_copied(state: &mut State, Hello { name, id, .. }: &Hello) -> Result<(), Refusal> {
+    let links = &mut state.links;
+    if !links.is_there(*id) {
+        return Ok(());
     }
+    let connected = links.table.values().find(|link| link.conn.is_some() && link.peer() == Some(*id));
+    let told = || links.network.as_ref()?.name(*id).map(|name| &**name);
+    let other = connected.and_then(Link::neighbour_name).or_else(told);
+    let Some(other) = other.filter(|other| !other.is_empty() && other != name) else { return Ok(()) };
+    let text = format!(
+        "broker '{name}' has the id of broker '{other}', which is running: its data folder was copied. Start the copy with an empty one"
+    );
+    Err(mismatch(name, text))
+}
 
-    /// Flows are known by the id of their broker, and a login proves only its name. So where there are logins, an id belongs to one name.
-    fn check_id(&self, neighbour: &Neighbour) -> Result<(), Refusal> {
-        let Hello { name, id, .. } = &neighbour.hello;
-        let is_called = |link: &Link| neighbour.call.as_ref().is_some_and(|call| *call.link == *link.name);
-        let owner = self.links.table.values().filter(|link| !is_called(link)).find_map(|link| {
-            let (owner, _) = link.met.as_ref().filter(|(known, its_id)| its_id == id && known != name)?;
-            Some((owner, &link.name))
-        });
-        let has_logins = neighbour.speaks_for.is_some() || self.knows_users();
-        let Some((owner, link)) = owner.filter(|_| has_logins) else { return Ok(()) };
-        let text = format!(
-            "broker '{name}' has the id of broker '{owner}'. If that one was renamed, delete link '{link}' at '{}'; if its data \
-             folder was copied, start the copy with an empty one",
-            self.settings.name
-        );
-        Err(mismatch(name, text))
-    }
+/// Flows are known by the id of their broker, and a login proves only its name. So where there are logins, an id belongs to one name.
+fn check_id(state: &State, neighbour: &Neighbour) -> Result<(), Refusal> {
+    let Hello { name, id, .. } = &neighbour.hello;
+    let is_called = |link: &Link| neighbour.call.as_ref().is_some_and(|call| *call.link == *link.name);
+    let owner = state.links.table.values().filter(|link| !is_called(link)).find_map(|link| {
+        let (owner, _) = link.met.as_ref().filter(|(known, its_id)| its_id == id && known != name)?;
+        Some((owner, &link.name))
+    });
+    let has_logins = neighbour.speaks_for.is_some() || state.knows_users();
+    let Some((owner, link)) = owner.filter(|_| has_logins) else { return Ok(()) };
+    let text = format!(
+        "broker '{name}' has the id of broker '{owner}'. If that one was renamed, delete link '{link}' at '{}'; if its data \
+         folder was copied, start the copy with an empty one",
+        state.settings.name
+    );
+    Err(mismatch(name, text))
+}
 
-    /// Operators learn of callers that were refused: from the log, and at the link whose neighbour's name was said.
-    pub(crate) fn note_refused_caller(&mut self, caller: &Caller, refusal: &Refusal) {
-        let (name, broker) = (caller.name.as_str(), shorten(&caller.name));
-        let (from, user) = (&caller.address, shorten(&caller.user));
-        let known = &mut self.links.refused_callers;
-        if known.get(&broker) != Some(&refusal.message) {
-            tracing::warn!(%broker, %from, %user, code = %refusal.code, error = %refusal, "a link was refused");
-            if known.len() == REFUSED_CALLERS {
-                known.clear();
-            }
-            known.insert(broker, refusal.message.clone());
+/// Operators learn of callers that were refused: from the log, and at the link whose neighbour's name was said.
+pub(crate) fn note_refused_caller(state: &mut State, caller: &Caller, refusal: &Refusal) {
+    let (name, broker) = (caller.name.as_str(), shorten(&caller.name));
+    let (from, user) = (&caller.address, shorten(&caller.user));
+    let known = &mut state.links.refused_callers;
+    if known.get(&broker) != Some(&refusal.message) {
+        tracing::warn!(%broker, %from, %user, code = %refusal.code, error = %refusal, "a link was refused");
+        if known.len() == REFUSED_CALLERS {
+            known.clear();
         }
-        let text = format!("a caller from {from} (user '{user}') was refused: {}", refusal.message);
-        let is_its = |link: &&mut Link| *link.name == *name || link.neighbour_name() == Some(name);
-        if let Some(link) = self.links.table.values_mut().find(is_its) {
-            link.note(Concern::Caller, Some(text));
-        }
+        known.insert(broker, refusal.message.clone());
     }
+    let text = format!("a caller from {from} (user '{user}') was refused: {}", refusal.message);
+    let is_its = |link: &&mut Link| *link.name == *name || link.neighbour_name() == Some(name);
+    if let Some(link) = state.links.table.values_mut().find(is_its) {
+        link.note(Concern::Caller, Some(text));
+    }
+}
 
-    /// A warning if the clock of a neighbour is far off. Messages don't suffer: only the time to live that is left crosses
-    /// a link (ARR-7).
-    pub(crate) fn clock_difference(&self, neighbour: &Neighbour) -> Option<String> {
-        let (theirs, own) = (neighbour.hello.time, self.now.wall);
-        let minutes = theirs.abs_diff(own) / 60_000;
-        if theirs.abs_diff(own) < CLOCKS_MS {
-            return None;
-        }
-        let (name, way) = (&neighbour.hello.name, if theirs > own { "ahead of" } else { "behind" });
-        tracing::warn!(broker = %name, minutes, "the clock of a neighbour is {way} the clock here");
-        Some(format!(
-            "the clock of broker '{name}' is {minutes} min {way} the clock here: correct one of them"
-        ))
+/// A warning if the clock of a neighbour is far off. Messages don't suffer: only the time to live that is left crosses
+/// a link (ARR-7).
+pub(super) fn clock_difference(state: &State, neighbour: &Neighbour) -> Option<String> {
+    let (theirs, own) = (neighbour.hello.time, state.now.wall);
+    let minutes = theirs.abs_diff(own) / 60_000;
+    if theirs.abs_diff(own) < CLOCKS_MS {
+        return None;
     }
+    let (name, way) = (&neighbour.hello.name, if theirs > own { "ahead of" } else { "behind" });
+    tracing::warn!(broker = %name, minutes, "the clock of a neighbour is {way} the clock here");
+    Some(format!("the clock of broker '{name}' is {minutes} min {way} the clock here: correct one of them"))
 }

@@ -1,10 +1,12 @@
 //! Queues forwarded on demand: brokers say which queues have consumers, and whoever holds messages for such a queue opens a
 //! route over each link that leads to one.
 
+use crate::broker::Broker;
 use crate::command::ConsumerKey;
-use crate::engine::Engine;
+use crate::link::flow::sender;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
+use crate::link::routing::{gossip, plan, stays};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -111,188 +113,181 @@ impl Demand {
     }
 }
 
-impl Engine {
-    /// Says of the queues whose consumers changed how much they are wanted. A queue that nobody wants any more still counts
-    /// for a moment.
-    pub(crate) fn tell_demand(&mut self) {
-        let now = self.state().now.mono;
-        for key in self.broker.storage.state.links.demand.take_changed(now) {
-            let store = self.state().store(key).filter(|store| store.is_public_queue() && !store.deleted);
-            let Some(name) = store.map(|store| Arc::clone(&store.name)) else {
-                self.broker.storage.state.links.demand.forget(key);
-                continue;
-            };
-            let wanted = self.wanted(key).filter(|_| !self.state().is_out_of_reach(&name));
-            let links = &mut self.broker.storage.state.links;
-            if let Some(due) = links.demand.lingers(key, wanted.is_some(), now) {
-                self.broker.storage.work.wake_at(due, Task::Talk);
-            } else if let Some(network) = links.network.as_mut() {
-                network.set(Key::Queue(name), wanted.map(Value::Wanted), now);
-            }
-        }
-    }
-
-    /// The demand of a queue's consumers; `None` without any.
-    fn wanted(&self, key: StoreKey) -> Option<Wanted> {
-        if self.state().is_dead_letter_queue(key) {
-            // All brokers have one of that name, and those of earlier versions would send their dead letters here.
-            return None;
-        }
-        let queue = self.state().store(key).and_then(Store::queue)?;
-        let consumers: Vec<_> =
-            queue.rings.all().filter_map(|consumer| self.broker.clients.consumers.get(consumer)).collect();
-        let count = u32::try_from(consumers.len()).unwrap_or(u32::MAX);
-        let any = consumers.iter().any(|consumer| consumer.filter.is_none());
-        let selectors = consumers.iter().filter_map(|consumer| consumer.filter.as_ref());
-        let selectors = selectors.filter(|_| !any).map(|selector| Arc::from(selector.source()));
-        (count > 0).then(|| Wanted::new(count, selectors).with_copies(self.state().copies_into(key)))
-    }
-
-    /// Opens and closes routes for what changed elsewhere; whether there is more to do.
-    pub(crate) fn follow_demand(&mut self) -> bool {
-        let Some(network) = self.broker.storage.state.links.network.as_mut() else { return false };
-        let (changed, topology) = (network.changed(), network.topology());
-        let links = &mut self.broker.storage.state.links;
-        for key in &changed {
-            match key {
-                Key::Queue(name) => links.demand.learn(name),
-                Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
-                Key::Topic(name) => self.broker.storage.state.topics.distant.look_at(Arc::clone(name)),
-                Key::Awaited(broker) => self.broker.storage.state.topics.distant.look_at_broker(broker),
-                Key::Link(_) => {}
-            }
-        }
-        if std::mem::replace(&mut links.topology, topology) != topology {
-            links.demand.plan_all();
-            links.interest.look_at_all();
-            self.broker.storage.state.topics.distant.look_at_all();
-            self.plan_static();
-            self.storage().learn_ways();
-            Detours::new(&mut self.broker).plan();
-            Detours::new(&mut self.broker).plan_joins();
-        }
-        for _ in 0..PLANNED_AT_ONCE {
-            let links = &mut self.broker.storage.state.links;
-            let Some(name) = links.demand.next_unplanned() else { return false };
-            let of = Key::Queue(Arc::clone(&name));
-            if links.network.as_ref().is_some_and(|network| !network.is_wanted(&of)) {
-                links.demand.elsewhere.remove(&name);
-            }
-            if let Some(&queue) = self.state().queues.get(&name) {
-                self.plan_routes(queue);
-            }
-        }
-        !self.state().links.demand.unplanned.is_empty()
-    }
-
-    /// The neighbour has all that it was given on a route: if nobody wants more, the route ends.
-    pub(crate) fn end_unwanted_route(&mut self, key: FlowKey) {
-        let queue = self.state().links.outflows.get(&key).and_then(|flow| self.state().store(flow.queue));
-        if queue.and_then(Store::queue).is_some_and(|queue| queue.routes.demand.is_empty()) {
-            self.end_route(key);
-        }
-    }
-
-    /// Ends a route that nobody wants any more, once the neighbour has said what it has.
-    pub(crate) fn end_route(&mut self, key: FlowKey) {
-        let Some(flow) = self.state().links.outflows.get(&key).filter(|flow| flow.given.is_empty()) else {
-            return;
+/// Says of the queues whose consumers changed how much they are wanted. A queue that nobody wants any more still counts
+/// for a moment.
+pub(super) fn tell_demand(broker: &mut Broker) {
+    let now = broker.storage.state.now.mono;
+    for key in broker.storage.state.links.demand.take_changed(now) {
+        let store = broker.storage.state.store(key).filter(|store| is_public_queue(store) && !store.deleted);
+        let Some(name) = store.map(|store| Arc::clone(&store.name)) else {
+            broker.storage.state.links.demand.forget(key);
+            continue;
         };
-        if !self.state().store(flow.queue).is_none_or(Store::is_transmission) {
-            self.end_empty_flow(key);
+        let wanted = wanted(broker, key).filter(|_| !broker.storage.state.is_out_of_reach(&name));
+        let links = &mut broker.storage.state.links;
+        if let Some(due) = links.demand.lingers(key, wanted.is_some(), now) {
+            broker.storage.work.wake_at(due, Task::Talk);
+        } else if let Some(network) = links.network.as_mut() {
+            network.set(Key::Queue(name), wanted.map(Value::Wanted), now);
         }
     }
+}
 
-    /// Ends a flow of which the neighbour has nothing that it has not confirmed.
-    fn end_empty_flow(&mut self, key: FlowKey) {
-        let flow = self.state().links.outflows.get(&key).filter(|flow| flow.given.is_empty());
-        if let Some(line) = flow.map(|flow| flow.line) {
-            self.broker.end_flow(key, line);
+/// The demand of a queue's consumers; `None` without any.
+fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
+    if broker.storage.state.is_dead_letter_queue(key) {
+        // All brokers have one of that name, and those of earlier versions would send their dead letters here.
+        return None;
+    }
+    let queue = broker.storage.state.store(key).and_then(Store::queue)?;
+    let consumers: Vec<_> =
+        queue.rings.all().filter_map(|consumer| broker.clients.consumers.get(consumer)).collect();
+    let count = u32::try_from(consumers.len()).unwrap_or(u32::MAX);
+    let any = consumers.iter().any(|consumer| consumer.filter.is_none());
+    let selectors = consumers.iter().filter_map(|consumer| consumer.filter.as_ref());
+    let selectors = selectors.filter(|_| !any).map(|selector| Arc::from(selector.source()));
+    (count > 0)
+        .then(|| Wanted::new(count, selectors).with_copies(stays::copies_into(&broker.storage.state, key)))
+}
+
+/// Opens and closes routes for what changed elsewhere; whether there is more to do.
+pub(super) fn follow_demand(here: &mut Broker) -> bool {
+    let Some(network) = here.storage.state.links.network.as_mut() else { return false };
+    let (changed, topology) = (network.changed(), network.topology());
+    let links = &mut here.storage.state.links;
+    for key in &changed {
+        match key {
+            Key::Queue(name) => links.demand.learn(name),
+            Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
+            Key::Topic(name) => here.storage.state.topics.distant.look_at(Arc::clone(name)),
+            Key::Awaited(broker) => here.storage.state.topics.distant.look_at_broker(broker),
+            Key::Link(_) => {}
         }
     }
+    if std::mem::replace(&mut links.topology, topology) != topology {
+        links.demand.plan_all();
+        links.interest.look_at_all();
+        here.storage.state.topics.distant.look_at_all();
+        plan::plan_static(here);
+        gossip::learn_ways(&mut here.storage);
+        Detours::new(here).plan();
+        Detours::new(here).plan_joins();
+    }
+    for _ in 0..PLANNED_AT_ONCE {
+        let links = &mut here.storage.state.links;
+        let Some(name) = links.demand.next_unplanned() else { return false };
+        let of = Key::Queue(Arc::clone(&name));
+        if links.network.as_ref().is_some_and(|network| !network.is_wanted(&of)) {
+            links.demand.elsewhere.remove(&name);
+        }
+        if let Some(&queue) = here.storage.state.queues.get(&name) {
+            plan::plan_routes(here, queue);
+        }
+    }
+    !here.storage.state.links.demand.unplanned.is_empty()
+}
 
-    /// Deletes queues that were made for messages in transit, once they have been empty and unused for a while.
-    pub(crate) fn tidy_routes(&mut self) {
-        let now = self.state().now.mono;
-        let unused = |store: &Store| {
-            store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() && !store.deleted
-        };
-        let made = std::mem::take(&mut self.broker.storage.state.links.demand.in_transit);
-        for (key, since) in made {
-            match self.state().store(key).filter(|store| store.made_by == MadeBy::Transit) {
-                Some(store) if !unused(store) => {
-                    self.broker.storage.state.links.demand.note_in_transit(key, now);
-                }
-                Some(store) if now.saturating_sub(since) >= UNUSED_MS => {
-                    tracing::info!(queue = %store.name, "a queue for messages in transit is not needed any more");
-                    self.broker.delete_store_now(key);
-                }
-                Some(_) => self.broker.storage.state.links.demand.note_in_transit(key, since),
-                None => {}
+/// The neighbour has all that it was given on a route: if nobody wants more, the route ends.
+pub(crate) fn end_unwanted_route(broker: &mut Broker, key: FlowKey) {
+    let queue =
+        broker.storage.state.links.outflows.get(&key).and_then(|flow| broker.storage.state.store(flow.queue));
+    if queue.and_then(Store::queue).is_some_and(|queue| queue.routes.demand.is_empty()) {
+        end_route(broker, key);
+    }
+}
+
+/// Ends a route that nobody wants any more, once the neighbour has said what it has.
+pub(super) fn end_route(broker: &mut Broker, key: FlowKey) {
+    let Some(flow) = broker.storage.state.links.outflows.get(&key).filter(|flow| flow.given.is_empty())
+    else {
+        return;
+    };
+    if !broker.storage.state.store(flow.queue).is_none_or(Store::is_transmission) {
+        end_empty_flow(broker, key);
+    }
+}
+
+/// Ends a flow of which the neighbour has nothing that it has not confirmed.
+fn end_empty_flow(broker: &mut Broker, key: FlowKey) {
+    let flow = broker.storage.state.links.outflows.get(&key).filter(|flow| flow.given.is_empty());
+    if let Some(line) = flow.map(|flow| flow.line) {
+        sender::end_flow(broker, key, line);
+    }
+}
+
+/// Deletes queues that were made for messages in transit, once they have been empty and unused for a while.
+pub(super) fn tidy_routes(broker: &mut Broker) {
+    let now = broker.storage.state.now.mono;
+    let unused = |store: &Store| {
+        store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() && !store.deleted
+    };
+    let made = std::mem::take(&mut broker.storage.state.links.demand.in_transit);
+    for (key, since) in made {
+        match broker.storage.state.store(key).filter(|store| store.made_by == MadeBy::Transit) {
+            Some(store) if !unused(store) => {
+                broker.storage.state.links.demand.note_in_transit(key, now);
             }
+            Some(store) if now.saturating_sub(since) >= UNUSED_MS => {
+                tracing::info!(queue = %store.name, "a queue for messages in transit is not needed any more");
+                broker.delete_store_now(key);
+            }
+            Some(_) => broker.storage.state.links.demand.note_in_transit(key, since),
+            None => {}
         }
     }
 }
 
-impl Storage {
-    /// Consumers of a queue came or went.
-    pub(crate) fn note_demand(&mut self, queue: StoreKey) {
-        let demand = &mut self.state.links.demand;
-        if demand.is_told && demand.changed.insert(queue) {
-            self.work.schedule(Task::Talk);
-        }
-    }
-
-    /// A queue is deleted: nobody wants it any more, and its key may mean another one soon.
-    pub(crate) fn withdraw_demand(&mut self, key: StoreKey) {
-        let now = self.state.now.mono;
-        let name = self.state.store(key).filter(|store| store.is_public_queue()).map(|s| Arc::clone(&s.name));
-        let links = &mut self.state.links;
-        links.demand.forget(key);
-        if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
-            network.set(Key::Queue(name), None, now);
-            self.work.schedule(Task::Talk);
-        }
+/// Consumers of a queue came or went.
+pub(crate) fn note_demand(storage: &mut Storage, queue: StoreKey) {
+    let demand = &mut storage.state.links.demand;
+    if demand.is_told && demand.changed.insert(queue) {
+        storage.work.schedule(Task::Talk);
     }
 }
 
-impl State {
-    /// The first neighbour is there: all consumers count that came before.
-    pub(crate) fn tell_all_demand(&mut self) {
-        let wanted = |store: &Peek<'_>| store.queue().is_some_and(|queue| !queue.rings.is_empty());
-        let queues: Vec<StoreKey> = self.all_stores().filter(wanted).map(|store| store.key).collect();
-        self.links.demand.changed.extend(queues);
-    }
-
-    /// After a start: the queues that were made for messages in transit.
-    pub(crate) fn find_made_queues(&mut self) {
-        let made = |store: &Peek<'_>| store.made_by == MadeBy::Transit;
-        let made: Vec<StoreKey> = self.all_stores().filter(made).map(|store| store.key).collect();
-        self.links.demand.in_transit = made.into_iter().map(|key| (key, self.now.mono)).collect();
+/// A queue is deleted: nobody wants it any more, and its key may mean another one soon.
+pub(crate) fn withdraw_demand(storage: &mut Storage, key: StoreKey) {
+    let now = storage.state.now.mono;
+    let name = storage.state.store(key).filter(|store| is_public_queue(store)).map(|s| Arc::clone(&s.name));
+    let links = &mut storage.state.links;
+    links.demand.forget(key);
+    if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
+        network.set(Key::Queue(name), None, now);
+        storage.work.schedule(Task::Talk);
     }
 }
 
-impl State {
-    /// The routes of a queue, as consumers.
-    pub(crate) fn route_consumers(&self, queue: StoreKey) -> Vec<ConsumerKey> {
-        self.store(queue).and_then(Store::queue).map_or_else(Vec::new, |queue| queue.routes.open().collect())
-    }
-
-    /// The broker from which a message came here last.
-    pub(crate) fn came_from(extra: Option<&postroad_record::Extra>) -> Option<BrokerId> {
-        extra?.transit.as_ref()?.path.last().copied()
-    }
+/// The first neighbour is there: all consumers count that came before.
+pub(crate) fn tell_all_demand(state: &mut State) {
+    let wanted = |store: &Peek<'_>| store.queue().is_some_and(|queue| !queue.rings.is_empty());
+    let queues: Vec<StoreKey> = state.all_stores().filter(wanted).map(|store| store.key).collect();
+    state.links.demand.changed.extend(queues);
 }
 
-impl Store {
-    /// Whether it is a queue that clients use, and that other brokers may know of.
-    pub(crate) fn is_public_queue(&self) -> bool {
-        self.is_queue()
-            && self.backlog_of.is_none()
-            && self.owner.is_none()
-            && !self.is_transmission()
-            && !self.name.starts_with('$')
-    }
+/// After a start: the queues that were made for messages in transit.
+pub(crate) fn find_made_queues(state: &mut State) {
+    let made = |store: &Peek<'_>| store.made_by == MadeBy::Transit;
+    let made: Vec<StoreKey> = state.all_stores().filter(made).map(|store| store.key).collect();
+    state.links.demand.in_transit = made.into_iter().map(|key| (key, state.now.mono)).collect();
+}
+
+/// The routes of a queue, as consumers.
+pub(crate) fn route_consumers(state: &State, queue: StoreKey) -> Vec<ConsumerKey> {
+    state.store(queue).and_then(Store::queue).map_or_else(Vec::new, |queue| queue.routes.open().collect())
+}
+
+/// The broker from which a message came here last.
+pub(crate) fn came_from(extra: Option<&postroad_record::Extra>) -> Option<BrokerId> {
+    extra?.transit.as_ref()?.path.last().copied()
+}
+
+/// Whether it is a queue that clients use, and that other brokers may know of.
+pub(crate) fn is_public_queue(store: &Store) -> bool {
+    store.is_queue()
+        && store.backlog_of.is_none()
+        && store.owner.is_none()
+        && !store.is_transmission()
+        && !store.name.starts_with('$')
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use crate::broker::Broker;
 use crate::link::Links;
-use crate::link::flow::{Outflow, Outline};
+use crate::link::flow::{Outflow, Outline, joins, sender};
 use crate::link::peer::connect::Link;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -89,20 +89,20 @@ impl<'a> Detours<'a> {
     /// Ways have changed: joins to brokers further on may lead over other neighbours now. A flow of an earlier way gets nothing more,
     /// and ends as a detour does.
     pub(crate) fn plan_joins(&mut self) {
-        let flows = self.broker.storage.open_ways_of_joins();
+        let flows = joins::open_ways_of_joins(&mut self.broker.storage);
         for &(key, is_wanted) in &flows {
             self.set(key, (!is_wanted).then_some(Detour::Ending));
             let flow = self.broker.storage.state.links.outflows.get(&key);
             if let Some(line) = flow.filter(|flow| !is_wanted && flow.given.is_empty()).map(|flow| flow.line)
             {
-                self.broker.end_flow(key, line);
+                sender::end_flow(self.broker, key, line);
             }
         }
         let moves = flows.iter().any(|(_, is_wanted)| !is_wanted);
         self.broker.storage.state.links.joins_move = moves;
         if moves {
             // Where one had to end before another could begin to the same neighbour.
-            self.broker.storage.open_ways_of_joins();
+            joins::open_ways_of_joins(&mut self.broker.storage);
         }
     }
 
@@ -110,17 +110,17 @@ impl<'a> Detours<'a> {
         let state = &mut self.broker.storage.state;
         let Some(store) = state.store(queue).filter(|store| store.is_transmission()) else { return };
         let (name, waits) = (Arc::clone(&store.name), store.log.len() > 0);
-        let next = state.next_on_detour(queue, &name);
+        let next = next_on_detour(state, queue, &name);
         if let Some(next) = &next
             && waits
             && state.links.flow_of(queue, next).is_none()
         {
             tracing::warn!(broker = %name, over = %next, "messages go another way, because their link is down");
-            self.broker.storage.flow_to(queue, next, None);
-            self.broker.storage.wake_links();
+            sender::flow_to(&mut self.broker.storage, queue, next, None);
+            sender::wake_links(&mut self.broker.storage);
         }
         let state = &self.broker.storage.state;
-        let detours = state.links.outflows.of_queue(queue).filter(|flow| !state.is_own_flow(flow));
+        let detours = state.links.outflows.of_queue(queue).filter(|flow| !is_own_flow(state, flow));
         let detours: Vec<_> = detours.map(|flow| (flow.key, next.as_deref() == Some(&*flow.to))).collect();
         for &(flow, goes_on) in &detours {
             self.set(flow, Some(if goes_on { Detour::Open(u64::MAX) } else { Detour::Ending }));
@@ -150,11 +150,11 @@ impl<'a> Detours<'a> {
         let state = &self.broker.storage.state;
         let is_over = |flow: &&Outflow| flow.detour == Some(Detour::Ending) && flow.given.is_empty();
         // Settings may have made it the way where its messages belong.
-        let over = state.links.outflows.get(&key).filter(is_over).filter(|flow| !state.is_own_flow(flow));
+        let over = state.links.outflows.get(&key).filter(is_over).filter(|flow| !is_own_flow(state, flow));
         let Some(line) = over.map(|flow| flow.line) else { return };
         // The neighbour must hear of it, or it would remember the flow for ever.
         if matches!(line, Some(Outline { open: Some(_), .. })) {
-            self.broker.end_flow(key, line);
+            sender::end_flow(self.broker, key, line);
         }
     }
 
@@ -185,48 +185,45 @@ impl Links {
     }
 }
 
-impl State {
-    /// Whether a flow from a transmission queue leads to the neighbour for which the messages are.
-    pub(crate) fn is_own_flow(&self, flow: &Outflow) -> bool {
-        let Some(queue) = self.store(flow.queue) else { return false };
-        let serves = |link: &Link| link.served_queues().iter().any(|name| **name == *queue.name);
-        let mut links = self.links.table.values().filter(|link| link.neighbour_name() == Some(&*flow.to));
-        (flow.target.is_some() && flow.detour.is_none()) || *queue.name == *flow.to || links.any(serves)
-    }
+/// Whether a flow from a transmission queue leads to the neighbour for which the messages are.
+pub(crate) fn is_own_flow(state: &State, flow: &Outflow) -> bool {
+    let Some(queue) = state.store(flow.queue) else { return false };
+    let serves = |link: &Link| link.served_queues().iter().any(|name| **name == *queue.name);
+    let mut links = state.links.table.values().filter(|link| link.neighbour_name() == Some(&*flow.to));
+    (flow.target.is_some() && flow.detour.is_none()) || *queue.name == *flow.to || links.any(serves)
+}
 
-    /// The neighbour that takes the messages of a transmission queue while its own link is down; `None` if that runs, has
-    /// not been down for long, or there is no other way.
-    fn next_on_detour(&mut self, queue: StoreKey, name: &str) -> Option<Arc<str>> {
-        let (now, links) = (self.now.mono, &mut self.links);
-        if let Some(broker) = links.served_by(name) {
-            links.homes.insert(queue, Home { broker, down: None });
-            return None;
-        }
-        let mut receiving = links.table.values().filter(|link| !link.sends() && link.leads_to(name));
-        if let Some(broker) = receiving.find_map(Link::peer) {
-            // The queue is from a time when that link sent.
-            links.homes.entry(queue).or_insert(Home { broker, down: None });
-        }
-        let Home { broker, down } = links.homes.get_mut(&queue)?;
-        let (broker, since) = (*broker, *down.get_or_insert(now));
-        if now.saturating_sub(since) < PATIENCE_MS || self.settings.routing != Routing::Learned {
-            return None;
-        }
-        // A neighbour with limited rights gets no messages that are for another one.
-        let open = self.links.table.values().filter(|link| self.may_get_all(link));
-        let (open, links): (BTreeSet<_>, _) = (open.map(|link| link.key).collect(), &mut self.links);
-        // Queues with other names are for certain links, as their operator wants it.
-        let network = links.network.as_mut();
-        let network = network.filter(|network| network.name(broker).is_some_and(|known| **known == *name))?;
-        let is_usable = |link: &&Link| {
-            link.conn.is_some() && link.sends() && !link.is_draining && link.settings.xmitq.is_empty()
-        };
-        let ways = links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(
-            |link| {
-                let way = network.way(&link.name, broker, &[], None).ok()?;
-                Some(((way.cost, way.hops), link.neighbour_name()?))
-            },
-        );
-        ways.min().map(|(_, neighbour)| Arc::from(neighbour))
+/// The neighbour that takes the messages of a transmission queue while its own link is down; `None` if that runs, has
+/// not been down for long, or there is no other way.
+fn next_on_detour(state: &mut State, queue: StoreKey, name: &str) -> Option<Arc<str>> {
+    let (now, links) = (state.now.mono, &mut state.links);
+    if let Some(broker) = links.served_by(name) {
+        links.homes.insert(queue, Home { broker, down: None });
+        return None;
     }
+    let mut receiving = links.table.values().filter(|link| !link.sends() && link.leads_to(name));
+    if let Some(broker) = receiving.find_map(Link::peer) {
+        // The queue is from a time when that link sent.
+        links.homes.entry(queue).or_insert(Home { broker, down: None });
+    }
+    let Home { broker, down } = links.homes.get_mut(&queue)?;
+    let (broker, since) = (*broker, *down.get_or_insert(now));
+    if now.saturating_sub(since) < PATIENCE_MS || state.settings.routing != Routing::Learned {
+        return None;
+    }
+    // A neighbour with limited rights gets no messages that are for another one.
+    let open = state.links.table.values().filter(|link| state.may_get_all(link));
+    let (open, links): (BTreeSet<_>, _) = (open.map(|link| link.key).collect(), &mut state.links);
+    // Queues with other names are for certain links, as their operator wants it.
+    let network = links.network.as_mut();
+    let network = network.filter(|network| network.name(broker).is_some_and(|known| **known == *name))?;
+    let is_usable = |link: &&Link| {
+        link.conn.is_some() && link.sends() && !link.is_draining && link.settings.xmitq.is_empty()
+    };
+    let ways =
+        links.table.values().filter(is_usable).filter(|link| open.contains(&link.key)).filter_map(|link| {
+            let way = network.way(&link.name, broker, &[], None).ok()?;
+            Some(((way.cost, way.hops), link.neighbour_name()?))
+        });
+    ways.min().map(|(_, neighbour)| Arc::from(neighbour))
 }

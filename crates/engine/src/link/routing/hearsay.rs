@@ -3,10 +3,15 @@
 //!
 //! Hearsay only adds filters. One too many costs disk until its broker is back; one too few would lose publications.
 
+use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::engine::Engine;
 use crate::link::peer::connect::Link;
+use crate::link::peer::explain;
+use crate::link::roster;
+use crate::manage::retire;
 use crate::storage::Storage;
+use crate::topic::receipts;
 use crate::topic::receipts::{Question, Receipt};
 use postroad_model::id::BrokerId;
 use postroad_model::name::check_broker_name;
@@ -63,55 +68,53 @@ impl Hearsay {
     }
 }
 
-impl Storage {
-    pub(crate) fn say(&mut self, conn: ConnId, word: &Word) {
-        self.tell(conn, &Control::Keeping { text: word.text() });
-    }
+pub(crate) fn say(storage: &mut Storage, conn: ConnId, word: &Word) {
+    explain::tell(storage, conn, &Control::Keeping { text: word.text() });
+}
 
-    /// Tells each neighbour the rosters of absent brokers that it was not told yet.
-    pub(crate) fn tell_rosters(&mut self) {
-        let (own, links) = (BrokerId(self.state.broker_id), &mut self.state.links);
-        let mut absent: Vec<BrokerId> = links.rosters.all.keys().copied().collect();
-        absent.retain(|id| *id != own && !links.is_there(*id));
-        let conns: Vec<ConnId> = links.table.values().filter_map(|link| link.conn).collect();
-        links.hearsay.told.retain(|id, told| {
-            told.retain(|conn, _| conns.contains(conn));
-            absent.binary_search(id).is_ok()
-        });
-        for conn in conns {
-            let mut bytes = 0;
-            for &broker in &absent {
-                while bytes < PER_TICK
-                    && let Some(piece) = self.next_piece(conn, broker)
-                {
-                    bytes += HEAD + piece.filters.iter().map(String::len).sum::<usize>();
-                    self.say(conn, &Word::Roster(piece));
-                }
+/// Tells each neighbour the rosters of absent brokers that it was not told yet.
+pub(super) fn tell_rosters(storage: &mut Storage) {
+    let (own, links) = (BrokerId(storage.state.broker_id), &mut storage.state.links);
+    let mut absent: Vec<BrokerId> = links.rosters.all.keys().copied().collect();
+    absent.retain(|id| *id != own && !links.is_there(*id));
+    let conns: Vec<ConnId> = links.table.values().filter_map(|link| link.conn).collect();
+    links.hearsay.told.retain(|id, told| {
+        told.retain(|conn, _| conns.contains(conn));
+        absent.binary_search(id).is_ok()
+    });
+    for conn in conns {
+        let mut bytes = 0;
+        for &broker in &absent {
+            while bytes < PER_TICK
+                && let Some(piece) = next_piece(storage, conn, broker)
+            {
+                bytes += HEAD + piece.filters.iter().map(String::len).sum::<usize>();
+                say(storage, conn, &Word::Roster(piece));
             }
         }
     }
+}
 
-    fn next_piece(&mut self, conn: ConnId, id: BrokerId) -> Option<Piece> {
-        let links = &mut self.state.links;
-        let (roster, told) = (links.rosters.all.get(&id)?, links.hearsay.told.entry(id).or_default());
-        let from = match told.get(&conn) {
-            Some(Told::All) => return None,
-            Some(Told::UpTo(last)) => Bound::Excluded(Arc::clone(last)),
-            None => Bound::Unbounded,
-        };
-        let (mut filters, mut bytes, mut end) = (Vec::new(), 0, Told::All);
-        for filter in roster.filters.range((from, Bound::Unbounded)) {
-            filters.push(filter.to_string());
-            bytes += filter.len() + 3;
-            if bytes >= PIECE {
-                end = Told::UpTo(Arc::clone(filter));
-                break;
-            }
+fn next_piece(storage: &mut Storage, conn: ConnId, id: BrokerId) -> Option<Piece> {
+    let links = &mut storage.state.links;
+    let (roster, told) = (links.rosters.all.get(&id)?, links.hearsay.told.entry(id).or_default());
+    let from = match told.get(&conn) {
+        Some(Told::All) => return None,
+        Some(Told::UpTo(last)) => Bound::Excluded(Arc::clone(last)),
+        None => Bound::Unbounded,
+    };
+    let (mut filters, mut bytes, mut end) = (Vec::new(), 0, Told::All);
+    for filter in roster.filters.range((from, Bound::Unbounded)) {
+        filters.push(filter.to_string());
+        bytes += filter.len() + 3;
+        if bytes >= PIECE {
+            end = Told::UpTo(Arc::clone(filter));
+            break;
         }
-        told.insert(conn, end);
-        let name_lives = !links.rosters.is_retired(&roster.name);
-        Some(Piece { id, name: roster.name.clone(), term: roster.term, filters, name_lives })
     }
+    told.insert(conn, end);
+    let name_lives = !links.rosters.is_retired(&roster.name);
+    Some(Piece { id, name: roster.name.clone(), term: roster.term, filters, name_lives })
 }
 
 impl Word {
@@ -121,58 +124,56 @@ impl Word {
     }
 }
 
-impl Engine {
-    /// A neighbour says something about kept publications.
-    pub(crate) fn hear_keeping(&mut self, conn: ConnId, text: &str) {
-        match serde_json::from_str(text) {
-            Ok(Word::Roster(piece)) => self.hear_roster(conn, piece),
-            Ok(Word::Question(question)) => self.storage().hear_about_publications(conn, question),
-            Ok(Word::Receipt(receipt)) => self.broker.hear_receipt(conn, receipt),
-            // Words of a later version are passed over.
-            Err(error) => {
-                tracing::debug!(%error, "a neighbour's word about kept publications is not understood");
-            }
+/// A neighbour says something about kept publications.
+pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
+    match serde_json::from_str(text) {
+        Ok(Word::Roster(piece)) => hear_roster(engine, conn, piece),
+        Ok(Word::Question(question)) => receipts::hear_about_publications(engine.storage(), conn, question),
+        Ok(Word::Receipt(receipt)) => receipts::hear_receipt(&mut engine.broker, conn, receipt),
+        // Words of a later version are passed over.
+        Err(error) => {
+            tracing::debug!(%error, "a neighbour's word about kept publications is not understood");
         }
     }
+}
 
-    fn hear_roster(&mut self, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
-        let state = &mut self.broker.storage.state;
-        let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
-        if !is_others || !state.has_rosters() || state.links.is_there(id) {
-            return;
-        }
-        let state = &self.broker.storage.state;
-        let Some(link) = state.links.of_conn(conn) else { return };
-        let known = state.links.rosters.all.get(&id).map(|roster| roster.term);
-        // A neighbour with limited rights retires nobody here.
-        let term = if state.is_limited(link) { known.unwrap_or(0) } else { term.min(u32::MAX - 2) };
-        let filters: Vec<String> =
-            filters.into_iter().filter(|filter| self.may_go_there(link, filter)).collect();
-        match known {
-            Some(known) if term < known => return,
-            Some(_) => self.storage().set_term(id, term),
-            None => self.storage().remember(id, &name, Vec::new(), term),
-        }
-        if term % 2 == 1 && known != Some(term) {
-            self.follow_retirement(id, name_lives);
-        }
-        if name == self.state().settings.name {
-            // Its subscribers come back here, if at all.
-            return self.broker.storage.state.note_predecessor();
-        }
-        for filter in filters {
-            let links = &mut self.broker.storage.state.links;
-            let heir = links.heir_of(id).and_then(|heir| links.rosters.all.get(&heir));
-            if heir.is_none_or(|heir| !heir.filters.contains(filter.as_str())) {
-                self.storage().keep_filter(id, &filter);
-                self.storage().work.end_long_step();
-            }
+fn hear_roster(engine: &mut Engine, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
+    let state = &mut engine.broker.storage.state;
+    let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
+    if !is_others || !roster::has_rosters(state) || state.links.is_there(id) {
+        return;
+    }
+    let state = &engine.broker.storage.state;
+    let Some(link) = state.links.of_conn(conn) else { return };
+    let known = state.links.rosters.all.get(&id).map(|roster| roster.term);
+    // A neighbour with limited rights retires nobody here.
+    let term = if state.is_limited(link) { known.unwrap_or(0) } else { term.min(u32::MAX - 2) };
+    let filters: Vec<String> =
+        filters.into_iter().filter(|filter| may_go_there(&engine.broker, link, filter)).collect();
+    match known {
+        Some(known) if term < known => return,
+        Some(_) => roster::set_term(engine.storage(), id, term),
+        None => roster::remember(engine.storage(), id, &name, Vec::new(), term),
+    }
+    if term % 2 == 1 && known != Some(term) {
+        retire::follow_retirement(engine, id, name_lives);
+    }
+    if name == engine.state().settings.name {
+        // Its subscribers come back here, if at all.
+        return roster::note_predecessor(&mut engine.broker.storage.state);
+    }
+    for filter in filters {
+        let links = &mut engine.broker.storage.state.links;
+        let heir = links.heir_of(id).and_then(|heir| links.rosters.all.get(&heir));
+        if heir.is_none_or(|heir| !heir.filters.contains(filter.as_str())) {
+            roster::keep_filter(engine.storage(), id, &filter);
+            engine.storage().work.end_long_step();
         }
     }
+}
 
-    /// Whether publications for a filter could leave over a link.
-    fn may_go_there(&self, link: &Link, filter: &str) -> bool {
-        let may_hear = link.neighbour_name().is_some_and(|to| self.state().may_hear(to, filter));
-        link.sends() && link.limits.may_cross(filter) && may_hear
-    }
+/// Whether publications for a filter could leave over a link.
+fn may_go_there(broker: &Broker, link: &Link, filter: &str) -> bool {
+    let may_hear = link.neighbour_name().is_some_and(|to| broker.storage.state.may_hear(to, filter));
+    link.sends() && link.limits.may_cross(filter) && may_hear
 }

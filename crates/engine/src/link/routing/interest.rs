@@ -4,15 +4,19 @@
 //! that name with `can_send` makes a join to the neighbour's channel, and deletes it after the last subscriber has left. Order,
 //! lost connections and duplicates are the join's business.
 
+use crate::broker::Broker;
 use crate::channel::reader::{Reader, Who};
-use crate::engine::Engine;
 use crate::join::Join;
 use crate::link::Links;
+use crate::link::flow::joins;
 use crate::link::peer::connect::Link;
+use crate::link::routing::switches;
+use crate::manage;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::topic::abroad;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
@@ -130,7 +134,7 @@ impl Plan<'_> {
     }
 
     fn sends(&self, to: &str) -> bool {
-        let is_on = self.channel.is_told_of() && self.state.sends_to(self.channel, to);
+        let is_on = is_told_of(self.channel) && switches::sends_to(self.state, self.channel, to);
         is_on && self.state.may_hear(to, &self.channel.name)
     }
 
@@ -146,7 +150,10 @@ impl Plan<'_> {
         let is_over =
             links.rosters.renamed(to).map_or_else(|| !links.may_lead_to(to), |now| links.has_heard(now));
         // Events that wait are not dropped: the neighbour gets them over a new link, unless it is retired.
-        if is_over && self.state.waits_for_link(join.key) == 0 && self.state.join_backlog(join.key) == 0 {
+        if is_over
+            && joins::waits_for_link(self.state, join.key) == 0
+            && manage::joins::join_backlog(self.state, join.key) == 0
+        {
             return Err("no link leads to the neighbour any more");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
@@ -183,194 +190,192 @@ fn filter_of(wanted: &Wanted) -> Option<String> {
     Some(all.source().to_owned())
 }
 
-impl Engine {
-    /// Tells neighbours what is new of the channels here, and makes and deletes joins for what they told; whether there is
-    /// more to do.
-    pub(crate) fn follow_interest(&mut self) -> bool {
-        self.broker.storage.state.find_due_channels();
-        for _ in 0..CHANNELS_PER_TURN {
-            let Some(name) = self.broker.storage.state.links.interest.due.pop_first() else { return false };
-            self.broker.storage.state.links.interest.changes += 1;
-            let subscribed = self.state().subscribed(&name).map(Value::Wanted);
-            let now = self.state().now.mono;
-            if let Some(network) = self.broker.storage.state.links.network.as_mut() {
-                network.set(Key::Channel(Arc::clone(&name)), subscribed, now);
-            }
-            let state = &mut self.broker.storage.state;
-            let wanted = state.links.wanted_by_neighbours(&name, state.settings.zone.as_ref());
-            let channel = self.state().channels.get(&name).and_then(|key| self.state().store(*key));
-            // The joins of a deleted channel went with it.
-            let Some(channel) = channel else { continue };
-            let key = channel.key;
-            for deed in (Plan { state: &self.broker.storage.state, channel, wanted: &wanted }).deeds() {
-                match deed {
-                    Deed::Begin(to, standing, filter) => {
-                        self.storage().begin_interest(key, &to, standing, filter);
-                    }
-                    Deed::Keep(join, standing, filter) => {
-                        self.storage().keep_interest(join, &name, standing, filter);
-                    }
-                    Deed::End(..) if self.state().is_half_applied => {
-                        self.broker.storage.state.links.interest.put_off.insert(Arc::clone(&name));
-                    }
-                    Deed::End(join, reason) => self.end_interest(join, reason),
+/// Tells neighbours what is new of the channels here, and makes and deletes joins for what they told; whether there is
+/// more to do.
+pub(super) fn follow_interest(broker: &mut Broker) -> bool {
+    find_due_channels(&mut broker.storage.state);
+    for _ in 0..CHANNELS_PER_TURN {
+        let Some(name) = broker.storage.state.links.interest.due.pop_first() else { return false };
+        broker.storage.state.links.interest.changes += 1;
+        let subscribed = subscribed(&broker.storage.state, &name).map(Value::Wanted);
+        let now = broker.storage.state.now.mono;
+        if let Some(network) = broker.storage.state.links.network.as_mut() {
+            network.set(Key::Channel(Arc::clone(&name)), subscribed, now);
+        }
+        let state = &mut broker.storage.state;
+        let wanted = state.links.wanted_by_neighbours(&name, state.settings.zone.as_ref());
+        let channel =
+            broker.storage.state.channels.get(&name).and_then(|key| broker.storage.state.store(*key));
+        // The joins of a deleted channel went with it.
+        let Some(channel) = channel else { continue };
+        let key = channel.key;
+        for deed in (Plan { state: &broker.storage.state, channel, wanted: &wanted }).deeds() {
+            match deed {
+                Deed::Begin(to, standing, filter) => {
+                    begin_interest(&mut broker.storage, key, &to, standing, filter);
                 }
+                Deed::Keep(join, standing, filter) => {
+                    keep_interest(&mut broker.storage, join, &name, standing, filter);
+                }
+                Deed::End(..) if broker.storage.state.is_half_applied => {
+                    broker.storage.state.links.interest.put_off.insert(Arc::clone(&name));
+                }
+                Deed::End(join, reason) => end_interest(broker, join, reason),
             }
         }
-        true
     }
+    true
+}
 
-    pub(crate) fn end_interest(&mut self, key: JoinKey, reason: &str) {
-        let Some(join) = self.state().joins.get(&key) else { return };
-        let (channel, to) = (join.settings.source.clone(), join.interested.clone().unwrap_or_default());
-        let not_sent = self.broker.delete_join_now(key);
-        if not_sent == 0 {
-            tracing::info!(%channel, %to, reason, "a neighbour gets a channel's events no more");
-        } else {
-            tracing::warn!(%channel, %to, reason, not_sent, "a neighbour gets a channel's events no more");
-        }
+fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {
+    let Some(join) = broker.storage.state.joins.get(&key) else { return };
+    let (channel, to) = (join.settings.source.clone(), join.interested.clone().unwrap_or_default());
+    let not_sent = broker.delete_join_now(key);
+    if not_sent == 0 {
+        tracing::info!(%channel, %to, reason, "a neighbour gets a channel's events no more");
+    } else {
+        tracing::warn!(%channel, %to, reason, not_sent, "a neighbour gets a channel's events no more");
     }
 }
 
-impl Storage {
-    /// Subscribers of a channel came or went.
-    pub(crate) fn note_subscribers(&mut self, channel: StoreKey) {
-        self.note_topic_channel(channel);
-        if self.state.store(channel).is_some_and(|store| self.state.is_switched_on(store)) {
-            self.note_channel(channel);
-        }
-    }
-
-    /// A channel was made or altered, or is about to be deleted.
-    pub(crate) fn note_channel(&mut self, channel: StoreKey) {
-        if self.work.replaying {
-            return;
-        }
-        self.state.links.interest.changes += 1;
-        if self.state.links.table.is_empty() {
-            return;
-        }
-        if let Some(store) = self.state.store(channel).filter(|store| !store.is_queue()) {
-            self.state.links.interest.due.insert(Arc::clone(&store.name));
-            self.work.schedule(Task::Talk);
-        }
-    }
-
-    /// A neighbour has subscribers of a channel: from now on it gets what is stored (INT-8).
-    fn begin_interest(&mut self, key: StoreKey, to: &str, standing: Standing, filter: Option<String>) {
-        let store = &self.state.stores[key];
-        if store.in_memory {
-            // A join is on disk, and would outlive it.
-            return;
-        }
-        let replays = store.channel().is_some_and(|channel| channel.settings.replay == Replay::All);
-        // The neighbour recognises what it has from an earlier time.
-        let (source, cursor) = (store.name.to_string(), if replays { 0 } else { store.last_id() });
-        if self.state.disk_full {
-            return self.wake_interest(&source, self.state.now.mono.saturating_add(RETRY_MS));
-        }
-        tracing::info!(channel = %source, %to, "a neighbour has subscribers, and gets the channel's events");
-        let name = format!("{INTEREST_JOIN}{to}/{source}");
-        let destination =
-            Address { name: source.clone(), broker: Some(to.to_owned()), ..Address::default() }.to_string();
-        let settings =
-            JoinSettings { source, destination, filter, allow_missing: true, ..JoinSettings::default() };
-        let (join, made_by) = (JoinKey(self.state.next_join), MadeBy::Broker);
-        self.record(Record::JoinCreated { join, name, source: key, settings, cursor, made_by }, true);
-        self.state.links.interest.joins.insert(join, (standing, self.state.now.wall));
-    }
-
-    fn keep_interest(
-        &mut self,
-        key: JoinKey,
-        channel: &str,
-        standing: Standing,
-        filter: Option<Option<String>>,
-    ) {
-        let (before, since) = self.state.links.interest.standing(key);
-        if before != standing {
-            let both_wanted = [before, standing].iter().all(|one| matches!(one, Standing::Wanted { .. }));
-            let since = if both_wanted { since } else { self.state.now.wall };
-            self.state.links.interest.joins.insert(key, (standing, since));
-            if let Standing::Left(until) | Standing::Back(until, _) | Standing::Away(Some(until)) = standing {
-                self.wake_interest(channel, until);
-            }
-        }
-        let to = self.state.joins.get(&key).and_then(|join| join.interested.as_deref());
-        if to.is_some_and(|to| self.state.links.is_left_behind(to)) {
-            self.wake_interest(channel, (self.state.now.mono / RETRY_MS + 1) * RETRY_MS);
-        }
-        let Some(join) = self.state.joins.get(&key) else { return };
-        if let Some(filter) = filter.filter(|filter| *filter != join.settings.filter) {
-            let settings = JoinSettings { filter, ..join.settings.clone() };
-            self.record_altered(key, settings);
-        }
-    }
-
-    fn wake_interest(&mut self, channel: &str, at: u64) {
-        self.state.links.interest.alarms.insert((at, Arc::from(channel)));
-        self.work.wake_at(at, Task::Talk);
+/// Subscribers of a channel came or went.
+pub(crate) fn note_subscribers(storage: &mut Storage, channel: StoreKey) {
+    abroad::note_topic_channel(storage, channel);
+    if storage.state.store(channel).is_some_and(|store| switches::is_switched_on(&storage.state, store)) {
+        note_channel(storage, channel);
     }
 }
 
-impl State {
-    /// Notes the channels that are due because links changed, or because their time has come.
-    fn find_due_channels(&mut self) {
-        let (links, now) = (&mut self.links, self.now.mono);
-        let mut neighbours = links.network.as_mut().map(Network::neighbours).unwrap_or_default();
-        neighbours.retain(|id| links.network.as_ref().is_some_and(|network| network.has_heard(*id)));
-        let interest = &mut links.interest;
-        if neighbours != interest.neighbours {
-            interest.neighbours = neighbours;
-            interest.all_due = true;
-        }
-        while let Some((_, channel)) = interest.alarms.first().filter(|(at, _)| *at <= now).cloned() {
-            interest.alarms.pop_first();
-            interest.due.insert(channel);
-        }
-        if std::mem::take(&mut interest.all_due) {
-            let stores = self.channels.values().filter_map(|key| self.stores.get(*key));
-            let matters = stores.filter(|store| self.is_switched_on(store));
-            let names: Vec<Arc<str>> = matters.map(|store| Arc::clone(&store.name)).collect();
-            self.links.interest.due.extend(names);
-        }
+/// A channel was made or altered, or is about to be deleted.
+pub(crate) fn note_channel(storage: &mut Storage, channel: StoreKey) {
+    if storage.work.replaying {
+        return;
     }
-
-    /// The interest in a channel here, as neighbours are told; `None` if the channel takes nothing from them (INT-4).
-    pub(crate) fn subscribed(&self, name: &str) -> Option<Wanted> {
-        let store = self.store(*self.channels.get(name)?).filter(|store| store.is_told_of())?;
-        let can_receive = self.receives_from_all(store);
-        let channel = store.channel().filter(|_| can_receive || self.is_in_zone(name))?;
-        let joins = store.joins_out.iter().chain(&store.archives_out).filter_map(|key| self.joins.get(key));
-        // Joins that brokers make for each other's subscribers do not count as interest. Otherwise two brokers would
-        // keep each other busy for ever.
-        let defined: Vec<&Join> = joins.filter(|join| join.interested.is_none()).collect();
-        let readers = &channel.readers;
-        let durable = readers.objects > 0 || !defined.is_empty();
-        let any = durable || readers.all.len() > store.joins_out.len();
-        let few = readers.all.len() + store.archives_out.len() <= SELECTORS_READ;
-        let selectors = if channel.settings.interest_filter == InterestFilter::Union && few {
-            let is_counted = |reader: &&Reader| !matches!(reader.who, Who::Join(_));
-            let readers = readers.all.iter().filter_map(|key| self.readers.get(*key)).filter(is_counted);
-            let readers =
-                readers.map(|reader| reader.filter.as_ref().map(|filter| Arc::from(filter.source())));
-            let joins = defined.iter().map(|join| join.settings.filter.as_deref().map(Arc::from));
-            // One without a selector wants everything.
-            readers.chain(joins).collect::<Option<Vec<Arc<str>>>>().unwrap_or_default()
-        } else {
-            Vec::new()
-        };
-        let mut wanted = Wanted::new(u32::from(any), selectors);
-        (wanted.durable, wanted.can_receive) = (durable, can_receive);
-        Some(wanted)
+    storage.state.links.interest.changes += 1;
+    if storage.state.links.table.is_empty() {
+        return;
+    }
+    if let Some(store) = storage.state.store(channel).filter(|store| !store.is_queue()) {
+        storage.state.links.interest.due.insert(Arc::clone(&store.name));
+        storage.work.schedule(Task::Talk);
     }
 }
 
-impl Store {
-    /// Whether neighbours may know of it: temporary topics are their connection's business.
-    const fn is_told_of(&self) -> bool {
-        !self.deleted && self.owner.is_none()
+/// A neighbour has subscribers of a channel: from now on it gets what is stored (INT-8).
+fn begin_interest(
+    storage: &mut Storage,
+    key: StoreKey,
+    to: &str,
+    standing: Standing,
+    filter: Option<String>,
+) {
+    let store = &storage.state.stores[key];
+    if store.in_memory {
+        // A join is on disk, and would outlive it.
+        return;
     }
+    let replays = store.channel().is_some_and(|channel| channel.settings.replay == Replay::All);
+    // The neighbour recognises what it has from an earlier time.
+    let (source, cursor) = (store.name.to_string(), if replays { 0 } else { store.last_id() });
+    if storage.state.disk_full {
+        return wake_interest(storage, &source, storage.state.now.mono.saturating_add(RETRY_MS));
+    }
+    tracing::info!(channel = %source, %to, "a neighbour has subscribers, and gets the channel's events");
+    let name = format!("{INTEREST_JOIN}{to}/{source}");
+    let destination =
+        Address { name: source.clone(), broker: Some(to.to_owned()), ..Address::default() }.to_string();
+    let settings =
+        JoinSettings { source, destination, filter, allow_missing: true, ..JoinSettings::default() };
+    let (join, made_by) = (JoinKey(storage.state.next_join), MadeBy::Broker);
+    storage.record(Record::JoinCreated { join, name, source: key, settings, cursor, made_by }, true);
+    storage.state.links.interest.joins.insert(join, (standing, storage.state.now.wall));
+}
+
+fn keep_interest(
+    storage: &mut Storage,
+    key: JoinKey,
+    channel: &str,
+    standing: Standing,
+    filter: Option<Option<String>>,
+) {
+    let (before, since) = storage.state.links.interest.standing(key);
+    if before != standing {
+        let both_wanted = [before, standing].iter().all(|one| matches!(one, Standing::Wanted { .. }));
+        let since = if both_wanted { since } else { storage.state.now.wall };
+        storage.state.links.interest.joins.insert(key, (standing, since));
+        if let Standing::Left(until) | Standing::Back(until, _) | Standing::Away(Some(until)) = standing {
+            wake_interest(storage, channel, until);
+        }
+    }
+    let to = storage.state.joins.get(&key).and_then(|join| join.interested.as_deref());
+    if to.is_some_and(|to| storage.state.links.is_left_behind(to)) {
+        wake_interest(storage, channel, (storage.state.now.mono / RETRY_MS + 1) * RETRY_MS);
+    }
+    let Some(join) = storage.state.joins.get(&key) else { return };
+    if let Some(filter) = filter.filter(|filter| *filter != join.settings.filter) {
+        let settings = JoinSettings { filter, ..join.settings.clone() };
+        manage::joins::record_altered(storage, key, settings);
+    }
+}
+
+fn wake_interest(storage: &mut Storage, channel: &str, at: u64) {
+    storage.state.links.interest.alarms.insert((at, Arc::from(channel)));
+    storage.work.wake_at(at, Task::Talk);
+}
+
+/// Notes the channels that are due because links changed, or because their time has come.
+fn find_due_channels(state: &mut State) {
+    let (links, now) = (&mut state.links, state.now.mono);
+    let mut neighbours = links.network.as_mut().map(Network::neighbours).unwrap_or_default();
+    neighbours.retain(|id| links.network.as_ref().is_some_and(|network| network.has_heard(*id)));
+    let interest = &mut links.interest;
+    if neighbours != interest.neighbours {
+        interest.neighbours = neighbours;
+        interest.all_due = true;
+    }
+    while let Some((_, channel)) = interest.alarms.first().filter(|(at, _)| *at <= now).cloned() {
+        interest.alarms.pop_first();
+        interest.due.insert(channel);
+    }
+    if std::mem::take(&mut interest.all_due) {
+        let stores = state.channels.values().filter_map(|key| state.stores.get(*key));
+        let matters = stores.filter(|store| switches::is_switched_on(state, store));
+        let names: Vec<Arc<str>> = matters.map(|store| Arc::clone(&store.name)).collect();
+        state.links.interest.due.extend(names);
+    }
+}
+
+/// The interest in a channel here, as neighbours are told; `None` if the channel takes nothing from them (INT-4).
+pub(crate) fn subscribed(state: &State, name: &str) -> Option<Wanted> {
+    let store = state.store(*state.channels.get(name)?).filter(|store| is_told_of(store))?;
+    let can_receive = switches::receives_from_all(state, store);
+    let channel = store.channel().filter(|_| can_receive || switches::is_in_zone(state, name))?;
+    let joins = store.joins_out.iter().chain(&store.archives_out).filter_map(|key| state.joins.get(key));
+    // Joins that brokers make for each other's subscribers do not count as interest. Otherwise two brokers would
+    // keep each other busy for ever.
+    let defined: Vec<&Join> = joins.filter(|join| join.interested.is_none()).collect();
+    let readers = &channel.readers;
+    let durable = readers.objects > 0 || !defined.is_empty();
+    let any = durable || readers.all.len() > store.joins_out.len();
+    let few = readers.all.len() + store.archives_out.len() <= SELECTORS_READ;
+    let selectors = if channel.settings.interest_filter == InterestFilter::Union && few {
+        let is_counted = |reader: &&Reader| !matches!(reader.who, Who::Join(_));
+        let readers = readers.all.iter().filter_map(|key| state.readers.get(*key)).filter(is_counted);
+        let readers = readers.map(|reader| reader.filter.as_ref().map(|filter| Arc::from(filter.source())));
+        let joins = defined.iter().map(|join| join.settings.filter.as_deref().map(Arc::from));
+        // One without a selector wants everything.
+        readers.chain(joins).collect::<Option<Vec<Arc<str>>>>().unwrap_or_default()
+    } else {
+        Vec::new()
+    };
+    let mut wanted = Wanted::new(u32::from(any), selectors);
+    (wanted.durable, wanted.can_receive) = (durable, can_receive);
+    Some(wanted)
+}
+
+/// Whether neighbours may know of it: temporary topics are their connection's business.
+const fn is_told_of(store: &Store) -> bool {
+    !store.deleted && store.owner.is_none()
 }
 
 impl Links {

@@ -1,5 +1,6 @@
 //! Which messages go to which neighbour: who wants what, and over which way.
 
+pub(crate) mod choice;
 pub(crate) mod demand;
 pub(crate) mod detour;
 pub(crate) mod gossip;
@@ -8,5 +9,6 @@ pub(crate) mod interest;
 pub(crate) mod no_route;
 pub(crate) mod plan;
 pub(crate) mod replay;
+pub(crate) mod stays;
 pub(crate) mod stranded;
 pub(crate) mod switches;

@@ -7,10 +7,12 @@
 use crate::broker::Broker;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
+use crate::link::flow::sender;
 use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::event_log::Hold;
+use crate::topic::kept;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::settings::Routing;
 use postroad_model::transit::Transit;
@@ -36,7 +38,7 @@ impl<'a> DeadEnds<'a> {
 
     /// Looks at all queues of such messages; whether there is more to do.
     pub(crate) fn send_on(&mut self) -> bool {
-        let waiting = self.broker.storage.state.queues_behind(WAY_QUEUE);
+        let waiting = kept::queues_behind(&self.broker.storage.state, WAY_QUEUE);
         let mut left = AT_ONCE;
         for (to, queue) in waiting {
             while left > 0 && self.send_first(queue, &to).is_some() {
@@ -55,7 +57,7 @@ impl<'a> DeadEnds<'a> {
         let state = &mut self.broker.storage.state;
         let entry = state.store(queue)?.log.from(0).find(|entry| matches!(entry.hold, Hold::Ready))?;
         let event = entry.event.clone();
-        let (next, extra) = state.way_out(&event, to)?;
+        let (next, extra) = way_out(state, &event, to)?;
         self.broker
             .admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(&event)))
             .ok()?;
@@ -65,64 +67,60 @@ impl<'a> DeadEnds<'a> {
     }
 }
 
-impl Storage {
-    /// The queue for a message to a broker that has passed these others: the chosen one, unless that leads back to one of them.
-    /// Then it is that of another way, or one that is made now for waiting.
-    pub(crate) fn way_onward(&mut self, chosen: StoreKey, to: &str, passed: &[BrokerId]) -> StoreKey {
-        let state = &mut self.state;
-        let store = state.store(chosen).filter(|store| store.is_transmission());
-        let Some(store) = store.filter(|store| state.leads_back(&store.name, passed)) else { return chosen };
-        let is_learned = state.settings.routing == Routing::Learned
-            && *store.name != *to
-            && state.links.ways.get(to) == Some(&store.name);
-        match state.way_without(to, passed) {
-            Some(other) => other,
-            None if is_learned => self.queue_for_way(to).unwrap_or(chosen),
-            None => chosen,
-        }
-    }
-
-    pub(crate) fn queue_for_way(&mut self, to: &str) -> Option<StoreKey> {
-        let name = format!("{WAY_QUEUE}{to}");
-        if !self.state.queues.contains_key(name.as_str()) {
-            tracing::warn!(
-                broker = to,
-                "messages wait for a way: the last one known leads back to where they came from"
-            );
-        }
-        self.transmission_queue(&name).ok()
+/// The queue for a message to a broker that has passed these others: the chosen one, unless that leads back to one of them.
+/// Then it is that of another way, or one that is made now for waiting.
+pub(crate) fn way_onward(storage: &mut Storage, chosen: StoreKey, to: &str, passed: &[BrokerId]) -> StoreKey {
+    let state = &mut storage.state;
+    let store = state.store(chosen).filter(|store| store.is_transmission());
+    let Some(store) = store.filter(|store| leads_back(state, &store.name, passed)) else { return chosen };
+    let is_learned = state.settings.routing == Routing::Learned
+        && *store.name != *to
+        && state.links.ways.get(to) == Some(&store.name);
+    match way_without(state, to, passed) {
+        Some(other) => other,
+        None if is_learned => queue_for_way(storage, to).unwrap_or(chosen),
+        None => chosen,
     }
 }
 
-impl State {
-    /// Whether a transmission queue is that of a link to one of these brokers.
-    fn leads_back(&self, queue: &str, passed: &[BrokerId]) -> bool {
-        let is_back = |link: &&Link| {
-            let peer = link.peer().or_else(|| link.met.as_ref().map(|(_, peer)| *peer));
-            link.sends() && peer.is_some_and(|peer| passed.contains(&peer))
-        };
-        let mut back = self.links.table.values().filter(is_back);
-        back.any(|link| link.served_queues().iter().any(|served| served == queue))
+pub(crate) fn queue_for_way(storage: &mut Storage, to: &str) -> Option<StoreKey> {
+    let name = format!("{WAY_QUEUE}{to}");
+    if !storage.state.queues.contains_key(name.as_str()) {
+        tracing::warn!(
+            broker = to,
+            "messages wait for a way: the last one known leads back to where they came from"
+        );
     }
+    sender::transmission_queue(storage, &name).ok()
+}
 
-    /// The transmission queue of the shortest open way to a broker that leads through none of these.
-    pub(crate) fn way_without(&mut self, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
-        let broker = *self.links.named_brokers.get(self.links.rosters.renamed(to).unwrap_or(to))?;
-        let next = self.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
-        let queue = *self.queues.get(self.links.sending_link(next)?.transmission_queue()?)?;
-        self.store(queue)?.is_transmission().then_some(queue)
-    }
+/// Whether a transmission queue is that of a link to one of these brokers.
+fn leads_back(state: &State, queue: &str, passed: &[BrokerId]) -> bool {
+    let is_back = |link: &&Link| {
+        let peer = link.peer().or_else(|| link.met.as_ref().map(|(_, peer)| *peer));
+        link.sends() && peer.is_some_and(|peer| passed.contains(&peer))
+    };
+    let mut back = state.links.table.values().filter(is_back);
+    back.any(|link| link.served_queues().iter().any(|served| served == queue))
+}
 
-    /// Where a message that waits for a way can go now, and its facts there.
-    fn way_out(&mut self, event: &StoredEvent, to: &str) -> Option<(StoreKey, Arc<Extra>)> {
-        let extra = event.extra.as_ref()?;
-        let transit = extra.transit.as_deref()?;
-        if let Some(onward) = self.way_without(to, &transit.path) {
-            return Some((onward, Arc::clone(extra)));
-        }
-        let has_waited = self.now.wall.saturating_sub(event.arrived) >= PATIENCE_MS;
-        let back = self.way_without(to, &[]).filter(|_| has_waited)?;
-        let transit = Some(Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
-        Some((back, Arc::new(Extra { transit, ..Extra::clone(extra) })))
+/// The transmission queue of the shortest open way to a broker that leads through none of these.
+pub(super) fn way_without(state: &mut State, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
+    let broker = *state.links.named_brokers.get(state.links.rosters.renamed(to).unwrap_or(to))?;
+    let next = state.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
+    let queue = *state.queues.get(state.links.sending_link(next)?.transmission_queue()?)?;
+    state.store(queue)?.is_transmission().then_some(queue)
+}
+
+/// Where a message that waits for a way can go now, and its facts there.
+fn way_out(state: &mut State, event: &StoredEvent, to: &str) -> Option<(StoreKey, Arc<Extra>)> {
+    let extra = event.extra.as_ref()?;
+    let transit = extra.transit.as_deref()?;
+    if let Some(onward) = way_without(state, to, &transit.path) {
+        return Some((onward, Arc::clone(extra)));
     }
+    let has_waited = state.now.wall.saturating_sub(event.arrived) >= PATIENCE_MS;
+    let back = way_without(state, to, &[]).filter(|_| has_waited)?;
+    let transit = Some(Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
+    Some((back, Arc::new(Extra { transit, ..Extra::clone(extra) })))
 }

@@ -1,11 +1,13 @@
 //! Which routes a queue has: one over each link that leads to a consumer, and one over each link that it always crosses.
 
 use crate::access::Subject;
-use crate::engine::Engine;
-use crate::link::{LinkKey, Links};
+use crate::broker::Broker;
+use crate::link::Links;
+use crate::link::flow::sender;
+use crate::link::routing::demand;
 use crate::queue::routes::{RemoteConsumers, SHARE};
 use crate::scheduler::Task;
-use crate::state::State;
+use crate::state::{LinkKey, State};
 use crate::store::Store;
 use postroad_model::address::Address;
 use postroad_model::definition::{Balance, Crossing, DestinationKind, LinkSettings};
@@ -26,71 +28,75 @@ struct Exit {
     priorities: Vec<Option<i32>>,
 }
 
-impl Engine {
-    /// Opens a route for a queue over each link that leads to a consumer of it, and closes those that nobody needs.
-    pub(crate) fn plan_routes(&mut self, key: StoreKey) {
-        let Some(store) = self.state().store(key).filter(|store| store.is_public_queue()) else {
-            return;
+/// Opens a route for a queue over each link that leads to a consumer of it, and closes those that nobody needs.
+pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
+    let Some(store) = broker.storage.state.store(key).filter(|store| demand::is_public_queue(store)) else {
+        return;
+    };
+    let of = Key::Queue(Arc::clone(&store.name));
+    let (mut exits, subject) = (broker.storage.state.links.exits(), Subject::Queue(of.name().to_string()));
+    let may_get = |link| {
+        broker
+            .storage
+            .state
+            .links
+            .table
+            .get(&link)
+            .is_some_and(|link| broker.storage.state.may_get(link, &subject))
+    };
+    exits.retain(|exit| may_get(exit.link));
+    let Some(network) = broker.storage.state.links.network.as_mut() else { return };
+    let (demand, consumers) = wanted_by(network, &of, &exits);
+    for exit in &mut exits {
+        let way = |demand: &RemoteConsumers| {
+            let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
+            let way = may_go.then(|| network.way(&exit.name, demand.broker, &[], Some(&of)));
+            way.and_then(Result::ok).map(|way| way.priority)
         };
-        let of = Key::Queue(Arc::clone(&store.name));
-        let (mut exits, subject) = (self.state().links.exits(), Subject::Queue(of.name().to_string()));
-        let may_get = |link| {
-            self.state().links.table.get(&link).is_some_and(|link| self.state().may_get(link, &subject))
-        };
-        exits.retain(|exit| may_get(exit.link));
-        let Some(network) = self.broker.storage.state.links.network.as_mut() else { return };
-        let (demand, consumers) = wanted_by(network, &of, &exits);
-        for exit in &mut exits {
-            let way = |demand: &RemoteConsumers| {
-                let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
-                let way = may_go.then(|| network.way(&exit.name, demand.broker, &[], Some(&of)));
-                way.and_then(Result::ok).map(|way| way.priority)
-            };
-            exit.priorities = demand.iter().map(way).collect();
-        }
-        let target = Address { name: of.name().to_string(), ..Address::default() }.to_string();
-        let (mut wanted, mut shares) = (BTreeMap::<FlowKey, Vec<LinkKey>>::new(), Vec::new());
-        for exit in exits.iter().filter(|exit| exit.priorities.iter().any(Option::is_some)) {
-            wanted
-                .entry(self.storage().flow_to(key, &exit.to, Some(target.clone())))
-                .or_default()
-                .push(exit.link);
-            self.storage().work.schedule(Task::Link(exit.link));
-            let share = share_of(exit, &exits, &consumers);
-            shares.push((Arc::clone(&exit.to), share, !exit.settings.hop_priority));
-        }
-        if let Some(queue) = self.broker.storage.state.store_mut(key).and_then(Store::queue_mut) {
-            queue.routes.demand = demand;
-            queue.routes.plan(&shares);
-        }
-        for consumer in self.state().route_consumers(key) {
-            if let Some(consumer) = self.broker.clients.consumers.get_mut(consumer) {
-                consumer.scanned = Default::default();
-            }
-        }
-        let flows = self.state().links.outflows.of_queue(key).map(|flow| flow.key);
-        let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
-        for flow in unwanted {
-            self.end_route(flow);
-        }
-        for (flow, carriers) in wanted {
-            self.broker.storage.state.links.outflows[flow].carriers = carriers;
-            self.broker.leave_wrong_link(flow);
-        }
-        self.storage().work.schedule(Task::Dispatch(key));
+        exit.priorities = demand.iter().map(way).collect();
     }
+    let target = Address { name: of.name().to_string(), ..Address::default() }.to_string();
+    let (mut wanted, mut shares) = (BTreeMap::<FlowKey, Vec<LinkKey>>::new(), Vec::new());
+    for exit in exits.iter().filter(|exit| exit.priorities.iter().any(Option::is_some)) {
+        wanted
+            .entry(sender::flow_to(&mut broker.storage, key, &exit.to, Some(target.clone())))
+            .or_default()
+            .push(exit.link);
+        broker.storage.work.schedule(Task::Link(exit.link));
+        let share = share_of(exit, &exits, &consumers);
+        shares.push((Arc::clone(&exit.to), share, !exit.settings.hop_priority));
+    }
+    if let Some(queue) = broker.storage.state.store_mut(key).and_then(Store::queue_mut) {
+        queue.routes.demand = demand;
+        queue.routes.plan(&shares);
+    }
+    for consumer in demand::route_consumers(&broker.storage.state, key) {
+        if let Some(consumer) = broker.clients.consumers.get_mut(consumer) {
+            consumer.scanned = Default::default();
+        }
+    }
+    let flows = broker.storage.state.links.outflows.of_queue(key).map(|flow| flow.key);
+    let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
+    for flow in unwanted {
+        demand::end_route(broker, flow);
+    }
+    for (flow, carriers) in wanted {
+        broker.storage.state.links.outflows[flow].carriers = carriers;
+        sender::leave_wrong_link(broker, flow);
+    }
+    broker.storage.work.schedule(Task::Dispatch(key));
+}
 
-    /// Links have changed: queues may always cross some of them, whether or not somebody consumes there.
-    pub(crate) fn plan_static(&mut self) {
-        if !self.state().links.table.values().any(|link| !link.settings.r#static.is_empty()) {
-            return;
-        }
-        let state = self.state();
-        let queues = state.queues.iter().filter(|(name, _)| state.links.always_takes(name));
-        let queues: Vec<StoreKey> = queues.map(|(_, key)| *key).collect();
-        for queue in queues {
-            self.storage().work.schedule(Task::PlanRoutes(queue));
-        }
+/// Links have changed: queues may always cross some of them, whether or not somebody consumes there.
+pub(super) fn plan_static(broker: &mut Broker) {
+    if !broker.storage.state.links.table.values().any(|link| !link.settings.r#static.is_empty()) {
+        return;
+    }
+    let state = &broker.storage.state;
+    let queues = state.queues.iter().filter(|(name, _)| state.links.always_takes(name));
+    let queues: Vec<StoreKey> = queues.map(|(_, key)| *key).collect();
+    for queue in queues {
+        broker.storage.work.schedule(Task::PlanRoutes(queue));
     }
 }
 
@@ -164,9 +170,7 @@ impl Links {
     }
 }
 
-impl State {
-    /// Whether a queue of this name has routes as soon as it is there.
-    pub(crate) fn may_leave(&self, queue: &str) -> bool {
-        self.links.demand.is_elsewhere(queue) || self.links.always_takes(queue)
-    }
+/// Whether a queue of this name has routes as soon as it is there.
+pub(crate) fn may_leave(state: &State, queue: &str) -> bool {
+    state.links.demand.is_elsewhere(queue) || state.links.always_takes(queue)
 }

@@ -2,8 +2,8 @@
 //! while they begin anew: with an empty path and an origin of their own, so that they may go back.
 
 use crate::broker::Broker;
-use crate::engine::Engine;
 use crate::ingest::event::Facts;
+use crate::link::routing::stays;
 use crate::queue::Queue;
 use crate::queue::routes::RemoteConsumers;
 use crate::scheduler::Task;
@@ -39,146 +39,143 @@ pub(crate) struct Resting {
     at: EventId,
 }
 
-impl Engine {
-    /// Lets messages begin anew that have rested long enough.
-    pub(crate) fn wake_resting(&mut self) {
-        let now = self.state().now.mono;
-        if self.state().links.inflows.is_empty() {
-            return;
-        }
-        let queues: Vec<StoreKey> =
-            self.state().queues.values().filter(|key| self.state().may_concern(**key)).copied().collect();
-        for key in queues {
-            let rests = self.state().store(key).is_some_and(may_rest) && self.broker.are_all_selective(key);
-            let queue = self.state().store(key).and_then(Store::queue);
-            let first = queue.map_or(LONGEST_MS, |queue| queue.settings.forwarding.reroute_delay);
-            let resting = &mut self.broker.storage.state.links.demand.resting;
-            if !rests {
-                if let Some(known) = resting.get_mut(&key) {
-                    (known.since, known.at) = (None, 0);
-                    if now.saturating_sub(known.last) > 4 * known.delay {
-                        resting.remove(&key);
-                    }
-                }
-                continue;
-            }
-            let new = Resting { since: None, delay: first, last: now, moved: false, at: 0 };
-            let known = resting.entry(key).or_insert(new);
-            if now.saturating_sub(*known.since.get_or_insert(now)) < known.delay {
-                continue;
-            }
-            let at = known.at;
-            let (messages, next) = self.begin_again(key, at);
-            if messages > 0 {
-                let queue = self.state().address_of(key);
-                tracing::info!(
-                    queue,
-                    messages,
-                    "messages go on to other brokers, since nobody here consumes them"
-                );
-            }
-            let Some(known) = self.broker.storage.state.links.demand.resting.get_mut(&key) else { continue };
-            known.at = next.unwrap_or(0);
-            known.moved |= messages > 0;
-            if next.is_none() {
-                // All were looked at. If some went, the next ones rest for longer, or they could go back and forth for ever.
-                known.since = Some(now);
-                if std::mem::take(&mut known.moved) {
-                    known.last = now;
-                    known.delay = (known.delay.max(1) * 2).min(LONGEST_MS.max(first));
-                } else if now.saturating_sub(known.last) > 4 * known.delay {
-                    known.delay = first;
-                }
-            }
-        }
+/// Lets messages begin anew that have rested long enough.
+pub(super) fn wake_resting(broker: &mut Broker) {
+    let now = broker.storage.state.now.mono;
+    if broker.storage.state.links.inflows.is_empty() {
+        return;
     }
-
-    /// Stores messages of a queue anew that can go nowhere for where they have been: how many, and where to go on.
-    fn begin_again(&mut self, key: StoreKey, from: EventId) -> (usize, Option<EventId>) {
-        let Some(store) = self.state().store(key) else { return (0, None) };
-        let (of, end) = (Key::Queue(Arc::clone(&store.name)), store.next_id);
-        let (mut again, mut at) = (0, from);
-        for _ in 0..LOOKS {
-            let entry = self.state().store(key).and_then(|store| store.log.first_from(at));
-            // Messages that are stored anew are not looked at again.
-            let Some(entry) = entry.filter(|entry| entry.event.id < end) else { return (again, None) };
-            let (event, is_ready) = (entry.event.clone(), matches!(entry.hold, Hold::Ready));
-            at = event.id + 1;
-            let Some(path) = passed(&event).filter(|_| is_ready) else { continue };
-            let is_selective = self.state().stores[key]
-                .expect_queue()
-                .routes
-                .consuming()
-                .any(|demand| !demand.selectors.is_empty());
-            if is_selective && !self.broker.load_or_wait(key, event.id, Task::Talk) {
-                self.broker.storage.state.links.demand.reads_resting = true;
-                return (again, Some(event.id));
-            }
-            let state = &mut self.broker.storage.state;
-            let wanted = state.brokers_that_want(key, &event);
-            if state.leads_on(&wanted, &of, path) || !state.leads_on(&wanted, &of, &[]) {
-                if state.turn.have_looked_enough() {
-                    break;
+    let queues: Vec<StoreKey> = broker
+        .storage
+        .state
+        .queues
+        .values()
+        .filter(|key| may_concern(&broker.storage.state, **key))
+        .copied()
+        .collect();
+    for key in queues {
+        let rests = broker.storage.state.store(key).is_some_and(may_rest) && are_all_selective(broker, key);
+        let queue = broker.storage.state.store(key).and_then(Store::queue);
+        let first = queue.map_or(LONGEST_MS, |queue| queue.settings.forwarding.reroute_delay);
+        let resting = &mut broker.storage.state.links.demand.resting;
+        if !rests {
+            if let Some(known) = resting.get_mut(&key) {
+                (known.since, known.at) = (None, 0);
+                if now.saturating_sub(known.last) > 4 * known.delay {
+                    resting.remove(&key);
                 }
-                continue;
             }
-            let here = &self.state().stores[key].expect_queue().rings;
-            if here.all().any(|consumer| self.broker.consumer_wants(consumer, key, event.id)) {
-                continue;
-            }
-            let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_deref());
-            let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
-            let publisher = Extra::publisher_of(event.sender(), None);
-            let extra =
-                Extra { transit: fresh, publisher, report: event.report_options(), ..Extra::default() };
-            self.storage().prove_identity(key);
-            self.broker.store_event(key, event.body, &Facts::of(&event), Some(Arc::new(extra)));
-            self.broker.take_out(key, &[event.id], Removal::Forwarded);
-            again += 1;
-            self.storage().work.end_long_step();
+            continue;
         }
-        (again, Some(at))
+        let new = Resting { since: None, delay: first, last: now, moved: false, at: 0 };
+        let known = resting.entry(key).or_insert(new);
+        if now.saturating_sub(*known.since.get_or_insert(now)) < known.delay {
+            continue;
+        }
+        let at = known.at;
+        let (messages, next) = begin_again(broker, key, at);
+        if messages > 0 {
+            let queue = broker.storage.state.address_of(key);
+            tracing::info!(
+                queue,
+                messages,
+                "messages go on to other brokers, since nobody here consumes them"
+            );
+        }
+        let Some(known) = broker.storage.state.links.demand.resting.get_mut(&key) else { continue };
+        known.at = next.unwrap_or(0);
+        known.moved |= messages > 0;
+        if next.is_none() {
+            // All were looked at. If some went, the next ones rest for longer, or they could go back and forth for ever.
+            known.since = Some(now);
+            if std::mem::take(&mut known.moved) {
+                known.last = now;
+                known.delay = (known.delay.max(1) * 2).min(LONGEST_MS.max(first));
+            } else if now.saturating_sub(known.last) > 4 * known.delay {
+                known.delay = first;
+            }
+        }
     }
 }
 
-impl Broker {
-    /// Whether no consumer here takes every message of a queue.
-    fn are_all_selective(&self, key: StoreKey) -> bool {
-        let rings = &self.storage.state.stores[key].expect_queue().rings;
-        rings.all().all(|consumer| self.clients.consumers[consumer].is_selective())
+/// Stores messages of a queue anew that can go nowhere for where they have been: how many, and where to go on.
+fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Option<EventId>) {
+    let Some(store) = broker.storage.state.store(key) else { return (0, None) };
+    let (of, end) = (Key::Queue(Arc::clone(&store.name)), store.next_id);
+    let (mut again, mut at) = (0, from);
+    for _ in 0..LOOKS {
+        let entry = broker.storage.state.store(key).and_then(|store| store.log.first_from(at));
+        // Messages that are stored anew are not looked at again.
+        let Some(entry) = entry.filter(|entry| entry.event.id < end) else { return (again, None) };
+        let (event, is_ready) = (entry.event.clone(), matches!(entry.hold, Hold::Ready));
+        at = event.id + 1;
+        let Some(path) = passed(&event).filter(|_| is_ready) else { continue };
+        let is_selective = broker.storage.state.stores[key]
+            .expect_queue()
+            .routes
+            .consuming()
+            .any(|demand| !demand.selectors.is_empty());
+        if is_selective && !broker.load_or_wait(key, event.id, Task::Talk) {
+            broker.storage.state.links.demand.reads_resting = true;
+            return (again, Some(event.id));
+        }
+        let state = &mut broker.storage.state;
+        let wanted = brokers_that_want(state, key, &event);
+        if leads_on(state, &wanted, &of, path) || !leads_on(state, &wanted, &of, &[]) {
+            if state.turn.have_looked_enough() {
+                break;
+            }
+            continue;
+        }
+        let here = &broker.storage.state.stores[key].expect_queue().rings;
+        if here.all().any(|consumer| broker.consumer_wants(consumer, key, event.id)) {
+            continue;
+        }
+        let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_deref());
+        let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
+        let publisher = Extra::publisher_of(event.sender(), None);
+        let extra = Extra { transit: fresh, publisher, report: event.report_options(), ..Extra::default() };
+        broker.storage.prove_identity(key);
+        broker.store_event(key, event.body, &Facts::of(&event), Some(Arc::new(extra)));
+        broker.take_out(key, &[event.id], Removal::Forwarded);
+        again += 1;
+        broker.storage.work.end_long_step();
     }
+    (again, Some(at))
 }
 
-impl State {
-    fn may_concern(&self, key: StoreKey) -> bool {
-        self.links.demand.resting.contains_key(&key) || self.stores.if_awake(key).is_some_and(may_rest)
-    }
+/// Whether no consumer here takes every message of a queue.
+fn are_all_selective(broker: &Broker, key: StoreKey) -> bool {
+    let rings = &broker.storage.state.stores[key].expect_queue().rings;
+    rings.all().all(|consumer| broker.clients.consumers[consumer].is_selective())
 }
 
-impl State {
-    /// The other brokers with consumers that a message of a queue may go to, and whose selectors let it pass.
-    pub(crate) fn brokers_that_want(&self, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
-        let view = self.bodies.get(event.body).map(|message| View { message, event });
-        let passes = |selector: &Selector| view.as_ref().is_some_and(|view| self.turn.passes(selector, view));
-        let wants =
-            |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
-        let store = &self.stores[key];
-        let consuming = store.expect_queue().routes.consuming();
-        consuming
-            .filter(|it| self.stays(store, event, it).is_none())
-            .filter(wants)
-            .map(|it| it.broker)
-            .collect()
-    }
+fn may_concern(state: &State, key: StoreKey) -> bool {
+    state.links.demand.resting.contains_key(&key) || state.stores.if_awake(key).is_some_and(may_rest)
+}
 
-    /// Whether a message that has passed some brokers can reach one of those that want it.
-    fn leads_on(&mut self, wanted: &[BrokerId], of: &Key, passed: &[BrokerId]) -> bool {
-        let open = self.links.table.values().filter(|link| link.conn.is_some());
-        let links: Vec<Arc<str>> = open.map(|link| Arc::clone(&link.name)).collect();
-        let Some(network) = self.links.network.as_mut() else { return false };
-        let mut ways = links.iter().flat_map(|link| wanted.iter().map(move |broker| (link, *broker)));
-        ways.any(|(link, broker)| network.way(link, broker, passed, Some(of)).is_ok())
-    }
+/// The other brokers with consumers that a message of a queue may go to, and whose selectors let it pass.
+pub(crate) fn brokers_that_want(state: &State, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
+    let view = state.bodies.get(event.body).map(|message| View { message, event });
+    let passes = |selector: &Selector| view.as_ref().is_some_and(|view| state.turn.passes(selector, view));
+    let wants =
+        |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
+    let store = &state.stores[key];
+    let consuming = store.expect_queue().routes.consuming();
+    consuming
+        .filter(|it| stays::stays(state, store, event, it).is_none())
+        .filter(wants)
+        .map(|it| it.broker)
+        .collect()
+}
+
+/// Whether a message that has passed some brokers can reach one of those that want it.
+fn leads_on(state: &mut State, wanted: &[BrokerId], of: &Key, passed: &[BrokerId]) -> bool {
+    let open = state.links.table.values().filter(|link| link.conn.is_some());
+    let links: Vec<Arc<str>> = open.map(|link| Arc::clone(&link.name)).collect();
+    let Some(network) = state.links.network.as_mut() else { return false };
+    let mut ways = links.iter().flat_map(|link| wanted.iter().map(move |broker| (link, *broker)));
+    ways.any(|(link, broker)| network.way(link, broker, passed, Some(of)).is_ok())
 }
 
 /// The brokers that a message has passed on its way to any consumer; `None` if it has passed none, or is for this queue alone.

@@ -5,6 +5,8 @@ use crate::broker::Broker;
 use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
+use crate::link::routing::no_route;
+use crate::manage::network;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::id::{EventId, StoreKey};
@@ -29,109 +31,103 @@ pub(crate) struct Stranded {
     pub(crate) more: bool,
 }
 
-impl State {
-    fn is_stranded(&self, queue: &Store) -> bool {
-        let rosters = &self.links.rosters;
-        let is_neighbours = || queue.made_by == MadeBy::Broker && rosters.is_present(&queue.name);
-        let is_unserved = || {
-            self.settings.routing == Routing::Learned
-                && !self.links.may_lead_to(&queue.name)
-                && self.is_unserved(queue)
-        };
-        // Messages in doubt come first, and only the neighbour can settle them.
-        let is_settled = || self.links.outflows.of_queue(queue.key).all(|flow| flow.given.is_empty());
-        queue.log.len() > 0
-            && (rosters.renamed(&queue.name).is_some() || (is_neighbours() && is_unserved()))
-            && is_settled()
-    }
+fn is_stranded(state: &State, queue: &Store) -> bool {
+    let rosters = &state.links.rosters;
+    let is_neighbours = || queue.made_by == MadeBy::Broker && rosters.is_present(&queue.name);
+    let is_unserved = || {
+        state.settings.routing == Routing::Learned
+            && !state.links.may_lead_to(&queue.name)
+            && network::is_unserved(state, queue)
+    };
+    // Messages in doubt come first, and only the neighbour can settle them.
+    let is_settled = || state.links.outflows.of_queue(queue.key).all(|flow| flow.given.is_empty());
+    queue.log.len() > 0
+        && (rosters.renamed(&queue.name).is_some() || (is_neighbours() && is_unserved()))
+        && is_settled()
 }
 
-impl Broker {
-    /// Sends on the stranded messages that have a way.
-    pub(crate) fn send_stranded(&mut self) {
-        let state = &mut self.storage.state;
-        let flows = state.links.outflows.values().filter(|flow| flow.target.is_none());
-        let queues =
-            flows.filter_map(|flow| state.store(flow.queue)).filter(|queue| state.is_stranded(queue));
-        let queues: BTreeSet<StoreKey> = queues.map(|queue| queue.key).collect();
-        let (now, stranded) =
-            ((state.links.topology, state.links.rosters.changes), &mut state.links.stranded);
-        let is_current = std::mem::replace(&mut stranded.since, now) == now;
-        stranded.looked.retain(|queue, _| is_current && queues.contains(queue));
-        let mut left = AT_ONCE;
-        for queue in queues {
-            let state = &self.storage.state;
-            let from = state.links.stranded.looked.get(&queue).map_or(0, |id| id + 1);
-            let events: Vec<StoredEvent> =
-                state.stores[queue].log.from(from).take(left).map(|it| it.event.clone()).collect();
-            for event in events {
-                if self.send_on_way(queue, &event) == Some(false) {
-                    break;
-                }
-                self.storage.state.links.stranded.looked.insert(queue, event.id);
-                self.storage.work.end_long_step();
-                left -= 1;
+/// Sends on the stranded messages that have a way.
+pub(super) fn send_stranded(broker: &mut Broker) {
+    let state = &mut broker.storage.state;
+    let flows = state.links.outflows.values().filter(|flow| flow.target.is_none());
+    let queues = flows.filter_map(|flow| state.store(flow.queue)).filter(|queue| is_stranded(state, queue));
+    let queues: BTreeSet<StoreKey> = queues.map(|queue| queue.key).collect();
+    let (now, stranded) = ((state.links.topology, state.links.rosters.changes), &mut state.links.stranded);
+    let is_current = std::mem::replace(&mut stranded.since, now) == now;
+    stranded.looked.retain(|queue, _| is_current && queues.contains(queue));
+    let mut left = AT_ONCE;
+    for queue in queues {
+        let state = &broker.storage.state;
+        let from = state.links.stranded.looked.get(&queue).map_or(0, |id| id + 1);
+        let events: Vec<StoredEvent> =
+            state.stores[queue].log.from(from).take(left).map(|it| it.event.clone()).collect();
+        for event in events {
+            if send_on_way(broker, queue, &event) == Some(false) {
+                break;
             }
+            broker.storage.state.links.stranded.looked.insert(queue, event.id);
+            broker.storage.work.end_long_step();
+            left -= 1;
         }
-        self.storage.state.links.stranded.more = left == 0;
     }
+    broker.storage.state.links.stranded.more = left == 0;
+}
 
-    /// Moves a message to the queue of its way; whether that had room. `None` if there is no way.
-    fn send_on_way(&mut self, queue: StoreKey, event: &StoredEvent) -> Option<bool> {
-        let (state, named) = (&mut self.storage.state, &event.destination()?.broker);
-        let broker = state.links.rosters.renamed(named).unwrap_or(named).to_owned();
-        if broker == state.settings.name {
-            return Some(self.readdress(queue, event, &broker, None).is_ok());
-        }
-        let next = state.way_without(&broker, &[]).filter(|next| *next != queue)?;
-        Some(self.readdress(queue, event, &broker, Some(next)).is_ok())
+/// Moves a message to the queue of its way; whether that had room. `None` if there is no way.
+fn send_on_way(here: &mut Broker, queue: StoreKey, event: &StoredEvent) -> Option<bool> {
+    let (state, named) = (&mut here.storage.state, &event.destination()?.broker);
+    let broker = state.links.rosters.renamed(named).unwrap_or(named).to_owned();
+    if broker == state.settings.name {
+        return Some(readdress(here, queue, event, &broker, None).is_ok());
     }
+    let next = no_route::way_without(state, &broker, &[]).filter(|next| *next != queue)?;
+    Some(readdress(here, queue, event, &broker, Some(next)).is_ok())
+}
 
-    /// Sends an addressed message anew from here, to its queue at a broker. `over` is the transmission queue, if the address is not to decide.
-    pub(crate) fn readdress(
-        &mut self,
-        queue: StoreKey,
-        event: &StoredEvent,
-        broker: &str,
-        over: Option<StoreKey>,
-    ) -> Result<(), Refusal> {
-        let name = event.destination().map(|to| to.store.clone()).unwrap_or_default();
-        let mut to = Destination { store: name, broker: broker.to_owned() };
-        let next = match over {
-            Some(next) => next,
-            None => {
-                let ask = Ask {
-                    queue: &to.store,
-                    broker: Some(broker),
-                    kind: None,
-                    named_object: false,
-                    intent: Intent::Arrive,
-                };
-                let placed = self.storage.place_asked(&ask)?;
-                to = placed.envelope.and_then(|envelope| envelope.destination.clone()).unwrap_or(to);
-                placed.store
-            }
-        };
-        let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
-        let before = extra.transit.as_deref().cloned().unwrap_or_default();
-        extra.transit = Some(Arc::new(Transit { path: Vec::new(), destination: Some(to), ..before }));
-        // A neighbour that was restored knows the message again by its origin.
-        extra.origin = Some(self.storage.state.stores[queue].origin_of(event));
-        let extra = Some(Arc::new(extra));
-        if self.storage.state.stores[next].is_transmission() {
-            self.admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(event)))?;
-            self.store_event(next, event.body, &Facts::of(event), extra);
-        } else {
-            match self.arrive(next, &mut StoredEvent { extra, ..event.clone() }) {
-                Arrival::Stored(_) | Arrival::Known { .. } => {}
-                Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => return Err(refusal),
-                Arrival::Undecidable => {
-                    let text = "its destination has forgotten whether it took this message";
-                    return Err(Refusal::new(Code::DuplicateUndecidable, broker, text));
-                }
+/// Sends an addressed message anew from here, to its queue at a broker. `over` is the transmission queue, if the address is not to decide.
+pub(crate) fn readdress(
+    here: &mut Broker,
+    queue: StoreKey,
+    event: &StoredEvent,
+    broker: &str,
+    over: Option<StoreKey>,
+) -> Result<(), Refusal> {
+    let name = event.destination().map(|to| to.store.clone()).unwrap_or_default();
+    let mut to = Destination { store: name, broker: broker.to_owned() };
+    let next = match over {
+        Some(next) => next,
+        None => {
+            let ask = Ask {
+                queue: &to.store,
+                broker: Some(broker),
+                kind: None,
+                named_object: false,
+                intent: Intent::Arrive,
+            };
+            let placed = here.storage.place_asked(&ask)?;
+            to = placed.envelope.and_then(|envelope| envelope.destination.clone()).unwrap_or(to);
+            placed.store
+        }
+    };
+    let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
+    let before = extra.transit.as_deref().cloned().unwrap_or_default();
+    extra.transit = Some(Arc::new(Transit { path: Vec::new(), destination: Some(to), ..before }));
+    // A neighbour that was restored knows the message again by its origin.
+    extra.origin = Some(here.storage.state.stores[queue].origin_of(event));
+    let extra = Some(Arc::new(extra));
+    if here.storage.state.stores[next].is_transmission() {
+        here.admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(event)))?;
+        here.store_event(next, event.body, &Facts::of(event), extra);
+    } else {
+        match here.arrive(next, &mut StoredEvent { extra, ..event.clone() }) {
+            Arrival::Stored(_) | Arrival::Known { .. } => {}
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => return Err(refusal),
+            Arrival::Undecidable => {
+                let text = "its destination has forgotten whether it took this message";
+                return Err(Refusal::new(Code::DuplicateUndecidable, broker, text));
             }
         }
-        self.take_out(queue, &[event.id], Removal::Forwarded);
-        Ok(())
     }
+    here.take_out(queue, &[event.id], Removal::Forwarded);
+    Ok(())
 }

@@ -5,8 +5,10 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::ingest::event::Facts;
 use crate::state::State;
+use crate::topic::mq::command;
 use crate::topic::mq::options::Options;
 use crate::topic::settings::before_wildcards;
+use crate::topic::{deliver, publish, retained, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
 use postroad_model::id::{ObjectKey, StoreKey};
@@ -63,143 +65,141 @@ struct Registered {
     settings: TopicReader,
 }
 
-impl Broker {
-    /// Carries out one command.
-    pub(crate) fn carry_out(&mut self, asked: &Asked<'_>) -> Outcome {
-        let known = self.storage.state.stream_of(asked);
-        let (stream, options) = match known.and_then(|stream| Ok((stream, Options::of(asked.command)?))) {
-            Ok(known) => known,
-            Err(failure) => return Outcome::failed(failure),
-        };
-        match asked.command.name.as_str() {
-            "Publish" => self.publish_queued(asked, &stream, options),
-            "RegSub" => self.each_subscription(asked, &stream, options, Self::register),
-            "DeregSub" => self.deregister(asked, &stream, options),
-            "ReqUpdate" => self.each_subscription(asked, &stream, options, Self::request_update),
-            "DeletePub" | "DelPub" => self.delete_publications(asked, &stream),
-            // Publishers need not be known.
-            "RegPub" | "DeregPub" => Outcome { some_done: true, ..Outcome::default() },
-            name => {
-                let text = "write Publish, DeletePub, RegSub, DeregSub or ReqUpdate".to_owned();
-                Outcome::failed(Failure { reason: 2336, field: ("Command".into(), name.into()), text })
-            }
+/// Carries out one command.
+pub(super) fn carry_out(broker: &mut Broker, asked: &Asked<'_>) -> Outcome {
+    let known = stream_of(&broker.storage.state, asked);
+    let (stream, options) = match known.and_then(|stream| Ok((stream, Options::of(asked.command)?))) {
+        Ok(known) => known,
+        Err(failure) => return Outcome::failed(failure),
+    };
+    match asked.command.name.as_str() {
+        "Publish" => publish_queued(broker, asked, &stream, options),
+        "RegSub" => each_subscription(broker, asked, &stream, options, register),
+        "DeregSub" => deregister(broker, asked, &stream, options),
+        "ReqUpdate" => each_subscription(broker, asked, &stream, options, request_update),
+        "DeletePub" | "DelPub" => delete_publications(broker, asked, &stream),
+        // Publishers need not be known.
+        "RegPub" | "DeregPub" => Outcome { some_done: true, ..Outcome::default() },
+        name => {
+            let text = "write Publish, DeletePub, RegSub, DeregSub or ReqUpdate".to_owned();
+            Outcome::failed(Failure { reason: 2336, field: ("Command".into(), name.into()), text })
         }
     }
+}
 
-    fn publish_queued(&mut self, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-        let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
-        let Ok(message) = asked.message.with_data(data) else {
-            let text = "the message can't be read".to_owned();
-            return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
-        };
-        let user = user_of(asked);
-        let report =
-            self.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
-        let body = self.storage.state.bodies.next_id();
-        self.storage.state.bodies.insert(body, message);
-        self.storage.state.bodies.hold(body, false);
-        let facts = Facts::of(asked.event);
-        let outcome = each_topic(asked, |name| {
-            let topic = self.storage.state.topic_named(stream, name)?;
-            self.storage.state.check_right(user, Right::Send, &Subject::Topic(topic.clone()))?;
-            let publisher = Extra::publisher_of(asked.event.sender(), None);
-            let extra = Extra { is_local: options.local, report, publisher, ..Extra::default() };
-            self.publish_to_topic(&topic, body, &facts, extra, options.retain)
-        });
-        self.storage.state.bodies.release(body, false);
-        outcome
+fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
+    let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
+    let Ok(message) = asked.message.with_data(data) else {
+        let text = "the message can't be read".to_owned();
+        return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
+    };
+    let user = user_of(asked);
+    let report =
+        broker.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
+    let body = broker.storage.state.bodies.next_id();
+    broker.storage.state.bodies.insert(body, message);
+    broker.storage.state.bodies.hold(body, false);
+    let facts = Facts::of(asked.event);
+    let outcome = each_topic(asked, |name| {
+        let topic = topic_named(&broker.storage.state, stream, name)?;
+        broker.storage.state.check_right(user, Right::Send, &Subject::Topic(topic.clone()))?;
+        let publisher = Extra::publisher_of(asked.event.sender(), None);
+        let extra = Extra { is_local: options.local, report, publisher, ..Extra::default() };
+        publish::publish_to_topic(broker, &topic, body, &facts, extra, options.retain)
+    });
+    broker.storage.state.bodies.release(body, false);
+    outcome
+}
+
+fn delete_publications(broker: &mut Broker, asked: &Asked<'_>, stream: &str) -> Outcome {
+    each_topic(asked, |name| {
+        let filter = filter_named(&broker.storage.state, asked.command.version, stream, name)?;
+        let topics = Subject::Topic(before_wildcards(&filter).to_owned());
+        broker.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
+        retained::charge_command(broker, user_of(asked), &filter)?;
+        retained::forget_retained_of(broker, user_of(asked), &filter);
+        Ok(())
+    })
+}
+
+/// Does something with each subscription that a command names.
+fn each_subscription(
+    broker: &mut Broker,
+    asked: &Asked<'_>,
+    stream: &str,
+    options: Options,
+    deed: fn(&mut Broker, Registered, Options) -> Result<(), Refusal>,
+) -> Outcome {
+    each_topic(asked, |name| {
+        let registered = registered(&broker.storage.state, asked, stream, name, options)?;
+        check_subscriber(&broker.storage.state, user_of(asked), &registered.settings)?;
+        deed(broker, registered, options)
+    })
+}
+
+fn register(
+    broker: &mut Broker,
+    Registered { name, settings }: Registered,
+    options: Options,
+) -> Result<(), Refusal> {
+    settings::topics_to_subscribe(&broker.storage.state, &settings.filter)?;
+    deliver::queue_to_fill(&mut broker.storage, &settings.to)?;
+    if !options.new_only {
+        retained::check_room_for_retained(&broker.storage.state, &settings.filter)?;
+        retained::charge_command(broker, &settings.user, &settings.filter)?;
     }
+    let log = broker.storage.topic_log();
+    if broker.storage.state.find_object(log, &Owner::Native, &name).is_none() {
+        broker.storage.state.check_first_use()?;
+    }
+    let persistent = !settings.to.starts_with("$tmp.");
+    let topics = Some(Box::new(settings));
+    let settings = NamedObjectSettings { persistent, topics, ..NamedObjectSettings::default() };
+    // Registered again it is replaced, so that nothing comes twice.
+    let made = deliver::replace_filling(broker, &name, settings, MadeBy::FirstUse);
+    if let Some(object) = made.filter(|_| !options.new_only) {
+        deliver::deliver_retained(broker, object);
+    }
+    Ok(())
+}
 
-    fn delete_publications(&mut self, asked: &Asked<'_>, stream: &str) -> Outcome {
-        each_topic(asked, |name| {
-            let filter = self.storage.state.filter_named(asked.command.version, stream, name)?;
-            let topics = Subject::Topic(before_wildcards(&filter).to_owned());
-            self.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
-            self.charge_command(user_of(asked), &filter)?;
-            self.forget_retained_of(user_of(asked), &filter);
+fn request_update(broker: &mut Broker, registered: Registered, _: Options) -> Result<(), Refusal> {
+    let object = registered_object(&broker.storage.state, &registered.name)?;
+    retained::check_room_for_retained(&broker.storage.state, &registered.settings.filter)?;
+    retained::charge_command(broker, &registered.settings.user, &registered.settings.filter)?;
+    if deliver::deliver_retained(broker, object) == 0 {
+        let filter = registered.settings.filter;
+        let text = format!("no publication is retained for '{filter}'");
+        return Err(Refusal::new(Code::NothingRetained, filter, text));
+    }
+    Ok(())
+}
+
+fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
+    if !options.all {
+        return each_subscription(here, asked, stream, options, |broker, registered, _| {
+            let object = registered_object(&broker.storage.state, &registered.name)?;
+            deliver::end_filling(broker, object);
             Ok(())
-        })
+        });
     }
-
-    /// Does something with each subscription that a command names.
-    fn each_subscription(
-        &mut self,
-        asked: &Asked<'_>,
-        stream: &str,
-        options: Options,
-        deed: fn(&mut Self, Registered, Options) -> Result<(), Refusal>,
-    ) -> Outcome {
-        each_topic(asked, |name| {
-            let registered = self.storage.state.registered(asked, stream, name, options)?;
-            self.storage.state.check_subscriber(user_of(asked), &registered.settings)?;
-            deed(self, registered, options)
-        })
+    let to = match queue_of(asked) {
+        Ok(to) => to,
+        Err(refusal) => return Outcome::failed(failure("QName", "", &refusal)),
+    };
+    if let Err(refusal) = check_filled(&here.storage.state, user_of(asked), &to) {
+        return Outcome::failed(failure("QName", &to, &refusal));
     }
-
-    fn register(
-        &mut self,
-        Registered { name, settings }: Registered,
-        options: Options,
-    ) -> Result<(), Refusal> {
-        self.storage.state.topics_to_subscribe(&settings.filter)?;
-        self.storage.queue_to_fill(&settings.to)?;
-        if !options.new_only {
-            self.storage.state.check_room_for_retained(&settings.filter)?;
-            self.charge_command(&settings.user, &settings.filter)?;
-        }
-        let log = self.storage.topic_log();
-        if self.storage.state.find_object(log, &Owner::Native, &name).is_none() {
-            self.storage.state.check_first_use()?;
-        }
-        let persistent = !settings.to.starts_with("$tmp.");
-        let topics = Some(Box::new(settings));
-        let settings = NamedObjectSettings { persistent, topics, ..NamedObjectSettings::default() };
-        // Registered again it is replaced, so that nothing comes twice.
-        let made = self.replace_filling(&name, settings, MadeBy::FirstUse);
-        if let Some(object) = made.filter(|_| !options.new_only) {
-            self.deliver_retained(object);
-        }
-        Ok(())
+    let fills = |object: &&Object| {
+        object.name.starts_with(QUEUED)
+            && object.settings.topics.as_ref().is_some_and(|topics| topics.to == to)
+    };
+    let objects = here.storage.state.objects.values().map(Box::as_ref).filter(fills);
+    let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
+    for key in keys {
+        deliver::end_filling(here, key);
     }
-
-    fn request_update(&mut self, registered: Registered, _: Options) -> Result<(), Refusal> {
-        let object = self.storage.state.registered_object(&registered.name)?;
-        self.storage.state.check_room_for_retained(&registered.settings.filter)?;
-        self.charge_command(&registered.settings.user, &registered.settings.filter)?;
-        if self.deliver_retained(object) == 0 {
-            let filter = registered.settings.filter;
-            let text = format!("no publication is retained for '{filter}'");
-            return Err(Refusal::new(Code::NothingRetained, filter, text));
-        }
-        Ok(())
-    }
-
-    fn deregister(&mut self, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-        if !options.all {
-            return self.each_subscription(asked, stream, options, |broker, registered, _| {
-                let object = broker.storage.state.registered_object(&registered.name)?;
-                broker.end_filling(object);
-                Ok(())
-            });
-        }
-        let to = match queue_of(asked) {
-            Ok(to) => to,
-            Err(refusal) => return Outcome::failed(failure("QName", "", &refusal)),
-        };
-        if let Err(refusal) = self.storage.state.check_filled(user_of(asked), &to) {
-            return Outcome::failed(failure("QName", &to, &refusal));
-        }
-        let fills = |object: &&Object| {
-            object.name.starts_with(QUEUED)
-                && object.settings.topics.as_ref().is_some_and(|topics| topics.to == to)
-        };
-        let objects = self.storage.state.objects.values().map(Box::as_ref).filter(fills);
-        let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
-        for key in keys {
-            self.end_filling(key);
-        }
-        Outcome { some_done: true, ..Outcome::default() }
-    }
+    Outcome { some_done: true, ..Outcome::default() }
 }
 
 /// Does something for each topic of a command. One that fails does not keep the others back.
@@ -253,99 +253,96 @@ fn queue_of(asked: &Asked<'_>) -> Result<String, Refusal> {
     Ok(queue)
 }
 
-impl State {
-    /// The topic string of the stream that a command is about (QC-1).
-    fn stream_of(&self, asked: &Asked<'_>) -> Result<String, Failure> {
-        let named = asked.command.first("StreamName").map(str::trim).filter(|name| !name.is_empty());
-        let stream = match named {
-            Some(name) if asked.queue != CONTROL_QUEUE && name != asked.queue => {
-                let text = format!("the queue '{}' belongs to another stream", asked.queue);
-                return Err(Failure { reason: 3075, field: ("StreamName".into(), name.into()), text });
-            }
-            Some(name) => name,
-            None if asked.queue == CONTROL_QUEUE => DEFAULT_STREAM,
-            None => asked.queue,
-        };
-        let is_known = stream == DEFAULT_STREAM || self.is_stream(stream);
-        self.string_of_stream(stream).filter(|_| is_known).map(str::to_owned).ok_or_else(|| {
-            let text = format!("there is no stream '{stream}' here: create it first");
-            Failure { reason: 3082, field: ("StreamName".into(), stream.into()), text }
-        })
-    }
-
-    /// Checks the rights of a user who subscribes a queue: to receive the topics, and to send to the queue (AU-9).
-    fn check_subscriber(&self, user: &str, settings: &TopicReader) -> Result<(), Refusal> {
-        let topics = Subject::Topic(before_wildcards(&settings.filter).to_owned());
-        self.check_right(user, Right::Receive, &topics)?;
-        self.check_filled(user, &settings.to)
-    }
-
-    /// Who has publications put into a queue, or no longer, must be allowed to send to it (AU-9).
-    fn check_filled(&self, user: &str, queue: &str) -> Result<(), Refusal> {
-        let Address { name, broker, .. } = Address::parse(queue, Some(Kind::Queue))?;
-        if name.starts_with("$tmp.") {
-            return self.check_right(user, Right::Send, &self.temporary_subject(&name, broker.as_deref()));
+/// The topic string of the stream that a command is about (QC-1).
+fn stream_of(state: &State, asked: &Asked<'_>) -> Result<String, Failure> {
+    let named = asked.command.first("StreamName").map(str::trim).filter(|name| !name.is_empty());
+    let stream = match named {
+        Some(name) if asked.queue != CONTROL_QUEUE && name != asked.queue => {
+            let text = format!("the queue '{}' belongs to another stream", asked.queue);
+            return Err(Failure { reason: 3075, field: ("StreamName".into(), name.into()), text });
         }
-        self.check_right(user, Right::Send, &Subject::Queue(name))
-    }
+        Some(name) => name,
+        None if asked.queue == CONTROL_QUEUE => DEFAULT_STREAM,
+        None => asked.queue,
+    };
+    let is_known = stream == DEFAULT_STREAM || settings::is_stream(state, stream);
+    command::string_of_stream(state, stream).filter(|_| is_known).map(str::to_owned).ok_or_else(|| {
+        let text = format!("there is no stream '{stream}' here: create it first");
+        Failure { reason: 3082, field: ("StreamName".into(), stream.into()), text }
+    })
+}
 
-    /// A topic of a stream, to publish to.
-    fn topic_named(&self, stream: &str, name: &str) -> Result<String, Refusal> {
-        let topic = postroad_topics::joined(stream, name).unwrap_or_default();
-        check_topic(&topic, self.settings.max_topic_bytes, self.settings.max_levels)?;
-        Ok(topic)
-    }
+/// Checks the rights of a user who subscribes a queue: to receive the topics, and to send to the queue (AU-9).
+fn check_subscriber(state: &State, user: &str, settings: &TopicReader) -> Result<(), Refusal> {
+    let topics = Subject::Topic(before_wildcards(&settings.filter).to_owned());
+    state.check_right(user, Right::Receive, &topics)?;
+    check_filled(state, user, &settings.to)
+}
 
-    /// A filter of a stream. Version 1 had other wildcards (QC-16).
-    fn filter_named(&self, version: Version, stream: &str, name: &str) -> Result<String, Refusal> {
-        let name = if version == Version::One { unescaped(name)? } else { name.to_owned() };
-        let filter = postroad_topics::joined(stream, &name).unwrap_or_default();
-        check_topic_filter(&filter, self.settings.max_topic_bytes, self.settings.max_levels)?;
-        Ok(filter)
+/// Who has publications put into a queue, or no longer, must be allowed to send to it (AU-9).
+fn check_filled(state: &State, user: &str, queue: &str) -> Result<(), Refusal> {
+    let Address { name, broker, .. } = Address::parse(queue, Some(Kind::Queue))?;
+    if name.starts_with("$tmp.") {
+        return state.check_right(user, Right::Send, &state.temporary_subject(&name, broker.as_deref()));
     }
+    state.check_right(user, Right::Send, &Subject::Queue(name))
+}
 
-    fn registered(
-        &self,
-        asked: &Asked<'_>,
-        stream: &str,
-        name: &str,
-        options: Options,
-    ) -> Result<Registered, Refusal> {
-        let version = asked.command.version;
-        let (filter, to) = (self.filter_named(version, stream, name)?, queue_of(asked)?);
-        let id = asked.message.correlation_id().and_then(|id| id.as_str().map(str::to_owned));
-        let correlation_id = id.filter(|_| options.by_correlation).unwrap_or_default();
-        if correlation_id.len() > MAX_CORRELATION {
-            let text = format!(
-                "a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most"
-            );
-            return Err(Refusal::new(Code::BadValue, "correlation id", text));
-        }
-        let form = if version == Version::One { Form::Rfh1 } else { Form::Rfh2 };
-        let (stream, until) = (stream.to_owned(), asked.event.expires);
-        let name = format!("{QUEUED}{to}/{correlation_id}/{filter}");
-        let is_local = options.local;
-        let settings = TopicReader {
-            filter,
-            to,
-            form,
-            stream,
-            correlation_id,
-            until,
-            is_local,
-            user: user_of(asked).to_owned(),
-        };
-        Ok(Registered { name, settings })
-    }
+/// A topic of a stream, to publish to.
+fn topic_named(state: &State, stream: &str, name: &str) -> Result<String, Refusal> {
+    let topic = postroad_topics::joined(stream, name).unwrap_or_default();
+    check_topic(&topic, state.settings.max_topic_bytes, state.settings.max_levels)?;
+    Ok(topic)
+}
 
-    fn registered_object(&self, name: &str) -> Result<ObjectKey, Refusal> {
-        let log: Option<StoreKey> = self.topics.log;
-        let object = log.and_then(|log| self.find_object(log, &Owner::Native, name));
-        object.ok_or_else(|| {
-            let text = "there is no subscription with this topic, stream, queue and correlation id";
-            Refusal::new(Code::SubscriptionNotFound, name, text)
-        })
+/// A filter of a stream. Version 1 had other wildcards (QC-16).
+fn filter_named(state: &State, version: Version, stream: &str, name: &str) -> Result<String, Refusal> {
+    let name = if version == Version::One { unescaped(name)? } else { name.to_owned() };
+    let filter = postroad_topics::joined(stream, &name).unwrap_or_default();
+    check_topic_filter(&filter, state.settings.max_topic_bytes, state.settings.max_levels)?;
+    Ok(filter)
+}
+
+fn registered(
+    state: &State,
+    asked: &Asked<'_>,
+    stream: &str,
+    name: &str,
+    options: Options,
+) -> Result<Registered, Refusal> {
+    let version = asked.command.version;
+    let (filter, to) = (filter_named(state, version, stream, name)?, queue_of(asked)?);
+    let id = asked.message.correlation_id().and_then(|id| id.as_str().map(str::to_owned));
+    let correlation_id = id.filter(|_| options.by_correlation).unwrap_or_default();
+    if correlation_id.len() > MAX_CORRELATION {
+        let text =
+            format!("a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most");
+        return Err(Refusal::new(Code::BadValue, "correlation id", text));
     }
+    let form = if version == Version::One { Form::Rfh1 } else { Form::Rfh2 };
+    let (stream, until) = (stream.to_owned(), asked.event.expires);
+    let name = format!("{QUEUED}{to}/{correlation_id}/{filter}");
+    let is_local = options.local;
+    let settings = TopicReader {
+        filter,
+        to,
+        form,
+        stream,
+        correlation_id,
+        until,
+        is_local,
+        user: user_of(asked).to_owned(),
+    };
+    Ok(Registered { name, settings })
+}
+
+fn registered_object(state: &State, name: &str) -> Result<ObjectKey, Refusal> {
+    let log: Option<StoreKey> = state.fanout.log;
+    let object = log.and_then(|log| state.find_object(log, &Owner::Native, name));
+    object.ok_or_else(|| {
+        let text = "there is no subscription with this topic, stream, queue and correlation id";
+        Refusal::new(Code::SubscriptionNotFound, name, text)
+    })
 }
 
 /// A filter of version 1: there `%` takes the meaning from `*`, `?` and `%`.

@@ -5,7 +5,8 @@ use crate::client::place::Placed;
 use crate::client::relay::relay_address;
 use crate::command::{Command, ConnId, ConsumerSource, ProducerKey};
 use crate::engine::Engine;
-use crate::session::SessionAsk;
+use crate::session::SessionRequest;
+use crate::state::State;
 use postroad_model::message::Incoming;
 
 /// Steps in the index of filters from which on a publication counts as costly.
@@ -23,8 +24,8 @@ impl Engine {
     #[must_use]
     #[inline]
     pub fn is_costly(&self, command: &Command) -> bool {
-        let topics = &self.state().topics;
-        let has_many_shapes = topics.filters.most_steps() >= MANY_STEPS;
+        let State { topics, fanout, .. } = self.state();
+        let has_many_shapes = fanout.filters.most_steps() >= MANY_STEPS;
         match command {
             Command::Publish { producer, message, .. } => {
                 has_many_shapes && searches_long(&self.broker, *producer, message)
@@ -33,15 +34,15 @@ impl Engine {
                 matches!(&spec.source, ConsumerSource::Address(address) if topics.has_long_search(&address.name))
             }
             Command::Session { ask, .. } => match &**ask {
-                SessionAsk::Subscribe { subscriptions, .. } => {
+                SessionRequest::Subscribe { subscriptions, .. } => {
                     subscriptions.iter().any(|subscription| topics.has_long_search(&subscription.filter))
                 }
-                SessionAsk::Publish { producer, message, .. } => {
+                SessionRequest::Publish { producer, message, .. } => {
                     has_many_shapes && searches_long(&self.broker, *producer, message)
                 }
-                SessionAsk::Release { .. } | SessionAsk::Receive { .. } | SessionAsk::Complete { .. } => {
-                    false
-                }
+                SessionRequest::Release { .. }
+                | SessionRequest::Receive { .. }
+                | SessionRequest::Complete { .. } => false,
                 _ => has_many_shapes,
             },
             _ => false,
@@ -52,7 +53,7 @@ impl Engine {
 /// Whether the topic of a message takes many steps in the index of filters.
 fn searches_long(broker: &Broker, producer: ProducerKey, message: &Incoming) -> bool {
     let state = &broker.storage.state;
-    let is_long = |topic: &str| state.topics.filters.takes_more_steps(topic, MANY_STEPS);
+    let is_long = |topic: &str| state.fanout.filters.takes_more_steps(topic, MANY_STEPS);
     match broker.clients.producers.get(producer).and_then(|producer| producer.target().0) {
         Some(Placed { topic: Some(topic), .. }) => is_long(&topic.name),
         Some(placed) => {

@@ -1,20 +1,27 @@
 //! The engine: commands in, effects and records out, tasks in between.
 
+mod costly;
+mod journal;
+
 use crate::broker::Broker;
 use crate::client::{Clients, Conn};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
-use crate::link::flow::receive;
+use crate::link::flow::{receive, receiver, sender};
+use crate::link::peer::{connect, identity};
+use crate::link::routing::{gossip, plan};
 use crate::manage::retire::Retiring;
 use crate::manage::rules::Rules;
+use crate::manage::{retire, rules, waiting};
 use crate::message::Reads;
 use crate::report::Reporter;
 use crate::scheduler::output::Output;
 use crate::scheduler::{Now, Task, Work};
-use crate::session::SessionKeeper;
+use crate::session::SessionManager;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, unused};
+use crate::topic::mq::command;
 use crate::transaction::Transactions;
 use crate::transaction::coordinator::Coordinator;
 use postroad_model::id::{BodyId, StoreKey};
@@ -47,7 +54,7 @@ impl Engine {
     #[must_use]
     pub fn new(settings: BrokerSettings, seed: [u8; 16]) -> Self {
         let mut storage = Storage { state: State::new(settings), work: Work::new(seed) };
-        storage.state.topics.filters.reseed(u64::from_le_bytes([0, 1, 2, 3, 4, 5, 6, 7].map(|at| seed[at])));
+        storage.state.fanout.filters.reseed(u64::from_le_bytes([0, 1, 2, 3, 4, 5, 6, 7].map(|at| seed[at])));
         Self {
             broker: Broker { storage, clients: Clients::default(), reads: Reads::default() },
             transactions: Transactions::default(),
@@ -82,7 +89,7 @@ impl Engine {
             );
         }
         // Commands have searched the index of filters in their own time.
-        self.state().topics.filters.take_steps();
+        self.state().fanout.filters.take_steps();
         self.run_tasks(budget);
         if !self.storage().work.costly.is_empty() {
             self.run_costly_tasks(budget);
@@ -101,7 +108,7 @@ impl Engine {
             let Some(task) = work.tasks.pop_front() else { return };
             work.round = work.round.saturating_sub(1);
             let is_of_client = || match task {
-                Task::FanOut(store) => state.topics.log != Some(store),
+                Task::FanOut(store) => state.fanout.log != Some(store),
                 _ => matches!(task, Task::Dispatch(_) | Task::Feed(_) | Task::Browse(_)),
             };
             let is_quick = !work.costly.is_empty() && is_of_client();
@@ -132,7 +139,7 @@ impl Engine {
         let more = self.run_task(task);
         let Storage { state, work } = self.storage();
         // All publications on topics share one task, so that never waits with the costly ones.
-        let is_shared = matches!(task, Task::FanOut(store) if state.topics.log == Some(store));
+        let is_shared = matches!(task, Task::FanOut(store) if state.fanout.log == Some(store));
         let is_costly =
             state.turn.have_looked_enough() && !is_shared && (more || work.queued.contains(&task));
         if is_costly {
@@ -151,7 +158,7 @@ impl Engine {
     /// Moves what the last turns produced into `out`, which must be empty.
     pub fn take_output(&mut self, out: &mut Output) {
         self.broker.send_loads();
-        self.retry_requests();
+        waiting::retry_requests(self);
         self.storage().keep_requests();
         self.broker
             .storage
@@ -219,7 +226,7 @@ impl Engine {
 
     /// Gives the hash tables another seed. Nothing that can be seen may change by it, which is what a simulator tries.
     pub fn rehash(&mut self, seed: u64) {
-        self.storage().state.topics.filters.reseed(seed);
+        self.storage().state.fanout.filters.reseed(seed);
         self.broker.storage.state.stores.change_awake(|store| {
             if let Kind::Channel(channel) = &mut store.kind {
                 channel.readers.filtered.reseed(seed);
@@ -267,7 +274,9 @@ impl Engine {
             Command::Discharge { conn, link, tag, txn, end } => {
                 Coordinator::new(self).discharge((conn, link), tag, txn, end);
             }
-            Command::Spoil { conn, txn, refusal } => Coordinator::new(self).spoil(conn, txn, refusal),
+            Command::MarkRollbackOnly { conn, txn, refusal } => {
+                Coordinator::new(self).spoil(conn, txn, refusal)
+            }
             Command::CloseCoordinator { conn, link } => Coordinator::new(self).close(conn, link),
             Command::Written { conn, bytes } => self.broker.written(conn, bytes),
             Command::CloseConsumer { consumer, mode, leftover } => {
@@ -281,25 +290,27 @@ impl Engine {
             Command::DeleteSubscription { conn, link, name, global } => {
                 self.broker.delete_subscription(conn, link, &name, global);
             }
-            Command::Link { conn, neighbour } => self.link_up(conn, *neighbour),
+            Command::Link { conn, neighbour } => connect::link_up(self, conn, *neighbour),
             Command::CallerRefused { caller, refusal } => {
-                self.broker.storage.state.note_refused_caller(&caller, &refusal);
+                identity::note_refused_caller(&mut self.broker.storage.state, &caller, &refusal);
             }
-            Command::LinkLost { conn, reason } => self.storage().link_lost(conn, &reason),
-            Command::CallFailed { call, reason } => self.storage().call_failed(&call, &reason),
-            Command::OpenFlow { conn, link, request } => self.open_flow(conn, link, &request),
-            Command::ForgetFlow { producer } => self.forget_flow(producer),
+            Command::LinkLost { conn, reason } => connect::link_lost(self.storage(), conn, &reason),
+            Command::CallFailed { call, reason } => connect::call_failed(self.storage(), &call, &reason),
+            Command::OpenFlow { conn, link, request } => {
+                receiver::open_flow(&mut self.broker, conn, link, &request)
+            }
+            Command::ForgetFlow { producer } => receiver::forget_flow(&mut self.broker, producer),
             Command::Arrive { producer, messages } => receive::take(self, producer, messages),
-            Command::Flow { conn, attach, event } => self.flow_event(conn, attach, event),
-            Command::Hear { conn, words } => self.hear(conn, &words),
+            Command::Flow { conn, attach, event } => sender::flow_event(self, conn, attach, event),
+            Command::ControlReceived { conn, words } => gossip::hear(self, conn, &words),
             Command::Loaded { loaded } => {
                 self.broker.take_loaded(loaded);
-                self.retry_requests();
+                waiting::retry_requests(self);
             }
-            Command::Session { conn, ask } => SessionKeeper::new(&mut self.broker).perform(conn, *ask),
+            Command::Session { conn, ask } => SessionManager::new(&mut self.broker).perform(conn, *ask),
             Command::Admin { reply, request } => {
                 self.state().turn.begin_turn();
-                self.take_request(reply, *request);
+                waiting::take_request(self, reply, *request);
             }
         }
     }
@@ -309,7 +320,9 @@ impl Engine {
             return false;
         }
         match task {
-            Task::Dispatch(store) if self.state().takes_commands(store) => self.broker.run_commands(store),
+            Task::Dispatch(store) if self.state().takes_commands(store) => {
+                command::run_commands(&mut self.broker, store)
+            }
             Task::Dispatch(store) => self.broker.dispatch_queue(store),
             Task::FanOut(store) => self.broker.fan_out(store),
             Task::Feed(reader) => self.broker.feed(reader),
@@ -331,18 +344,18 @@ impl Engine {
             // `retry_requests` carries it out.
             Task::Request(_) => false,
             Task::PlanRoutes(queue) => {
-                self.plan_routes(queue);
+                plan::plan_routes(&mut self.broker, queue);
                 false
             }
             Task::Compact => self.broker.compact(),
             Task::Spill => self.broker.spill(),
             Task::MeasureIndexes => self.storage().measure_indexes(),
-            Task::Link(link) => self.run_link(link),
-            Task::Talk => self.talk(),
-            Task::ApplyRules => self.apply_rules(),
+            Task::Link(link) => connect::run_link(self, link),
+            Task::Talk => gossip::talk(self),
+            Task::ApplyRules => rules::apply_rules(self),
             Task::Report => Reporter::new(&mut self.broker).run(),
-            Task::Sessions => SessionKeeper::new(&mut self.broker).run(),
-            Task::Retire => self.go_on_retiring(),
+            Task::Sessions => SessionManager::new(&mut self.broker).run(),
+            Task::Retire => retire::go_on_retiring(self),
             Task::EndIdle => {
                 Coordinator::new(self).end_idle();
                 false
@@ -396,9 +409,9 @@ impl Engine {
     }
 
     pub(crate) fn disconnect(&mut self, conn: ConnId) {
-        self.storage().link_lost(conn, "the connection was lost");
+        connect::link_lost(self.storage(), conn, "the connection was lost");
         Coordinator::new(self).lose(conn);
-        SessionKeeper::new(&mut self.broker).lost(conn);
+        SessionManager::new(&mut self.broker).lost(conn);
         let Some(state) = self.broker.clients.conns.get_mut(&conn) else { return };
         // The rest of it stays until the end: dead letters name the client.
         let (producers, consumers) = (take(&mut state.producers), take(&mut state.consumers));

@@ -1,10 +1,10 @@
 //! The short way of a publication with few subscribers: the step that takes it fills their queues. It gets its id from `$topics`, but
 //! is not stored there. So a message with one subscriber is one record, not four.
 
+use crate::channel::fanout::bypass::FEW;
 use crate::channel::reader::{Position, ReaderKey};
 use crate::ingest::event::Facts;
 use crate::storage::Storage;
-use crate::topic::fanout::bypass::FEW;
 use postroad_model::id::{BodyId, EventId, StoreKey};
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl Storage {
             return None;
         }
         let mut readers = Vec::new();
-        self.state.topics.filters.matches(extra.topic.as_ref()?, &mut readers);
+        self.state.fanout.filters.matches(extra.topic.as_ref()?, &mut readers);
         let is_ready = |key: &ReaderKey| {
             let reader = &self.state.readers[*key];
             reader.position == Position::Tail && reader.backlog.is_some() && reader.filter.is_none()

@@ -21,14 +21,14 @@ const ALL_SELECTORS: u64 = 256 << 10;
 /// Gives the newest event of `$topics` to the subscriptions that need not wait, and notes for the others that it waits for them.
 pub(crate) fn offer(storage: &mut Storage, log: StoreKey, id: EventId) {
     if storage.state.turn.has_sorted_enough() {
-        storage.state.topics.unsorted = id;
+        storage.state.fanout.unsorted = id;
         return;
     }
     let mut readers = storage.state.readers_of_topic(log, id);
     let matching = readers.len();
     storage.state.turn.note_sorted(matching);
     let offered = storage.state.stores[log].expect_channel().offered;
-    let is_sorted = offered > storage.state.topics.unsorted;
+    let is_sorted = offered > storage.state.fanout.unsorted;
     readers.retain(|&key| {
         let reader = &mut storage.state.readers[key];
         let is_free = is_sorted && is_free(reader);

@@ -6,10 +6,11 @@ use crate::command::{Client, ConnId};
 use crate::effect::Effect;
 use crate::ingest::event::Facts;
 use crate::scheduler::Task;
-use crate::session::Session;
-use crate::session::{OpenSession, SessionAsk, SessionEvent};
+use crate::session;
+use crate::session::{OpenSession, Session, SessionEvent, SessionRequest};
 use crate::state::State;
 use crate::store::dead_letter::Cause;
+use crate::topic::{publish, retained, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::WallMs;
@@ -27,34 +28,36 @@ const CONTESTED_FROM: u32 = 3;
 const CONTESTED_MS: u64 = 30_000;
 
 /// Carries out what clients ask of their sessions.
-pub(crate) struct SessionKeeper<'a> {
+pub(crate) struct SessionManager<'a> {
     pub(super) broker: &'a mut Broker,
 }
 
-impl<'a> SessionKeeper<'a> {
+impl<'a> SessionManager<'a> {
     /// For this broker.
     pub(crate) const fn new(broker: &'a mut Broker) -> Self {
         Self { broker }
     }
 
     /// Does what a client asks. One that has lost its session to another connection is not heard any more.
-    pub(crate) fn perform(&mut self, conn: ConnId, ask: SessionAsk) {
-        if let SessionAsk::Open(open) = ask {
+    pub(crate) fn perform(&mut self, conn: ConnId, ask: SessionRequest) {
+        if let SessionRequest::Open(open) = ask {
             return self.open(conn, *open);
         }
         let Some(key) = self.broker.clients.conns.get(&conn).and_then(|conn| conn.session) else { return };
         match ask {
-            SessionAsk::Open(_) => {}
-            SessionAsk::Subscribe { id, subscriptions } => self.subscribe((conn, key), id, subscriptions),
-            SessionAsk::Unsubscribe { id, filters } => self.unsubscribe((conn, key), id, filters),
-            SessionAsk::Publish { producer, tag, id, checksum, message } => {
+            SessionRequest::Open(_) => {}
+            SessionRequest::Subscribe { id, subscriptions } => self.subscribe((conn, key), id, subscriptions),
+            SessionRequest::Unsubscribe { id, filters } => self.unsubscribe((conn, key), id, filters),
+            SessionRequest::Publish { producer, tag, id, checksum, message } => {
                 self.publish((conn, key), (producer, tag), (id, checksum), *message);
             }
-            SessionAsk::Release { id } => self.release((conn, key), id),
-            SessionAsk::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),
-            SessionAsk::Complete { id } => self.complete((conn, key), id),
-            SessionAsk::ForgetRetained { topic, packet } => self.forget_retained((conn, key), &topic, packet),
-            SessionAsk::Leave { expiry, with_will } => self.leave(key, expiry, with_will),
+            SessionRequest::Release { id } => self.release((conn, key), id),
+            SessionRequest::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),
+            SessionRequest::Complete { id } => self.complete((conn, key), id),
+            SessionRequest::ForgetRetained { topic, packet } => {
+                self.forget_retained((conn, key), &topic, packet)
+            }
+            SessionRequest::Leave { expiry, with_will } => self.leave(key, expiry, with_will),
         }
     }
 
@@ -138,7 +141,9 @@ impl<'a> SessionKeeper<'a> {
         let session = sessions.by_client.get(&client.id).and_then(|key| sessions.all.get(key));
         let state = &self.broker.storage.state;
         let is_taken = |session: &Session| {
-            session.user != client.user && !state.was_deleted(&session.user) && state.is_whole(session)
+            session.user != client.user
+                && !state.was_deleted(&session.user)
+                && session::is_whole(state, session)
         };
         if state.knows_users() && session.is_some_and(|session| is_taken(session)) {
             let text = format!("the client id '{}' belongs to another user: choose another one", client.id);
@@ -157,7 +162,7 @@ impl<'a> SessionKeeper<'a> {
         check_topic(&will.topic, settings.max_topic_bytes, settings.max_levels)?;
         let address = Address { kind: Some(Kind::Topic), name: will.topic.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Send)?;
-        self.broker.storage.state.topic_to_publish(&will.topic).map(|_| ())
+        settings::topic_to_publish(&self.broker.storage.state, &will.topic).map(|_| ())
     }
 
     /// A client comes back to its session. Whether it goes on with it: else it is over.
@@ -165,7 +170,7 @@ impl<'a> SessionKeeper<'a> {
         let state = &self.broker.storage.state;
         let session = &state.sessions.all[&key];
         let is_own = session.user == client.user || !state.knows_users();
-        let goes_on = !clean && session.expiry > 0 && is_own && state.is_whole(session);
+        let goes_on = !clean && session.expiry > 0 && is_own && session::is_whole(state, session);
         if let Some(old) = session.conn {
             let text = format!("another connection has the client id '{}' now", client.id);
             let refusal = Refusal::new(Code::Stolen, client.id.clone(), text);
@@ -228,7 +233,7 @@ impl<'a> SessionKeeper<'a> {
         self.publish_will(key);
         let object = {
             let state = self.state();
-            state.sessions.all.get(&key).and_then(|session| state.session_object(session))
+            state.sessions.all.get(&key).and_then(|session| session::session_object(state, session))
         };
         if let Some(object) = object {
             self.broker.delete_object_now(object);
@@ -257,7 +262,7 @@ impl<'a> SessionKeeper<'a> {
         if let Err(refusal) = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone())) {
             return tracing::warn!(%client, %topic, error = %refusal, "a will was not published");
         }
-        let allowed = state.topic_to_publish(&topic).map(|place| place.label(&mut message));
+        let allowed = settings::topic_to_publish(state, &topic).map(|place| place.label(&mut message));
         let report = state.reports_for(&user, ReportOptions::default(), &message).unwrap_or_default();
         let expires = if ttl_ms == 0 { 0 } else { state.now.wall.saturating_add(ttl_ms) };
         let facts = Facts { durable, priority: 4, expires, stays_on_disk: false };
@@ -267,11 +272,18 @@ impl<'a> SessionKeeper<'a> {
         state.bodies.insert(body, message);
         state.bodies.hold(body, false);
         if retain && is_empty && allowed.is_ok() {
-            self.broker.forget_retained(&topic);
+            retained::forget_retained(self.broker, &topic);
         }
         let extra = Extra { report, publisher, ..Extra::default() };
         let published = allowed.and_then(|()| {
-            self.broker.publish_to_topic(&topic, body, &facts, extra.clone(), retain && !is_empty)
+            publish::publish_to_topic(
+                self.broker,
+                &topic,
+                body,
+                &facts,
+                extra.clone(),
+                retain && !is_empty,
+            )
         });
         if let Err(refusal) = published {
             let event = self.state().event(0, body, &facts, Some(Arc::new(extra)));
@@ -300,8 +312,7 @@ impl<'a> SessionKeeper<'a> {
         let Some(session) = state.sessions.all.get(&key).filter(|session| session.left != 0) else {
             return false;
         };
-        state
-            .retained_at(topic)
+        retained::retained_at(state, topic)
             .is_some_and(|at| at > session.left || (at == session.left && session.lost_by_restart))
     }
 
@@ -317,9 +328,9 @@ impl<'a> SessionKeeper<'a> {
         // The message itself is refused, too, and that is told.
         if !is_repeated
             && self.broker.storage.state.check_right(user, Right::Send, &subject).is_ok()
-            && self.state().topic_to_publish(topic).is_ok()
+            && settings::topic_to_publish(self.state(), topic).is_ok()
         {
-            self.broker.forget_retained(topic);
+            retained::forget_retained(self.broker, topic);
         }
         self.tell(conn, SessionEvent::Forgotten);
     }

@@ -1,0 +1,47 @@
+//! Every place where the core calls a feature. The core names this page and no feature.
+//!
+//! These are calls, and not notices for later: what a feature records here must be in the same step as its cause.
+
+// A queue dispatches: consumers at other brokers may take a message.
+pub(crate) use crate::link::flow::send::give as give_to_neighbour;
+pub(crate) use crate::link::routing::choice::choose_among_all;
+pub(crate) use crate::link::routing::choice::choose_route;
+pub(crate) use crate::link::routing::choice::window_of;
+
+// A queue counts its messages: where they came from, and who wants them elsewhere.
+pub(crate) use crate::link::routing::demand::came_from;
+pub(crate) use crate::link::routing::replay::brokers_that_want;
+
+// A reader begins or ends: its filter counts, and neighbours may have to be told.
+pub(crate) use crate::link::routing::interest::note_subscribers;
+pub(crate) use crate::topic::subscribe::file_filter;
+
+// A named object is opened, or is offered an event: it may be that of an MQTT session.
+pub(crate) use crate::session::check_not_session;
+pub(crate) use crate::session::subscribe::session_wants;
+
+// A subscription puts a publication into a queue that an operator or a queued program named, or asks for retained ones.
+pub(crate) use crate::topic::deliver::put_into;
+pub(crate) use crate::topic::deliver::put_or_wait;
+pub(crate) use crate::topic::deliver::put_retained;
+
+// A publication is admitted and stored: it may be retained, and filters may match its channel.
+pub(crate) use crate::topic::publish::copy_to_topics;
+pub(crate) use crate::topic::publish::has_no_local_topics;
+pub(crate) use crate::topic::retained::check_retained;
+pub(crate) use crate::topic::retained::retain;
+
+// An event of another broker arrives or is shown: its topic may have another name there.
+pub(crate) use crate::topic::copy::has_come_home;
+pub(crate) use crate::topic::copy::origin_name;
+pub(crate) use crate::topic::copy::published_as;
+
+// An event arrives, is read, expires or fails: its sender may have asked for a report.
+pub(crate) use crate::report::Reporter;
+pub(crate) use crate::report::take_arrival_report;
+
+// A dead letter is stored: rules may apply to it.
+pub(crate) use crate::manage::rules::note_dead_letter;
+
+// The job of a deleted store runs: it may be kept for `undelete`.
+pub(crate) use crate::manage::deleted::wait as keep_deleted;

@@ -1,0 +1,263 @@
+//! The choice of a route: over which link a message goes that no consumer here takes.
+//!
+//! Each route with window names the first message that it admits; the best message goes, over the route with the highest
+//! priority for the brokers that this message has passed, and of equals over the one whose turn it is. That is all: a full
+//! route names nothing, so others take its messages; when it has room again, it is the best one again.
+//!
+//! Routes over links without `hop_priority` are as good as consumers here, and take turns with them.
+
+use crate::broker::Broker;
+use crate::command::ConsumerKey;
+use crate::link::routing::stays;
+use crate::message::bodies::Sight;
+use crate::queue::dispatch::{Choice, Found};
+use crate::queue::groups::group_number;
+use crate::queue::routes::{RemoteConsumers, Route};
+use crate::scheduler::mix;
+use crate::state::State;
+use crate::store::Store;
+use crate::view::View;
+use postroad_model::definition::CreditMode;
+use postroad_model::id::{BrokerId, EventId, StoreKey};
+use postroad_model::settings::Divert;
+use postroad_network::Key;
+use smallvec::SmallVec;
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+/// Why a route does not take a message.
+enum No {
+    /// Never, as links and consumers are now.
+    Never,
+    /// The message must be read first.
+    Unread,
+}
+
+/// A message for a route, and how it compares with others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Offer {
+    level: Reverse<u8>,
+    event: EventId,
+    priority: Reverse<i32>,
+    turn: u64,
+}
+
+/// The next message for a route, and the route.
+pub(crate) fn choose_route(broker: &mut Broker, key: StoreKey, tries: &mut usize) -> Found {
+    match best_route(broker, key, tries, |_| true) {
+        Ok(Some((offer, _))) if must_wait(broker, key, offer) => Found::Nothing,
+        Ok(Some((offer, route))) => take_route(broker, key, offer, route),
+        Ok(None) => Found::Nothing,
+        Err(unread) => Found::Unread(unread),
+    }
+}
+
+/// The next message and who gets it, where some routes are as good as the consumers here.
+pub(crate) fn choose_among_all(broker: &mut Broker, key: StoreKey, tries: &mut usize) -> Found {
+    let here = match broker.choose(key, tries, true) {
+        Found::Choice(choice) => Some(choice),
+        Found::Nothing => None,
+        unread @ Found::Unread(_) => return unread,
+    };
+    let away = match best_route(broker, key, tries, |route| route.is_equal) {
+        Ok(away) => away,
+        Err(unread) => return Found::Unread(unread),
+    };
+    let queue = broker.storage.state.stores[key].expect_queue_mut();
+    match (here, away) {
+        (Some(here), Some((offer, route))) => {
+            let priority = here.turn.map_or(0, |turn| turn.priority());
+            let turn = queue.routes.turn.max(queue.routes.turn_here);
+            let own = (Reverse(priority), Reverse(here.level), here.event, turn);
+            if own <= (Reverse(0), offer.level, offer.event, offer.turn) {
+                let consumers = here.turn.map_or(1, |turn| queue.rings.open_beside(turn));
+                queue.routes.served_here(consumers);
+                Found::Choice(here)
+            } else {
+                take_route(broker, key, offer, route)
+            }
+        }
+        (Some(here), None) => Found::Choice(here),
+        (None, Some((offer, route))) => take_route(broker, key, offer, route),
+        (None, None) => choose_route(broker, key, tries),
+    }
+}
+
+fn take_route(broker: &mut Broker, key: StoreKey, offer: Offer, consumer: ConsumerKey) -> Found {
+    if let Some(queue) = broker.storage.state.store_mut(key).and_then(Store::queue_mut) {
+        queue.routes.served(consumer);
+    }
+    Found::Choice(Choice { consumer, event: offer.event, level: offer.level.0, turn: None })
+}
+
+/// The best offer to one of these routes; `Err` with a message that must be read before it can be told.
+fn best_route(
+    broker: &mut Broker,
+    key: StoreKey,
+    tries: &mut usize,
+    among: impl Fn(&Route) -> bool,
+) -> Result<Option<(Offer, ConsumerKey)>, EventId> {
+    let queue = broker.storage.state.stores[key].expect_queue();
+    let latest = queue.routes.turn;
+    let routes: Vec<(ConsumerKey, u64)> = queue
+        .routes
+        .all
+        .iter()
+        .filter(|route| among(route))
+        .filter_map(|route| Some((route.consumer?, route.turn.max(latest))))
+        .collect();
+    let mut best: Option<(Offer, ConsumerKey)> = None;
+    for (route, turn) in routes {
+        let state = broker.clients.consumers.get(route);
+        if state.is_none_or(|consumer| window_of(&broker.storage.state, consumer) == 0) {
+            continue;
+        }
+        if let Some((level, event, priority)) = route_offer(broker, key, route, tries)? {
+            let offer = Offer { level: Reverse(level), event, priority: Reverse(priority), turn };
+            if best.is_none_or(|(best, _)| offer < best) {
+                best = Some((offer, route));
+            }
+        }
+        if *tries == 0 {
+            return Ok(None);
+        }
+    }
+    Ok(best)
+}
+
+/// Whether a message waits for a better way that is full, because its queue is not to be diverted.
+fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
+    let queue = broker.storage.state.stores[key].expect_queue();
+    if queue.settings.forwarding.divert == Divert::WhenFull && !queue.settings.exclusive {
+        return false;
+    }
+    if !queue.rings.is_empty() {
+        return true;
+    }
+    let links = broker.storage.state.links.table.values();
+    let conns: Vec<_> = links.filter_map(|link| link.conn).collect();
+    let mut ways = conns.into_iter();
+    ways.any(|conn| {
+        let way = priority_of(&mut broker.storage.state, key, conn, offer.event);
+        way.is_ok_and(|priority| priority > offer.priority.0)
+    })
+}
+
+/// Whether a consumer here has the group of a message, and wants it.
+fn waits_for_its_group(broker: &Broker, key: StoreKey, id: EventId) -> bool {
+    let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
+    let groups = Some(&store.expect_queue().groups).filter(|groups| !groups.is_empty());
+    let owner = groups.and_then(|groups| groups.owner(state.bodies.get(store.log.get(id)?.event.body)?));
+    owner.is_some_and(|owner| broker.consumer_wants(owner, key, id))
+}
+
+/// The first message that a route admits, with its priority; `Err` with one that must be read before it can be told.
+fn route_offer(
+    broker: &mut Broker,
+    key: StoreKey,
+    route: ConsumerKey,
+    tries: &mut usize,
+) -> Result<Option<(u8, EventId, i32)>, EventId> {
+    loop {
+        let consumer = &broker.clients.consumers[route];
+        let queue = broker.storage.state.store(key).and_then(Store::queue);
+        let Some((level, id)) = queue.and_then(|queue| queue.ready.after(consumer.scanned)) else {
+            return Ok(None);
+        };
+        if *tries == 0 {
+            return Ok(None);
+        }
+        *tries -= 1;
+        let state = &mut broker.storage.state;
+        let way = priority_of(state, key, consumer.conn, id);
+        match way.and_then(|priority| check_one_way(state, key, consumer.conn, id).map(|()| priority)) {
+            Ok(priority) if !waits_for_its_group(broker, key, id) => return Ok(Some((level, id, priority))),
+            Err(No::Unread) => return Err(id),
+            _ if broker.storage.state.turn.have_looked_enough() => *tries = 0,
+            _ => {}
+        }
+        if let Some(consumer) = broker.clients.consumers.get_mut(route) {
+            consumer.scanned[usize::from(level)] = id;
+        }
+    }
+}
+
+/// Refuses all ways but one for messages that must stay together: those of a group, and those of a queue that keeps its order.
+/// Of equal ways the first name counts; groups are spread over them.
+fn check_one_way(state: &mut State, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<(), No> {
+    let (queue, body) = (state.stores[key].expect_queue(), state.stores[key].log[id].event.body);
+    let group = match state.bodies.get(body) {
+        _ if queue.routes.all.len() < 2 => return Ok(()),
+        _ if queue.settings.exclusive || queue.settings.forwarding.divert != Divert::WhenFull => None,
+        None if state.bodies.sight(body) == Sight::Away => return Err(No::Unread),
+        message => match message.and_then(group_number) {
+            None => return Ok(()),
+            group => group,
+        },
+    };
+    let ways = state.links.table.values().filter_map(|link| {
+        let route = queue.routes.all.iter().find(|route| link.neighbour_name() == Some(&*route.to))?;
+        Some((Arc::clone(&route.to), link.conn?))
+    });
+    let ways: Vec<_> = ways.collect();
+    let ranks = ways.into_iter().filter_map(|(to, conn)| {
+        let spread = group.map(|group| to.bytes().fold(group, |hash, byte| mix(hash ^ u64::from(byte))));
+        Some((Reverse(priority_of(state, key, conn, id).ok()?), spread, to))
+    });
+    let best = ranks.min().map(|(.., to)| to);
+    let own = state.links.of_conn(conn).and_then(|link| link.neighbour_name());
+    if best.as_deref() == own { Ok(()) } else { Err(No::Never) }
+}
+
+/// How good the way over a link is for a message: that to the best of the brokers that want it.
+fn priority_of(state: &mut State, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<i32, No> {
+    let link = state.links.of_conn(conn).map(|link| Arc::clone(&link.name)).ok_or(No::Never)?;
+    let store = state.stores.get(key).ok_or(No::Never)?;
+    let event = &store.log.get(id).ok_or(No::Never)?.event;
+    let demand = &store.queue().ok_or(No::Never)?.routes.demand;
+    let is_selective = demand.iter().any(|demand| !demand.selectors.is_empty());
+    let groups = store.queue().map(|queue| &queue.groups).filter(|groups| !groups.is_empty());
+    if (is_selective || groups.is_some()) && matches!(state.bodies.sight(event.body), Sight::Away) {
+        return Err(No::Unread);
+    }
+    let message = state.bodies.get(event.body);
+    let matches = |demand: &&RemoteConsumers| {
+        let view = || message.map(|message| View { message, event });
+        demand.selectors.is_empty()
+            || view().is_some_and(|view| {
+                demand.selectors.iter().any(|selector| state.turn.passes(selector, &view))
+            })
+    };
+    let leads_over = |demand: &&RemoteConsumers| demand.always_over.as_ref().is_none_or(|over| *over == link);
+    let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
+    // Only the few messages with further facts can stay.
+    let barred = event.extra.as_ref().into_iter().flat_map(|_| demand.iter());
+    let barred: SmallVec<[BrokerId; 4]> = barred
+        .filter(|demand| stays::stays(state, store, event, demand).is_some())
+        .map(|demand| demand.broker)
+        .collect();
+    let passed = transit.map_or(&[][..], |transit| &transit.path);
+    let of = Key::Queue(Arc::clone(&store.name));
+    let network = state.links.network.as_mut().ok_or(No::Never)?;
+    let ways = demand
+        .iter()
+        .filter(|demand| !barred.contains(&demand.broker))
+        .filter(leads_over)
+        .filter(matches)
+        .filter_map(|demand| {
+            network.way(&link, demand.broker, passed, Some(&of)).ok().map(|way| way.priority)
+        });
+    ways.max().ok_or(No::Never)
+}
+
+/// How many more messages a route takes now.
+pub(crate) fn window_of(state: &State, route: &crate::client::consumer::Consumer) -> u64 {
+    let link = state.links.of_conn(route.conn);
+    let window = if link.is_some_and(|link| link.is_draining) { 0 } else { route.window(u32::MAX) };
+    let link = link.filter(|link| link.settings.credit_mode == CreditMode::Store);
+    let (Some(link), Some(flow)) = (link, route.flow.and_then(|flow| state.links.outflows.get(&flow))) else {
+        return window;
+    };
+    // The neighbour gives credit for what it has stored: only what it has not confirmed counts.
+    window.min(u64::from(link.settings.prefetch).saturating_sub(flow.given.len() as u64))
+}

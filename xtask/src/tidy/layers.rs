@@ -1,0 +1,94 @@
+//! The direction between the folders of the engine: the core names no feature, and a feature adds no methods to the core's types.
+
+use crate::workspace::Workspace;
+
+const ENGINE: &str = "crates/engine/src";
+const CORE: [&str; 6] = ["message", "store", "queue", "channel", "ingest", "scheduler"];
+const FEATURES: [&str; 5] = ["link", "topic", "session", "manage", "report"];
+/// The fields of `State` that features own.
+const FEATURE_STATE: [&str; 3] = ["links", "topics", "sessions"];
+const CORE_TYPES: [&str; 8] = ["State", "Storage", "Broker", "Work", "Bodies", "Store", "Queue", "Channel"];
+
+/// Checks every source of the engine.
+pub(super) fn check(workspace: &Workspace) -> Result<Vec<String>, String> {
+    let mut findings = Vec::new();
+    for file in workspace.files()? {
+        let Some(folder) = file.strip_prefix(ENGINE).ok().and_then(|path| path.iter().next()?.to_str())
+        else {
+            continue;
+        };
+        let text = std::fs::read_to_string(workspace.root().join(&file));
+        let text = text.map_err(|e| format!("{}: {e}", file.display()))?;
+        findings
+            .extend(faults(folder, &text).into_iter().map(|fault| format!("{}: {fault}", file.display())));
+    }
+    Ok(findings)
+}
+
+fn faults(folder: &str, text: &str) -> Vec<String> {
+    // Without comments and white space, so that a path reads the same however it is wrapped.
+    let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
+    let code: String = lines.flat_map(str::split_whitespace).collect();
+    let mut faults = Vec::new();
+    if CORE.contains(&folder) {
+        let modules = FEATURES.iter().chain(&["engine"]).filter(|module| names_module(&code, module));
+        let fields = FEATURE_STATE.iter().filter(|field| {
+            ["state", "self"].iter().any(|owner| {
+                let path = format!("{owner}.{field}.");
+                // A reader has `topics` of its own, which are an `Option`.
+                code.match_indices(&path).any(|(at, _)| !is_option_call(&code[at + path.len()..]))
+            })
+        });
+        faults.extend(
+            modules.chain(fields).map(|name| format!("the core names `{name}`: go through hooks.rs")),
+        );
+    }
+    if FEATURES.contains(&folder) {
+        let extended = CORE_TYPES.iter().filter(|name| code.contains(&format!("impl{name}{{")));
+        faults.extend(
+            extended
+                .map(|name| format!("a feature adds methods to `{name}`: write a function that borrows it")),
+        );
+    }
+    faults
+}
+
+/// Whether the code has the path `crate::module`, by itself or in a list.
+fn names_module(code: &str, module: &str) -> bool {
+    code.split("crate::").skip(1).any(|path| {
+        let list = path.strip_prefix('{').map(|list| list.split(';').next().unwrap_or_default());
+        let mut entries = list.map_or_else(|| vec![path], |list| list.split(',').collect()).into_iter();
+        entries.any(|entry| entry.split(|c: char| !c.is_alphanumeric() && c != '_').next() == Some(module))
+    })
+}
+
+fn is_option_call(code: &str) -> bool {
+    ["is_some(", "is_none(", "as_ref(", "as_deref("].iter().any(|call| code.starts_with(call))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_core_names_no_feature() {
+        for code in [
+            "use crate::link::Links;",
+            "use crate::{hooks, report};",
+            "self\n    .state\n    .topics\n    .objects",
+        ] {
+            assert_eq!(faults("queue", code).len(), 1, "{code}");
+            assert!(faults("client", code).is_empty(), "{code}");
+        }
+        for code in ["use crate::hooks;", "use crate::linked;", "// crate::link", "self.topics.is_some()"] {
+            assert!(faults("queue", code).is_empty(), "{code}");
+        }
+    }
+
+    #[test]
+    fn a_feature_adds_no_methods_to_the_core() {
+        assert_eq!(faults("link", "impl Broker {\n}").len(), 1);
+        assert!(faults("link", "impl Links {\n}").is_empty());
+        assert!(faults("store", "impl Broker {\n}").is_empty());
+    }
+}
