@@ -5,10 +5,10 @@
 use crate::{
     Change, ClientCount, ConsoleRequest, CountRequest, Counts, Custody, DefinitionView, DeletedRequest,
     DeletedView, DemandView, Difference, EventView, ExplainedInterest, InterestRequest, InterestView,
-    JoinView, LinkOrder, MatchView, NetworkBrokerView, NetworkLinkView, NetworkRequest, ObjectChange,
-    ObjectView, Page, PublicationView, Request, Response, RestingView, Retirement, RetirementView, RightOn,
-    RightView, RouteView, ScheduledView, SearchPlace, Selection, SettingsView, StatusView, StoreCount,
-    StoreKind, StoreView, Stuck, TopicRequest, TopicView, Written,
+    JoinView, LinkOrder, MatchView, NetworkRequest, ObjectChange, ObjectView, Page, PublicationView, Purged,
+    Request, Resent, Response, RestingView, Retirement, RetirementView, RightOn, RightView, RouteView,
+    ScheduledView, SearchPlace, Selection, SettingsView, StatusView, StoreCount, StoreKind, StoreView,
+    TopicRequest, TopicView, Topology, Written,
 };
 use bytes::Bytes;
 use postroad_model::definition::{Definition, Noun, Plain, Right};
@@ -81,7 +81,7 @@ table! {
     Vec<DeletedView> = Response::Kept { items } => items, {
         list_deleted() => Console(ConsoleRequest::Deleted(DeletedRequest::List));
     }
-    u64 = Response::Purged { purged } => purged, {
+    Purged = Response::Purged { purged } => Purged { purged }, {
         purge_store(kind: StoreKind, name: String, selection: Selection) => PurgeStore { kind, name, selection };
         purge_object(channel: String, owner: Option<String>, name: String, selection: Selection) =>
             PurgeObject { channel, owner, name, selection };
@@ -93,8 +93,7 @@ table! {
         browse_object(channel: String, owner: Option<String>, name: String, selection: Selection, page: Page) =>
             BrowseObject { channel, owner, name, selection, page };
     }
-    (u64, Paged<Stuck, EventId>, EventId) = Response::Resent { resent, stuck, next, last } =>
-        (resent, (stuck, next), last), {
+    Resent = Response::Resent { resent, stuck, next, last } => Resent { resent, stuck, next, to: last }, {
         resend(queue: String, selection: Selection, to: crate::Resend) => Resend { queue, selection, to };
     }
     Paged<ScheduledView> = Response::Scheduled { items, next } => (items, next), {
@@ -165,7 +164,7 @@ table! {
     (Vec<MatchView>, usize) = Response::Matches { items, total } => (items, total), {
         match_topic(topic: String, limit: usize) => Topic(TopicRequest::Match { topic, limit });
     }
-    (Vec<NetworkBrokerView>, Vec<NetworkLinkView>) = Response::Network { brokers, links } => (brokers, links), {
+    Topology = Response::Network { brokers, links } => Topology { brokers, links }, {
         topology() => Network(NetworkRequest::Topology);
     }
     Vec<DemandView> = Response::Demand { items } => items, {

@@ -1,8 +1,9 @@
 //! Interest as operators see it: which channels go to which neighbours, and why others do not.
 
+use crate::shown::{Word, word};
 use postroad_model::id::WallMs;
 use postroad_model::settings::InterestFilter;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Requests about interest.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +32,8 @@ pub enum InterestRequest {
 }
 
 /// A channel, and the neighbours that have something to do with it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct InterestView {
     /// The channel.
     pub channel: String,
@@ -52,7 +54,8 @@ pub struct InterestView {
 }
 
 /// A neighbour with a channel of the same name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct InterestedView {
     /// Its name.
     pub broker: String,
@@ -61,7 +64,8 @@ pub struct InterestedView {
     /// Whether one of them is a durable subscription.
     pub durable: bool,
     /// `forwarding`, `blocked`, `leaving` (its last subscriber has left), `held` (it is away), or `off`.
-    pub state: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub state: Word,
     /// Why it is blocked or off, else empty.
     pub reason: String,
     /// Since when it gets events, in wall-clock milliseconds; 0 if it gets none.
@@ -73,7 +77,8 @@ pub struct InterestedView {
 }
 
 /// Why a channel goes from one broker to another, or does not.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ExplainedInterest {
     /// The channel.
     pub channel: String,
@@ -86,10 +91,12 @@ pub struct ExplainedInterest {
 }
 
 /// One condition for events to cross.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ConditionView {
     /// The condition that must hold.
-    pub condition: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub condition: Word,
     /// Whether it is so; `None` if this broker can't know, or if it differs from event to event.
     pub holds: Option<bool>,
     /// The present state and the remedy, if the condition does not hold; else empty.

@@ -10,6 +10,8 @@ mod network;
 mod overview;
 mod past;
 mod request;
+mod rest;
+mod shown;
 mod states;
 mod topics;
 mod view;
@@ -25,6 +27,10 @@ pub use overview::{
 };
 pub use past::{Custody, DeletedRequest, DeletedView, PublicationView, ReturnView, SearchPlace};
 pub use request::{ConsoleRequest, ObjectChange, Page, Request, Resend, RightOn, Selection, StoreKind};
+pub use rest::{
+    ClientRow, Concerns, ConfigDiff, Conflict, Digest, Invited, Items, MemberView, Missing, Port, Problem,
+    Purged, Remarks, Resent, Session, Station, StoreRow, StreamAt, StreamCheck, Topology, Unasked,
+};
 pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
 pub use view::{

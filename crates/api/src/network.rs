@@ -1,6 +1,7 @@
 //! Requests about the network of brokers, and the routes of queues in it.
 
-use serde::Serialize;
+use crate::shown::{Word, word};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A question about the network of brokers.
@@ -46,7 +47,8 @@ pub enum Disposal {
 }
 
 /// What waits at one broker for another one that is gone, and what became of it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RetirementView {
     /// The broker that answers.
     pub broker: String,
@@ -79,7 +81,8 @@ pub struct RetirementView {
 }
 
 /// A broker that is away, for whose subscribers messages wait.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct AbsentView {
     /// Its name.
     pub name: String,
@@ -108,12 +111,14 @@ pub enum LinkOrder {
 }
 
 /// A link, and what it is to messages of a queue that no consumer here takes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RouteView {
     /// The link.
     pub link: String,
     /// `open`, `full` or `closed`.
-    pub state: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub state: Word,
     /// Why it is closed; empty while it is not.
     pub reason: String,
     /// The nearest broker behind the link that has consumers.
@@ -140,7 +145,8 @@ impl fmt::Display for RouteView {
 }
 
 /// Messages of a queue that can't go to the brokers which want them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RestingView {
     /// The queue.
     pub queue: String,

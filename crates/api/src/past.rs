@@ -2,7 +2,7 @@
 
 use crate::StoreKind;
 use postroad_model::id::WallMs;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// A request about deleted stores (UND-1).
@@ -25,7 +25,8 @@ pub enum DeletedRequest {
 }
 
 /// A deleted store that can be brought back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct DeletedView {
     /// Tells it from others of the same name.
     pub number: u64,

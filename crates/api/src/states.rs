@@ -1,12 +1,13 @@
 //! States of links and joins, as operators see them.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The state of a link to another broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LinkState {
     /// An operator stopped it.
+    #[default]
     Stopped,
     /// It waits for the neighbour to call.
     Waiting,
@@ -36,12 +37,13 @@ impl LinkState {
 }
 
 /// The state of a join.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JoinState {
     /// It forwards events.
     Running,
     /// An operator stopped it.
+    #[default]
     Paused,
     /// Its destination is not there yet, or the link to it is down.
     Waiting,

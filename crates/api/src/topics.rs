@@ -3,7 +3,7 @@
 
 use postroad_model::definition::{Reach, Switch};
 use postroad_model::id::WallMs;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// One question about topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub enum TopicRequest {
 }
 
 /// A setting of a topic, and the topic object that sets it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inherited<T> {
     /// Its value.
     pub value: T,
@@ -41,7 +41,7 @@ pub struct Inherited<T> {
 }
 
 /// The state of a topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicView {
     /// The topic string.
     pub topic: String,
@@ -66,7 +66,8 @@ pub struct TopicView {
 }
 
 /// A subscription that matches a topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MatchView {
     /// The subscription, as `owner/name`; of a neighbour broker its name.
     pub subscription: String,

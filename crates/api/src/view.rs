@@ -1,14 +1,16 @@
 //! Answers of the broker.
 
+use crate::shown::{Word, link, pairs, settings, store_settings, word};
 use crate::{
     AbsentView, Change, Counts, Difference, ExplainedInterest, InterestView, JoinState, LinkState, MatchView,
     RestingView, RetirementView, RouteView, StoreKind, TopicView,
 };
 use postroad_model::definition::{Definition, Noun};
+use postroad_model::fields::Described;
 use postroad_model::id::{EventId, WallMs};
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
 use postroad_resolver::Explanation;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// An answer that is no refusal.
@@ -209,8 +211,9 @@ pub enum Response {
 }
 
 /// A channel or queue as operators see it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct StoreView {
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, bound(serialize = "S: Serialize", deserialize = "S: Described"))]
+pub struct StoreView<S = SettingsView> {
     /// Its name.
     pub name: String,
     /// `channel` or `queue`.
@@ -220,9 +223,11 @@ pub struct StoreView {
     /// Its identity as an origin.
     pub store_uid: String,
     /// Its maker: `broker`, `configuration`, `operator`, `first-use`.
-    pub made_by: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub made_by: Word,
     /// The settings, by the names of the specification.
-    pub settings: SettingsView,
+    #[serde(flatten, serialize_with = "store_settings", deserialize_with = "settings")]
+    pub settings: S,
     /// Events stored.
     pub depth: u64,
     /// Bytes of the messages stored, and of those that wait for their delivery time.
@@ -249,16 +254,19 @@ pub struct StoreView {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<Difference>,
     /// Events that were expired, evicted or refused as duplicates.
+    #[serde(flatten)]
     pub counters: StoreCounters,
 }
 
 /// A purge, or the deletion of a store, that goes on in pieces.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct JobView {
     /// Its number.
     pub id: u64,
     /// `purge` or `delete`.
-    pub kind: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub kind: Word,
     /// The store, or `CHANNEL::NAME` of a named object.
     pub object: String,
     /// First event id, of a purge.
@@ -284,7 +292,8 @@ pub enum SettingsView {
 }
 
 /// Counters of a store since the broker started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct StoreCounters {
     /// Events stored.
     pub stored_total: u64,
@@ -311,7 +320,8 @@ pub struct StoreCounters {
 }
 
 /// A named object as operators see it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ObjectView {
     /// `owner/name`, percent-encoded (NO-7).
     pub id: String,
@@ -324,8 +334,10 @@ pub struct ObjectView {
     /// Whether this answer made it.
     pub created: bool,
     /// Its maker.
-    pub created_by: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub created_by: Word,
     /// Its settings.
+    #[serde(flatten, deserialize_with = "settings")]
     pub settings: NamedObjectSettings,
     /// The selector that consumers brought to a shared object without one (SH-9).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -353,13 +365,15 @@ pub struct ObjectView {
     /// When the latest event of its channel came, if one did since the start.
     pub last_write_time: Option<WallMs>,
     /// Consumers attached.
+    #[serde(rename(deserialize = "attached_consumers"))]
     pub consumers: Vec<ConsumerView>,
     /// Purges under way.
     pub jobs: Vec<JobView>,
 }
 
 /// An attached consumer as operators see it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ConsumerView {
     /// Client id.
     pub client_id: String,
@@ -370,16 +384,18 @@ pub struct ConsumerView {
 }
 
 /// A join as operators see it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct JoinView {
     /// Its name.
     pub name: String,
     /// Whether this answer made it.
     pub created: bool,
     /// Its maker.
-    pub made_by: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub made_by: Word,
     /// Its settings.
-    #[serde(flatten)]
+    #[serde(flatten, deserialize_with = "settings")]
     pub settings: JoinSettings,
     /// Its state.
     pub state: JoinState,
@@ -398,7 +414,8 @@ pub struct JoinView {
 }
 
 /// Counters of a join since the broker started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct JoinCounters {
     /// Events stored at the destination.
     pub forwarded_total: u64,
@@ -421,20 +438,22 @@ pub struct JoinCounters {
 }
 
 /// A definition as operators see it: an alias, a remote queue, a broker alias or a link.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct DefinitionView {
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, bound(deserialize = "S: Described"))]
+pub struct DefinitionView<S = Definition> {
     /// Its name.
     pub name: String,
     /// Whether this answer made it.
     #[serde(skip)]
     pub created: bool,
     /// Its maker.
-    pub made_by: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub made_by: Word,
     /// Its kind, and its settings.
-    #[serde(skip)]
-    pub definition: Definition,
+    #[serde(flatten, skip_serializing, deserialize_with = "settings")]
+    pub definition: S,
     /// For a link: its state.
-    #[serde(flatten)]
+    #[serde(flatten, deserialize_with = "link")]
     pub link: Option<Box<LinkView>>,
     /// Why it leads nowhere now; only in answers about it alone (RES-6).
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -445,7 +464,8 @@ pub struct DefinitionView {
 }
 
 /// The state of a link to another broker.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct LinkView {
     /// Its state.
     pub state: LinkState,
@@ -474,7 +494,8 @@ pub struct LinkView {
 }
 
 /// A neighbour broker as operators see it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NeighbourView {
     /// Its name.
     pub name: String,
@@ -485,7 +506,8 @@ pub struct NeighbourView {
 }
 
 /// The flow of one queue over a link.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct FlowView {
     /// The queue.
     pub queue: String,
@@ -500,7 +522,8 @@ pub struct FlowView {
 }
 
 /// A dead letter that could not go where it should.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Stuck {
     /// Its id in the queue.
     pub id: EventId,
@@ -509,7 +532,8 @@ pub struct Stuck {
 }
 
 /// A broker of the network, and the way to it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NetworkBrokerView {
     /// Its name.
     pub name: String,
@@ -524,7 +548,8 @@ pub struct NetworkBrokerView {
 }
 
 /// A link between two brokers of the network, as the broker at one end tells it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NetworkLinkView {
     /// The broker that tells it.
     pub broker: String,
@@ -539,10 +564,12 @@ pub struct NetworkLinkView {
 }
 
 /// A broker's demand for a queue, topic or channel.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct DemandView {
     /// `queue`, `topic` or `channel`.
-    pub kind: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub kind: Word,
     /// Its name.
     pub name: String,
     /// The broker that has the consumers.
@@ -554,7 +581,8 @@ pub struct DemandView {
 }
 
 /// An event as a browse shows it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct EventView {
     /// Its id.
     pub id: EventId,
@@ -589,6 +617,7 @@ pub struct EventView {
     /// Message id as text, if any.
     pub message_id: Option<String>,
     /// Application properties as text values.
+    #[serde(deserialize_with = "pairs")]
     pub properties: Vec<(String, String)>,
     /// The body as text, if it is text.
     pub body: Option<String>,
@@ -631,7 +660,8 @@ pub const fn property_bytes((key, value): &(String, String)) -> usize {
 }
 
 /// A message that waits for its delivery time as a list shows it (QU-9).
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ScheduledView {
     /// Its number among those of its store, by which it can be cancelled.
     pub number: u64,
@@ -650,6 +680,7 @@ pub struct ScheduledView {
     /// Message id as text, if any.
     pub message_id: Option<String>,
     /// Application properties as text values.
+    #[serde(deserialize_with = "pairs")]
     pub properties: Vec<(String, String)>,
     /// The body as text, if it is text.
     pub body: Option<String>,
@@ -658,7 +689,8 @@ pub struct ScheduledView {
 }
 
 /// The dead-letter header in the form of the REST interface (DLQ-3).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct DeadLetterView {
     /// The reason's word.
     pub reason: String,
@@ -683,7 +715,8 @@ pub struct DeadLetterView {
 }
 
 /// The broker as operators see it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct StatusView {
     /// Its name.
     pub name: String,
@@ -724,14 +757,16 @@ pub struct StatusView {
 }
 
 /// Whether a user has a right, and why.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RightView {
     /// The user.
     pub user: String,
     /// The groups to which he belongs.
     pub groups: Vec<String>,
     /// The right.
-    pub right: &'static str,
+    #[serde(deserialize_with = "word")]
+    pub right: Word,
     /// The thing.
     pub on: String,
     /// Whether he has it.

@@ -3,9 +3,11 @@
 use super::failure::{Failure, Outcome, UNTRUSTED};
 use super::target::{Resolved, Target};
 use clap::Args;
+use postroad_api::{Items, Problem, Session};
 use postroad_client::{Url, UrlError};
 use postroad_model::percent::percent_encoded;
 use postroad_tls::Trust;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
@@ -93,13 +95,12 @@ impl ApiArgs {
 /// Asks the broker of an HTTP URL for the port of its AMQP listener with or without TLS. `None`: the usual one is to be tried.
 pub(crate) fn amqp_port(target: &Target, tls: bool) -> Outcome<Option<u16>> {
     let api = ApiArgs { target: Resolved(target.clone()), at: None, json: false }.connect()?;
-    let session = match api.get(&Path::of("session")) {
+    let session: Session = match api.view(&Path::of("session")) {
         // Beside another port, the usual one for AMQP may be another broker's.
         Err(_) if api.root.ends_with(&format!(":{DEFAULT_PORT}")) => return Ok(None),
         answer => answer?,
     };
-    let listener = session["amqp"].as_array().into_iter().flatten().find(|listener| listener["tls"] == tls);
-    let port = listener.and_then(|listener| u16::try_from(listener["port"].as_u64()?).ok());
+    let port = session.amqp.iter().find(|listener| listener.tls == tls).map(|listener| listener.port);
     let kind = if tls { "with" } else { "without" };
     port.map(Some)
         .ok_or_else(|| Failure::failed(format!("the broker at {} has no AMQP listener {kind} TLS", api.root)))
@@ -179,7 +180,23 @@ pub(crate) struct Answer {
     pub(crate) created: bool,
 }
 
+/// An answer as the type that the broker wrote it from. The answer itself stays for `--json`: it may have more members.
+pub(crate) fn read<T: DeserializeOwned>(answer: &Value) -> Outcome<T> {
+    T::deserialize(answer)
+        .map_err(|error| Failure::failed(format!("the broker's answer can't be read: {error}")))
+}
+
 impl Api {
+    /// Reads a resource as its type.
+    pub(crate) fn view<T: DeserializeOwned>(&self, path: &Path) -> Outcome<T> {
+        read(&self.get(path)?)
+    }
+
+    /// All items of a collection as their type.
+    pub(crate) fn views<T: DeserializeOwned>(&self, path: &Path) -> Outcome<Vec<T>> {
+        self.list(path)?.iter().map(read).collect()
+    }
+
     /// Reads a resource.
     pub(crate) fn get(&self, path: &Path) -> Outcome<Value> {
         Ok(self.send(Method::GET, path, None)?.body)
@@ -196,10 +213,11 @@ impl Api {
 
     /// All items of a collection, page by page.
     pub(crate) fn list(&self, path: &Path) -> Outcome<Vec<Value>> {
-        let mut items = Vec::new();
-        let mut page = self.get(path)?;
-        while let Some(next) = take_items(&mut page, &mut items) {
-            page = self.get(&path.clone().query("after", &next))?;
+        let Items { mut items, mut next } = self.view(path)?;
+        while let Some(after) = next {
+            let page: Items<Value> = self.view(&path.clone().query("after", &after))?;
+            items.extend(page.items);
+            next = page.next;
         }
         Ok(items)
     }
@@ -275,13 +293,12 @@ impl Api {
             };
             return Ok(Answer { body, created: status == StatusCode::CREATED });
         }
-        let text = |name: &str| json.as_ref().and_then(|json| json.get(name)).and_then(Value::as_str);
-        let (Some(code), Some(message)) = (text("code"), text("message")) else {
+        let Some(Problem { code, message, .. }) = json.and_then(|json| read(&json).ok()) else {
             return Err(Failure::failed(format!(
                 "HTTP status {status}: is this the HTTP listener of a broker?"
             )));
         };
-        let failure = Failure::failed(format!("{message} [{code}]")).with_code(code);
+        let failure = Failure::failed(format!("{message} [{code}]")).with_code(&code);
         Err(if status == StatusCode::UNAUTHORIZED { failure.with_advice(self.login_advice) } else { failure })
     }
 
@@ -350,14 +367,6 @@ fn odd(error: &ureq::http::Error) -> Failure {
     Failure::usage(format!("the request can't be made: {error}"))
 }
 
-/// Moves the items of a page behind those that are there; the cursor of the next page.
-fn take_items(page: &mut Value, items: &mut Vec<Value>) -> Option<String> {
-    if let Some(Value::Array(found)) = page.get_mut("items").map(Value::take) {
-        items.extend(found);
-    }
-    page.get("next").and_then(Value::as_str).map(str::to_owned)
-}
-
 fn first(
     path: &Path,
     max: usize,
@@ -370,8 +379,10 @@ fn first(
         if let Some(next) = &after {
             wanted = wanted.query("after", next);
         }
-        let Some(mut page) = fetch(&wanted)? else { return Ok(None) };
-        after = take_items(&mut page, &mut items);
+        let Some(page) = fetch(&wanted)? else { return Ok(None) };
+        let page: Items<Value> = read(&page)?;
+        items.extend(page.items);
+        after = page.next;
         if after.is_none() || items.len() >= max {
             items.truncate(max);
             return Ok(Some(items));

@@ -2,12 +2,12 @@
 
 use super::api::ApiArgs;
 use super::define::Kind;
-use super::definitions::{Verb, written};
+use super::definitions::Verb;
 use super::failure::Outcome;
-use super::print::member;
+use super::print::{cell, written};
 use clap::Args;
+use postroad_api::DefinitionView;
 use postroad_model::definition::AuthoritySettings;
-use serde_json::Value;
 
 /// Authority entries: who may do what with queues, topics and the broker
 #[derive(Debug, Args)]
@@ -27,34 +27,29 @@ pub(crate) struct AuthorityCommand {
     verb: Verb<AuthoritySettings>,
 }
 
-const AUTHORITY: Kind = Kind {
+const AUTHORITY: Kind<DefinitionView<AuthoritySettings>> = Kind {
     word: "authority",
     collection: "authorities",
     exists: "AUTHORITY_EXISTS",
     first: &["name", "who", "queue", "topic", "allow", "deny"],
     columns: &[
-        ("AUTHORITY", |a| member(a, "name")),
-        ("WHO", |a| member(a, "who")),
+        ("AUTHORITY", |a| cell(&a.name)),
+        ("WHO", |a| cell(&a.definition.who)),
         ("ON", on),
-        ("ALLOW", |a| words(a, "allow")),
-        ("DENY", |a| words(a, "deny")),
-        ("MADE BY", |a| member(a, "made_by")),
+        ("ALLOW", |a| cell(&a.definition.allow)),
+        ("DENY", |a| cell(&a.definition.deny)),
+        ("MADE BY", |a| cell(&a.made_by)),
     ],
 };
 
-fn on(entry: &Value) -> String {
-    match (written(entry, "queue").as_str(), written(entry, "topic").as_str()) {
+fn on(view: &DefinitionView<AuthoritySettings>) -> String {
+    let entry = &view.definition;
+    match (written(&entry.queue).as_str(), written(&entry.topic).as_str()) {
         ("-", "-") => "the broker".to_owned(),
-        ("-", topic) if entry["own"] == true => format!("topic {topic}/USER"),
+        ("-", topic) if entry.own => format!("topic {topic}/USER"),
         ("-", topic) => format!("topic {topic}"),
         (queue, _) => format!("queue {queue}"),
     }
-}
-
-fn words(entry: &Value, name: &str) -> String {
-    let words = entry.get(name).and_then(Value::as_array).into_iter().flatten();
-    let words: Vec<&str> = words.filter_map(Value::as_str).collect();
-    if words.is_empty() { "-".to_owned() } else { words.join(", ") }
 }
 
 impl AuthorityCommand {

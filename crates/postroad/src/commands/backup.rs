@@ -3,13 +3,14 @@
 //! A backup is a folder of its own below the one that is named: the journal's segments, its control file, and `backup.json`, which
 //! says what they are. A backup shares a full segment with the one before by a hard link, if both have the same digest.
 
-use super::api::{Api, ApiArgs, Path};
+use super::api::{Api, ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
 use super::print::{self, bytes};
 use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
+use postroad_api::Digest;
 use postroad_journal::{FileDisk, verify};
 use postroad_model::name::check_broker_name;
 use postroad_server::{BACKUP, UNFINISHED_RESTORE};
@@ -183,8 +184,7 @@ impl BackupCommand {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let name = free_name(&self.folder, u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
         let target = self.folder.join(&name);
-        let mut begun: Begun = serde_json::from_value(api.post(&Path::of("backups"), Map::new())?.body)
-            .map_err(|error| Failure::failed(format!("the broker's answer can't be read: {error}")))?;
+        let mut begun: Begun = read(&api.post(&Path::of("backups"), Map::new())?.body)?;
         let unfinished = self.folder.join(format!("{name}.unfinished"));
         let copied = copy(&api, &mut begun, &unfinished, before.as_deref());
         // The broker may have given it up already.
@@ -237,8 +237,8 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
     let path = Path::of("backups").name(&begun.id.to_string()).word("segments");
     let (mut read, mut shared) = (0, 0);
     for (place, segment) in begun.manifest.segments.iter_mut().enumerate() {
-        let digest = api.get(&path.clone().name(&segment.number.to_string()).word("digest"))?;
-        digest["sha256"].as_str().unwrap_or_default().clone_into(&mut segment.sha256);
+        let digest: Digest = api.view(&path.clone().name(&segment.number.to_string()).word("digest"))?;
+        segment.sha256 = digest.sha256;
         let target = folder.join(file_name(place));
         if let (Some(old), Some(before)) = (&old, before)
             && let Some(file) = old.file_with(before, segment)

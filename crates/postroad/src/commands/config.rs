@@ -1,13 +1,14 @@
 //! `postroad config`: the configuration file and what operators changed since.
 
-use super::api::{Api, ApiArgs, Path};
+use super::api::{Api, ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
 use super::init;
-use super::print::{self, Column, member, shown};
+use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
-use postroad_api::Difference;
+use postroad_api::{Changed, ConfigDiff, Difference, Refused, Reload, StatusView, Thing};
 use postroad_config::Options;
-use serde_json::{Map, Value, json};
+use postroad_model::definition::Noun;
+use serde_json::{Map, json};
 use std::path::{Path as FilePath, PathBuf};
 
 /// The configuration file of a running broker, and what operators changed since
@@ -40,16 +41,16 @@ enum Verb {
     Reload,
 }
 
-const DIFFERENCE: &[Column] = &[
-    ("THING", thing),
-    ("SETTING", |d| member(d, "setting")),
-    ("FILE", |d| member(d, "file")),
-    ("LINE", |d| member(d, "line")),
-    ("RUNS", |d| member(d, "runs")),
+const DIFFERENCE: &[Column<Difference>] = &[
+    ("THING", |d| thing(d.noun, &d.name)),
+    ("SETTING", |d| cell(&d.setting)),
+    ("FILE", |d| cell(&d.file)),
+    ("LINE", |d| cell(&d.line)),
+    ("RUNS", |d| cell(&d.runs)),
 ];
 
-fn thing(item: &Value) -> String {
-    format!("{} {}", member(item, "noun"), member(item, "name"))
+fn thing(noun: Noun, name: &str) -> String {
+    format!("{} {}", cell(&noun), print::harmless(name))
 }
 
 impl ConfigCommand {
@@ -58,25 +59,27 @@ impl ConfigCommand {
         let api = self.api.connect()?;
         let diff = || api.get(&Path::of("config").word("diff"));
         let answer = match &self.verb {
-            Verb::Save { file } => return save(&api, file.as_deref(), &diff()?),
+            Verb::Save { file } => return save(&api, file.as_deref(), &read(&diff()?)?),
             Verb::Diff => diff()?,
             Verb::Reload => api.post(&Path::of("config").word("reload"), Map::new())?.body,
         };
         if api.json {
             return print::json(&answer);
         }
-        match self.verb {
-            Verb::Diff => {
-                print::table(DIFFERENCE, items(&answer, "items"), "the broker runs as its file says")?;
-            }
-            Verb::Reload | Verb::Save { .. } => reloaded(&answer)?,
-        }
-        for refused in items(&answer, "refused") {
-            let line = member(refused, "line");
+        let refused = if matches!(self.verb, Verb::Diff) {
+            let ConfigDiff { items, refused, .. } = read(&answer)?;
+            print::table(DIFFERENCE, &items, "the broker runs as its file says")?;
+            refused
+        } else {
+            let reload = read(&answer)?;
+            reloaded(&reload)?;
+            reload.refused
+        };
+        for Refused { thing: Thing { noun, name }, line, message, .. } in refused {
             print::line(&format!(
                 "line {line}: {} can't be applied: {}",
-                thing(refused),
-                member(refused, "message")
+                thing(noun, &name),
+                cell(&message)
             ))?;
         }
         Ok(())
@@ -84,16 +87,15 @@ impl ConfigCommand {
 }
 
 /// Writes the differences into the file, and has the broker read it again, so that file and broker agree.
-fn save(api: &Api, file: Option<&FilePath>, diff: &Value) -> Outcome {
-    let of_broker = diff.get("file").and_then(Value::as_str).map(FilePath::new);
+fn save(api: &Api, file: Option<&FilePath>, diff: &ConfigDiff) -> Outcome {
+    let of_broker = diff.file.as_deref();
     let is_named = file.is_some();
     let Some(file) = file.or(of_broker) else {
         return Err(Failure::failed("this broker runs without a configuration file")
             .with_advice("write one with 'postroad init', and start the broker with it"));
     };
     let shown = file.display().to_string();
-    let differences: Vec<Difference> = serde_json::from_value(diff.get("items").cloned().unwrap_or_default())
-        .map_err(|error| Failure::failed(format!("the broker's answer can't be read: {error}")))?;
+
     let text = std::fs::read_to_string(file).map_err(|error| {
         Failure::failed(format!("{shown} can't be read: {error}"))
             .with_advice("run this where the broker runs, or name a copy of its file")
@@ -103,7 +105,7 @@ fn save(api: &Api, file: Option<&FilePath>, diff: &Value) -> Outcome {
     if !is_named {
         check_owner(api, &shown, &text, &options)?;
     }
-    let saved = postroad_config::save(&shown, &text, &options, &differences).map_err(|report| {
+    let saved = postroad_config::save(&shown, &text, &options, &diff.items).map_err(|report| {
         Failure::failed(format!("{shown} was not changed, because it has errors:\n{report}"))
     })?;
     if saved.written > 0 {
@@ -130,7 +132,7 @@ fn save(api: &Api, file: Option<&FilePath>, diff: &Value) -> Outcome {
 fn check_owner(api: &Api, file: &str, text: &str, options: &Options) -> Outcome {
     // Its errors are told when it is saved.
     let (Some(config), _) = postroad_config::parse(file, text, options) else { return Ok(()) };
-    let (here, there) = (config.broker.name, member(&api.get(&Path::of("status"))?, "name"));
+    let (here, there) = (config.broker.name, cell(&api.view::<StatusView>(&Path::of("status"))?.name));
     if here == there {
         return Ok(());
     }
@@ -140,28 +142,23 @@ fn check_owner(api: &Api, file: &str, text: &str, options: &Options) -> Outcome 
     .with_advice("run this where that broker runs. If it was started with --name, name its file"))
 }
 
-fn items<'v>(answer: &'v Value, name: &str) -> &'v [Value] {
-    answer.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
-}
-
-fn reloaded(answer: &Value) -> Outcome {
-    for (name, what) in
-        [("created", "created"), ("deleted", "deleted"), ("kept", "kept: the file has it no more")]
+fn reloaded(reload: &Reload) -> Outcome {
+    let Reload { created, changed, deleted, kept, needs_restart, differences, .. } = reload;
+    for (things, what) in
+        [(created, "created"), (deleted, "deleted"), (kept, "kept: the file has it no more")]
     {
-        for item in items(answer, name) {
-            print::line(&format!("{}: {what}", thing(item)))?;
+        for Thing { noun, name } in things {
+            print::line(&format!("{}: {what}", thing(*noun, name)))?;
         }
     }
-    for item in items(answer, "changed") {
-        let (setting, from, to) = (member(item, "setting"), member(item, "from"), member(item, "to"));
-        print::line(&format!("{}: {setting} is {to}, as the file says; it was {from}", thing(item)))?;
+    for Changed { thing: Thing { noun, name }, change } in changed {
+        let (setting, from, to) = (cell(&change.setting), cell(&change.from), cell(&change.to));
+        print::line(&format!("{}: {setting} is {to}, as the file says; it was {from}", thing(*noun, name)))?;
     }
-    let restart: Vec<String> = items(answer, "needs_restart").iter().map(shown).collect();
-    if !restart.is_empty() {
-        print::line(&format!("changes that need a restart of the broker: {}", restart.join(", ")))?;
+    if !needs_restart.is_empty() {
+        print::line(&format!("changes that need a restart of the broker: {}", cell(needs_restart)))?;
     }
-    let differences = member(answer, "differences");
-    if differences != "0" {
+    if *differences > 0 {
         print::line(&format!(
             "{differences} settings run differently from the file: see 'postroad config diff'"
         ))?;

@@ -3,8 +3,9 @@
 use super::api::{ApiArgs, Path};
 use super::failure::Outcome;
 use super::lists::{ListArgs, age};
-use super::print::{self, Column, cut, member};
+use super::print::{Column, cell, cut};
 use clap::{Args, Subcommand};
+use postroad_api::{ClientRow, Remarks};
 
 /// Clients: who is connected, what each sends, takes and holds
 #[derive(Debug, Args)]
@@ -38,16 +39,16 @@ enum Verb {
     },
 }
 
-const CLIENTS: &[Column] = &[
-    ("ID", |c| member(c, "id")),
-    ("NAME", |c| cut(&member(c, "name"), 30)),
-    ("USER", |c| member(c, "user")),
-    ("FROM", |c| member(c, "address")),
-    ("DOES", |c| cut(&member(c, "does"), 40)),
-    ("MESSAGES/S", |c| member(c, "rate")),
-    ("HOLDS", |c| member(c, "holds")),
-    ("FOR", |c| age(c, "held_ms")),
-    ("WHY IT NEEDS A LOOK", |c| member(c, "why")),
+const CLIENTS: &[Column<ClientRow>] = &[
+    ("ID", |c| cell(&c.id)),
+    ("NAME", |c| cut(&cell(&c.name), 30)),
+    ("USER", |c| cell(&c.user)),
+    ("FROM", |c| cell(&c.address)),
+    ("DOES", |c| cut(&cell(&c.does), 40)),
+    ("MESSAGES/S", |c| cell(&c.rate)),
+    ("HOLDS", |c| cell(&c.holds)),
+    ("FOR", |c| age(c.held_ms)),
+    ("WHY IT NEEDS A LOOK", |c| cell(&c.why)),
 ];
 
 impl ConnectedCommand {
@@ -56,21 +57,10 @@ impl ConnectedCommand {
         let api = self.api.connect()?;
         match self.verb {
             Verb::List(list) => list.show(&api, "clients", None, CLIENTS, "no client is connected"),
-            Verb::Show { id } => {
-                let client = api.get(&Path::of("clients").name(&id))?;
-                if api.json {
-                    print::json(&client)
-                } else {
-                    print::resource(&client, &["id", "name", "does"])
-                }
-            }
+            Verb::Show { id } => api.show(&api.get(&Path::of("clients").name(&id))?, &["id", "name", "does"]),
             Verb::Close { id } => {
                 let closed = api.delete(&Path::of("clients").name(&id))?;
-                if api.json {
-                    print::json(&closed)
-                } else {
-                    print::line(&format!("connection {id} is closed"))
-                }
+                api.tell(&closed, |_: Remarks| format!("connection {id} is closed"))
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::failure::{Failure, Outcome};
 use super::init::{replace, unwritable};
-use super::print::{self, Column, member};
+use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -122,17 +122,15 @@ impl Contexts {
     }
 
     fn list(&self) -> Outcome {
-        const COLUMNS: &[Column] = &[
-            ("CONTEXT", |c| member(c, "name")),
-            ("IN USE", |c| member(c, "in_use")),
-            ("URL", |c| member(c, "url")),
-            ("USER", |c| member(c, "user")),
+        let columns: &[Column<(&String, bool, &Context)>] = &[
+            ("CONTEXT", |(name, ..)| cell(name)),
+            ("IN USE", |(_, in_use, _)| cell(in_use)),
+            ("URL", |(.., context)| cell(&context.url)),
+            ("USER", |(.., context)| cell(&context.user)),
         ];
-        let row = |(name, context): (&String, &Context)| {
-            let in_use = self.in_use.as_ref() == Some(name);
-            json!({ "name": name, "in_use": in_use, "url": context.url, "user": context.user })
-        };
-        print::table(COLUMNS, &self.contexts.iter().map(row).collect::<Vec<_>>(), "no contexts")
+        let rows =
+            self.contexts.iter().map(|(name, context)| (name, self.in_use.as_ref() == Some(name), context));
+        print::table(columns, &rows.collect::<Vec<_>>(), "no contexts")
     }
 }
 

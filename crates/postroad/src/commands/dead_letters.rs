@@ -1,10 +1,13 @@
 //! `postroad dlq`: what could not be delivered, and why (DLQ-3).
 
-use super::api::{Api, ApiArgs, Path};
-use super::events::{BrowseArgs, PurgeArgs, number};
+use super::api::{Api, ApiArgs, Path, read};
+use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, member, time};
+use super::print::{self, Column, cell, time};
 use clap::{Args, Subcommand};
+use postroad_api::{DeadLetterView, EventView, Resent, StatusView, StoreView, Stuck};
+use postroad_model::fields::Members;
+use postroad_model::settings::QueueSettings;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -65,54 +68,49 @@ Columns:
   EVENT  its id there
   TIMES  how often it has become a dead letter";
 
-const DEAD_LETTER: &[Column] = &[
-    ("ID", |e| member(e, "id")),
-    ("DIED", |e| time(number(header(e), "time"))),
-    ("REASON", |e| member(header(e), "reason")),
-    ("FOR", |e| destination(header(e))),
-    ("EVENT", |e| member(header(e), "event_id")),
-    ("TIMES", |e| member(header(e), "count")),
-    ("WHY", |e| member(header(e), "text")),
+const DEAD_LETTER: &[Column<EventView>] = &[
+    ("ID", |e| cell(&e.id)),
+    ("DIED", |e| header(e, |died| time(died.time))),
+    ("REASON", |e| header(e, |died| cell(&died.reason))),
+    ("FOR", |e| header(e, destination)),
+    ("EVENT", |e| header(e, |died| cell(&died.event_id))),
+    ("TIMES", |e| header(e, |died| cell(&died.count))),
+    ("WHY", |e| header(e, |died| cell(&died.text))),
 ];
 
-fn header(event: &Value) -> &Value {
-    event.get("dead_letter").unwrap_or(&Value::Null)
+/// Messages that a client sent to the queue itself have no header.
+fn header(event: &EventView, show: fn(&DeadLetterView) -> String) -> String {
+    cell(&event.dead_letter.as_ref().map(show))
 }
 
 /// Where it was going: a store, here or at another broker, or the named object that owed it.
-fn destination(header: &Value) -> String {
-    let (dest, text) = (member(header, "dest"), |name| header.get(name).and_then(Value::as_str));
-    match (text("named_object"), text("dest_broker")) {
-        (Some(object), _) => format!("{dest}::{}", print::harmless(object)),
-        (None, Some(broker)) => format!("{dest}@{}", print::harmless(broker)),
-        (None, None) => dest,
+fn destination(died: &DeadLetterView) -> String {
+    match (&died.dest, &died.named_object, &died.dest_broker) {
+        (dest, Some(object), _) => format!("{dest}::{object}"),
+        (dest, None, Some(broker)) => format!("{dest}@{broker}"),
+        (dest, None, None) => dest.clone(),
     }
 }
 
 /// A dead letter with its header in the words of the list.
-fn for_people(mut event: Value) -> Value {
-    let died = header(&event).clone();
-    let Some(members) = event.as_object_mut() else { return event };
+fn for_people(event: &Value) -> Outcome<Value> {
+    let (EventView { arrived, dead_letter, .. }, mut members): (_, Members) = (read(event)?, read(event)?);
     members.remove("dead_letter");
     // The header says it.
     members.remove("destination");
-    members.insert("arrived".into(), time(number_in(members, "arrived")).into());
-    if !died.is_null() {
+    members.insert("arrived".into(), time(arrived).into());
+    if let Some(died) = dead_letter {
         let words = [
-            ("reason", member(&died, "reason")),
             ("for", destination(&died)),
-            ("why", member(&died, "text")),
-            ("died", time(number(&died, "time"))),
-            ("found_by", member(&died, "component")),
-            ("times", member(&died, "count")),
+            ("reason", died.reason),
+            ("why", died.text),
+            ("died", time(died.time)),
+            ("found_by", died.component),
+            ("times", died.count.to_string()),
         ];
         members.extend(words.map(|(name, text)| (name.to_owned(), text.into())));
     }
-    event
-}
-
-fn number_in(members: &serde_json::Map<String, Value>, name: &str) -> u64 {
-    members.get(name).and_then(Value::as_u64).unwrap_or(0)
+    Ok(members.into())
 }
 
 impl DeadLetterCommand {
@@ -122,7 +120,7 @@ impl DeadLetterCommand {
         let usual = self.queue.is_none();
         let queue = match self.queue {
             Some(queue) => queue,
-            None => member(&api.get(&Path::of("status"))?, "dead_letter_queue"),
+            None => api.view::<StatusView>(&Path::of("status"))?.dead_letter_queue,
         };
         let path = Path::of("queues").name(&queue).word("browse");
         match self.verb {
@@ -141,7 +139,7 @@ impl DeadLetterCommand {
                 }
                 let first =
                     ["id", "reason", "for", "why", "died", "found_by", "times", "message_id", "properties"];
-                print::resource(&for_people(event), &first)
+                print::resource(&for_people(&event)?, &first)
             }
             Verb::Retry { which } => {
                 resend(&api, queue.clone(), "retry", None, which)?;
@@ -162,15 +160,13 @@ fn resend(api: &Api, queue: String, action: &str, address: Option<String>, which
     let path = Path::of("dead-letters");
     let (mut resent, mut stuck) = (0, Vec::new());
     loop {
-        let answer = api.post(&path, body.clone())?.body;
-        resent += number(&answer, "resent");
-        stuck.extend(answer.get("stuck").and_then(Value::as_array).cloned().unwrap_or_default());
-        match answer.get("next").filter(|next| !next.is_null()) {
-            Some(next) => drop(body.insert("from".to_owned(), next.clone())),
-            None => break,
-        }
+        let answer: Resent<Value> = read(&api.post(&path, body.clone())?.body)?;
+        resent += answer.resent;
+        stuck.extend(answer.stuck);
+        let Some(next) = answer.next else { break };
+        body.insert("from".to_owned(), next.into());
         // Else messages that die again would be sent again without end.
-        body.extend(answer.get("to").map(|to| ("to".to_owned(), to.clone())));
+        body.insert("to".to_owned(), answer.to.into());
     }
     if api.json {
         print::json(&json!({ "resent": resent, "stuck": stuck }))?;
@@ -178,8 +174,8 @@ fn resend(api: &Api, queue: String, action: &str, address: Option<String>, which
         print::line(&format!("{resent} sent on"))?;
     }
     let Some(first) = stuck.first() else { return Ok(()) };
-    let (id, reason) = (member(first, "id"), member(first, "reason"));
-    Err(Failure::failed(format!("{} stayed; message {id}: {reason}", stuck.len())))
+    let Stuck { id, reason } = read(first)?;
+    Err(Failure::failed(format!("{} stayed; message {id}: {}", stuck.len(), cell(&reason))))
 }
 
 /// Lists them. Without the broker's own dead-letter queue there are none: the first one makes it.
@@ -188,20 +184,18 @@ fn list(api: &Api, which: &BrowseArgs, path: &Path, usual: bool) -> Outcome {
         None if !usual => api.first(path, max),
         found => Ok(found.unwrap_or_default()),
     })?;
-    if api.json {
-        return print::json_items(items);
-    }
-    print::table(DEAD_LETTER, &items, "no dead letters")
+    api.table(DEAD_LETTER, items, "no dead letters")
 }
 
 /// Says on standard error which other queues hold dead letters: those that queues name as theirs, and `DLQ.NAME` of the setting
 /// `dead_letter_per_source`.
 fn others(api: &Api, shown: &str) -> Outcome {
-    let queues = api.list(&Path::of("queues"))?;
-    let named: BTreeSet<String> = queues.iter().map(|queue| member(queue, "dead_letter_queue")).collect();
+    let queues: Vec<StoreView<QueueSettings>> = api.views(&Path::of("queues"))?;
+    let named: BTreeSet<String> =
+        queues.iter().map(|queue| cell(&queue.settings.redelivery.dead_letter_queue)).collect();
     let per_source = format!("{shown}.");
     for queue in &queues {
-        let (name, depth) = (member(queue, "name"), number(queue, "depth"));
+        let (name, depth) = (cell(&queue.name), queue.depth);
         if name != shown && depth > 0 && (named.contains(&name) || name.starts_with(&per_source)) {
             eprintln!("note: '{name}' holds {depth} more: postroad dlq list --queue {name}");
         }

@@ -1,16 +1,18 @@
 //! Commands that all nouns have: make, alter, show and list, each over its collection of the REST interface.
 
-use super::api::{Answer, Api, Path};
+use super::api::{Answer, Api, Path, read};
 use super::failure::{Failure, Outcome};
 use super::flags::{AnySettings, Said};
-use super::print::{self, Column, member};
+use super::print::{self, Column, cell};
 use super::values::name_matches;
 use clap::Args;
+use postroad_api::Remarks;
 use postroad_model::fields::{Members, Settings};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// The words for a kind of thing.
-pub(crate) struct Kind {
+pub(crate) struct Kind<T: 'static> {
     /// The noun on the command line.
     pub(crate) word: &'static str,
     /// Its collection in the REST interface.
@@ -19,8 +21,8 @@ pub(crate) struct Kind {
     pub(crate) exists: &'static str,
     /// Members that are shown first.
     pub(crate) first: &'static [&'static str],
-    /// The columns of the list.
-    pub(crate) columns: &'static [Column],
+    /// The columns of the list. The first one has the name.
+    pub(crate) columns: &'static [Column<T>],
 }
 
 /// Which one.
@@ -39,26 +41,24 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    /// Keeps the items of which one of these names matches, and lists them. `what` are they.
-    pub(crate) fn list(
+    /// Lists the items of which a name matches: so many of the first columns hold `names`. `what` are they.
+    pub(crate) fn list<T: DeserializeOwned>(
         &self,
         api: &Api,
-        mut items: Vec<Value>,
-        names: &[&str],
-        columns: &[Column],
+        items: Vec<Value>,
+        names: usize,
+        columns: &[Column<T>],
         what: &str,
     ) -> Outcome {
-        let mut none = format!("no {what}");
-        if let Some(pattern) = &self.pattern {
-            let named =
-                |item: &Value, name| item.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-            items.retain(|item| names.iter().any(|name| is_meant(pattern, &named(item, name))));
-            none = format!("no {what} match '{}'", print::harmless(pattern));
+        let Some(pattern) = &self.pattern else { return api.table(columns, items, &format!("no {what}")) };
+        let mut meant = Vec::new();
+        for item in items {
+            let view = read(&item)?;
+            meant.extend(
+                columns[..names].iter().any(|(_, name)| is_meant(pattern, &name(&view))).then_some(item),
+            );
         }
-        if api.json {
-            return print::json_items(items);
-        }
-        print::table(columns, &items, &none)
+        api.table(columns, meant, &format!("no {what} match '{}'", print::harmless(pattern)))
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Definition<S: Args> {
     any: AnySettings,
 }
 
-impl Kind {
+impl<T: DeserializeOwned> Kind<T> {
     /// The path of one.
     pub(crate) fn path(&self, name: &Name) -> Path {
         Path::of(self.collection).name(&name.name)
@@ -87,25 +87,31 @@ impl Kind {
     /// Shows one.
     pub(crate) fn show(&self, api: &Api, name: &Name) -> Outcome {
         let resource = api.get(&self.path(name))?;
-        if api.json {
-            return print::json(&resource);
+        if !api.json {
+            print::warnings(&read::<Remarks>(&resource)?.warnings);
         }
-        print::warnings(&resource);
-        print::resource(&resource, self.first)
+        api.show(&resource, self.first)
     }
 
     /// Lists those that are meant.
     pub(crate) fn list(&self, api: &Api, pattern: &Pattern) -> Outcome {
         let items = api.list(&Path::of(self.collection))?;
-        pattern.list(api, items, &["name"], self.columns, &self.collection.replace('-', " "))
+        pattern.list(api, items, 1, self.columns, &self.collection.replace('-', " "))
     }
 
-    /// Says what was done to one.
-    pub(crate) fn done(&self, api: &Api, answer: &Value, what: &str) -> Outcome {
-        if api.json {
-            return print::json(answer);
-        }
-        print::line(&format!("{} '{}' {what}", self.word, member(answer, "name")))
+    /// Says what was done to one, with its warnings and what the file says of the settings that were `changed`.
+    pub(crate) fn done(&self, api: &Api, answer: &Value, changed: &Members, what: &str) -> Outcome {
+        api.tell(answer, |remarks: Remarks| {
+            print::warnings(&remarks.warnings);
+            self.said(&remarks, changed, what)
+        })
+    }
+
+    /// The same as a line, without warnings.
+    pub(crate) fn said(&self, remarks: &Remarks, changed: &Members, what: &str) -> String {
+        print::file_says(remarks, changed);
+        print::file_still_defines(remarks);
+        format!("{} '{}' {what}", self.word, cell(&remarks.name))
     }
 
     /// An existing thing is no reason to fail if it is as asked for. Nobody's settings are overwritten.
@@ -138,21 +144,21 @@ impl Kind {
 
 impl<S: Said> Definition<S> {
     /// Defines one, unless it is there as it is wanted. `force` also where that takes messages away from others.
-    pub(crate) fn create(self, api: &Api, kind: &Kind, force: bool) -> Outcome {
+    pub(crate) fn create(self, api: &Api, kind: &Kind<impl DeserializeOwned>, force: bool) -> Outcome {
         let (name, body) = self.said()?;
         let path = kind.path(&name);
         let (answer, done) = match api.find(&path)? {
             None => (api.put(&path.flag("force", force), body.clone())?.body, "created"),
             Some(held) => (kind.unchanged::<S::Settings>(held, &body, &name.name)?, "exists already"),
         };
-        told(api, kind, &answer, &body, done)
+        kind.done(api, &answer, &body, done)
     }
 
     /// Changes the settings that were named.
-    pub(crate) fn alter(self, api: &Api, kind: &Kind) -> Outcome {
+    pub(crate) fn alter(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
         let (name, body) = self.said()?;
         let Answer { body: answer, .. } = api.patch(&kind.path(&name), body.clone())?;
-        told(api, kind, &answer, &body, "altered")
+        kind.done(api, &answer, &body, "altered")
     }
 
     fn said(self) -> Outcome<(Name, Members)> {
@@ -160,12 +166,4 @@ impl<S: Said> Definition<S> {
         self.any.add_to(&mut body);
         Ok((self.name, body))
     }
-}
-
-fn told(api: &Api, kind: &Kind, answer: &Value, body: &Members, done: &str) -> Outcome {
-    if !api.json {
-        print::warnings(answer);
-        print::file_says(answer, body);
-    }
-    kind.done(api, answer, done)
 }

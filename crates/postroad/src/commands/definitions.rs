@@ -2,16 +2,17 @@
 
 use super::api::{Api, ApiArgs};
 use super::define::{Definition, Kind, Name, Pattern};
-use super::events::number;
 use super::failure::Outcome;
 use super::flags::{Flags, Said};
 use super::invitations;
-use super::print::{self, member};
+use super::print::{self, cell, written};
 use clap::{Args, Subcommand};
+use postroad_api::{DefinitionView, LinkView};
 use postroad_model::definition::{
     AliasSettings, BrokerAliasSettings, LinkSettings, RemoteSettings, TemplateSettings,
 };
 use postroad_model::fields::{Members, Settings};
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 /// Links: connections to other brokers
@@ -151,7 +152,7 @@ pub(super) enum Verb<S: Settings + Send + Sync> {
     Delete(Name),
 }
 
-const LINK: Kind = Kind {
+const LINK: Kind<DefinitionView<LinkSettings>> = Kind {
     word: "link",
     collection: "links",
     exists: "LINK_EXISTS",
@@ -169,100 +170,94 @@ const LINK: Kind = Kind {
         "to",
     ],
     columns: &[
-        ("LINK", |l| member(l, "name")),
+        ("LINK", |l| cell(&l.name)),
         ("NEIGHBOUR", neighbour),
-        ("STATE", |l| member(l, "state")),
-        ("SINCE", |l| print::time(number(l, "since"))),
-        ("WAITING", |l| member(l, "waiting")),
-        ("GIVEN", |l| member(l, "given")),
-        ("OLDEST", |l| ago(l, "oldest_ms")),
-        ("NEXT TRY", |l| ago(l, "next_call_in_ms")),
-        ("WHY", why),
+        ("STATE", |l| of_link(l, |link| cell(&link.state))),
+        ("SINCE", |l| of_link(l, |link| print::time(link.since))),
+        ("WAITING", |l| of_link(l, |link| cell(&link.waiting))),
+        ("GIVEN", |l| of_link(l, |link| cell(&link.given))),
+        ("OLDEST", |l| of_link(l, |link| ago(link.oldest_ms))),
+        ("NEXT TRY", |l| of_link(l, |link| ago(link.next_call_in_ms))),
+        ("WHY", |l| of_link(l, why)),
     ],
 };
 
-const ALIAS: Kind = Kind {
+const ALIAS: Kind<DefinitionView<AliasSettings>> = Kind {
     word: "alias",
     collection: "aliases",
     exists: "ALIAS_EXISTS",
     first: &["name", "target", "kind"],
     columns: &[
-        ("ALIAS", |a| member(a, "name")),
-        ("TARGET", |a| member(a, "target")),
-        ("KIND", |a| member(a, "kind")),
-        ("PUT", |a| member(a, "put")),
-        ("GET", |a| member(a, "get")),
-        ("MADE BY", |a| member(a, "made_by")),
+        ("ALIAS", |a| cell(&a.name)),
+        ("TARGET", |a| cell(&a.definition.target)),
+        ("KIND", |a| cell(&a.definition.kind)),
+        ("PUT", |a| cell(&a.definition.put)),
+        ("GET", |a| cell(&a.definition.get)),
+        ("MADE BY", |a| cell(&a.made_by)),
     ],
 };
 
-const REMOTE: Kind = Kind {
+const REMOTE: Kind<DefinitionView<RemoteSettings>> = Kind {
     word: "remote",
     collection: "remotes",
     exists: "REMOTE_EXISTS",
     first: &["name", "queue", "broker", "xmitq"],
     columns: &[
-        ("REMOTE", |r| member(r, "name")),
-        ("QUEUE", |r| member(r, "queue")),
-        ("BROKER", |r| member(r, "broker")),
-        ("XMITQ", |r| written(r, "xmitq")),
-        ("MADE BY", |r| member(r, "made_by")),
+        ("REMOTE", |r| cell(&r.name)),
+        ("QUEUE", |r| cell(&r.definition.queue)),
+        ("BROKER", |r| cell(&r.definition.broker)),
+        ("XMITQ", |r| written(&r.definition.xmitq)),
+        ("MADE BY", |r| cell(&r.made_by)),
     ],
 };
 
-const BROKER_ALIAS: Kind = Kind {
+const BROKER_ALIAS: Kind<DefinitionView<BrokerAliasSettings>> = Kind {
     word: "broker-alias",
     collection: "broker-aliases",
     exists: "BROKER_ALIAS_EXISTS",
     first: &["name", "broker", "xmitq"],
     columns: &[
-        ("BROKER ALIAS", |b| member(b, "name")),
-        ("BROKER", |b| written(b, "broker")),
-        ("XMITQ", |b| written(b, "xmitq")),
-        ("MADE BY", |b| member(b, "made_by")),
+        ("BROKER ALIAS", |b| cell(&b.name)),
+        ("BROKER", |b| written(&b.definition.broker)),
+        ("XMITQ", |b| written(&b.definition.xmitq)),
+        ("MADE BY", |b| cell(&b.made_by)),
     ],
 };
 
-const TEMPLATE: Kind = Kind {
+const TEMPLATE: Kind<DefinitionView<TemplateSettings>> = Kind {
     word: "template",
     collection: "templates",
     exists: "TEMPLATE_EXISTS",
     first: &["name", "type", "capacity"],
     columns: &[
-        ("TEMPLATE", |t| member(t, "name")),
-        ("TYPE", |t| member(t, "type")),
-        ("CAPACITY", |t| member(t, "capacity")),
-        ("MADE BY", |t| member(t, "made_by")),
+        ("TEMPLATE", |t| cell(&t.name)),
+        ("TYPE", |t| cell(&t.definition.0.store_type)),
+        ("CAPACITY", |t| cell(&t.definition.0.capacity)),
+        ("MADE BY", |t| cell(&t.made_by)),
     ],
 };
 
+fn of_link(view: &DefinitionView<LinkSettings>, show: fn(&LinkView) -> String) -> String {
+    view.link.as_deref().map_or_else(|| "-".to_owned(), show)
+}
+
 /// The broker at the other end, or the one that is expected there.
-fn neighbour(link: &Value) -> String {
-    match link.get("neighbour").filter(|neighbour| !neighbour.is_null()) {
-        Some(neighbour) => member(neighbour, "name"),
-        None => written(link, "to"),
-    }
+fn neighbour(view: &DefinitionView<LinkSettings>) -> String {
+    let known = view.link.as_ref().and_then(|link| link.neighbour.as_ref());
+    written(known.map_or(&view.definition.to, |neighbour| &neighbour.name))
 }
 
 /// Why a link does not run, what its operator should know, and why the neighbour takes no more of a queue.
-fn why(link: &Value) -> String {
-    let flows = link.get("flows").and_then(Value::as_array).into_iter().flatten();
-    let refused = flows
-        .filter(|flow| written(flow, "refused") != "-")
-        .map(|flow| format!("{}: {}", member(flow, "queue"), member(flow, "refused")));
-    let said = ["reason", "warning"].map(|name| written(link, name)).into_iter().filter(|text| text != "-");
-    let all: Vec<String> = said.chain(refused).collect();
-    if all.is_empty() { "-".to_owned() } else { all.join("; ") }
-}
-
-/// A text, `-` for a blank one.
-pub(super) fn written(item: &Value, name: &str) -> String {
-    Some(member(item, name)).filter(|text| !text.is_empty()).unwrap_or_else(|| "-".to_owned())
+fn why(link: &LinkView) -> String {
+    let refused = link.flows.iter().filter(|flow| !flow.refused.is_empty());
+    let refused = refused.map(|flow| format!("{}: {}", flow.queue, flow.refused));
+    let said = [&link.reason, &link.warning].into_iter().filter(|text| !text.is_empty());
+    written(&said.cloned().chain(refused).collect::<Vec<_>>().join("; "))
 }
 
 /// A span of time in its largest whole unit.
-fn ago(item: &Value, name: &str) -> String {
-    let Some(ms) = item.get(name).and_then(Value::as_u64) else { return "-".to_owned() };
+fn ago(ms: Option<u64>) -> String {
+    let Some(ms) = ms else { return "-".to_owned() };
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let unit = units.into_iter().find(|(_, length)| ms >= *length);
     unit.map_or_else(|| format!("{ms}ms"), |(unit, length)| format!("{}{unit}", ms / length))
@@ -289,7 +284,7 @@ impl LinkCommand {
                     .word("resolve")
                     .query("delivered", if commit { "true" } else { "false" });
                 let path = if let Some(queue) = &queue { path.query("queue", queue) } else { path };
-                LINK.done(&api, &api.post(&path, Map::new())?.body, "resolved")
+                api.tell(&api.post(&path, Map::new())?.body, |link| LINK.said(&link, &Map::new(), "resolved"))
             }
         }
     }
@@ -297,10 +292,8 @@ impl LinkCommand {
 
 fn switch(api: &Api, name: &Name, verb: &str, done: &str) -> Outcome {
     let answer = api.post(&LINK.path(name).word(verb), Map::new())?.body;
-    if !api.json {
-        print::file_says(&answer, &Members::from_iter([("enabled".to_owned(), Value::Null)]));
-    }
-    LINK.done(api, &answer, done)
+    let changed = Members::from_iter([("enabled".to_owned(), Value::Null)]);
+    api.tell(&answer, |link| LINK.said(&link, &changed, done))
 }
 
 impl AliasCommand {
@@ -336,7 +329,7 @@ where
     Flags<S>: Said<Settings = S>,
 {
     /// Does it.
-    pub(super) fn run(self, api: &Api, kind: &Kind) -> Outcome {
+    pub(super) fn run(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
         match self {
             Self::Create(definition) => definition.create(api, kind, false),
             Self::Alter(definition) => definition.alter(api, kind),
@@ -344,20 +337,16 @@ where
             Self::List(pattern) => kind.list(api, &pattern),
             Self::Delete(name) => {
                 // An operator who may not look at the link can still delete it.
-                let link = (kind.word == LINK.word).then(|| api.get(&kind.path(&name)).ok()).flatten();
+                let link: Option<LinkView> =
+                    (kind.word == LINK.word).then(|| api.view(&kind.path(&name)).ok()).flatten();
                 let answer = api.delete(&kind.path(&name))?;
-                if !api.json {
-                    if let Some(waiting) =
-                        link.and_then(|link| link["waiting"].as_u64()).filter(|count| *count > 0)
-                    {
-                        print::note(&format!(
-                            "messages that waited for this link are kept: {waiting}. 'postroad net stuck' lists them, and \
-                             'postroad broker retire' settles those of a broker that is gone"
-                        ));
-                    }
-                    print::file_still_defines(&answer);
+                if let Some(LinkView { waiting: waiting @ 1.., .. }) = link.filter(|_| !api.json) {
+                    print::note(&format!(
+                        "messages that waited for this link are kept: {waiting}. 'postroad net stuck' lists them, and \
+                         'postroad broker retire' settles those of a broker that is gone"
+                    ));
                 }
-                kind.done(api, &answer, "deleted")
+                kind.done(api, &answer, &Map::new(), "deleted")
             }
         }
     }
@@ -370,19 +359,17 @@ mod tests {
 
     #[test]
     fn a_link_says_why_nothing_crosses() {
+        let why = |link| why(&serde_json::from_value(link).unwrap());
         let flow = json!({ "queue": "$join/j", "refused": "the queue is full" });
-        assert_eq!(why(&json!({ "reason": "", "flows": [flow] })), "$join/j: the queue is full");
-        assert_eq!(
-            why(&json!({ "reason": "stopped by an operator", "flows": [] })),
-            "stopped by an operator"
-        );
-        assert_eq!(why(&json!({ "reason": "", "flows": [{ "refused": "" }] })), "-");
+        assert_eq!(why(json!({ "reason": "", "flows": [flow] })), "$join/j: the queue is full");
+        assert_eq!(why(json!({ "reason": "stopped by an operator", "flows": [] })), "stopped by an operator");
+        assert_eq!(why(json!({ "reason": "", "flows": [{ "refused": "" }] })), "-");
     }
 
     #[test]
     fn spans_of_time_are_short() {
-        let shown = [999, 61_000, 7_200_000, 200_000_000].map(|ms| ago(&json!({ "t": ms }), "t"));
+        let shown = [999, 61_000, 7_200_000, 200_000_000].map(|ms| ago(Some(ms)));
         assert_eq!(shown, ["999ms", "1m", "2h", "2d"]);
-        assert_eq!(ago(&json!({ "t": null }), "t"), "-");
+        assert_eq!(ago(None), "-");
     }
 }

@@ -1,10 +1,11 @@
 //! Which events a purge or a browse means, and how events are shown.
 
-use super::api::{Api, Path};
+use super::api::{Api, Path, read};
 use super::failure::Outcome;
-use super::print::{self, Column, bytes, cut, member, time};
+use super::print::{self, Column, bytes, cell, cut, time, written};
 use super::values::id_range;
 use clap::{ArgGroup, Args};
+use postroad_api::{EventView, Purged};
 use serde_json::{Map, Value};
 
 /// Characters of a body or of properties that a table shows.
@@ -42,11 +43,7 @@ impl PurgeArgs {
 
     /// Removes them and says how many there were.
     pub(crate) fn run(self, api: &Api, path: &Path) -> Outcome {
-        let answer = api.post(path, self.body())?.body;
-        if api.json {
-            return print::json(&answer);
-        }
-        print::line(&format!("{} removed", member(&answer, "purged")))
+        api.tell(&api.post(path, self.body())?.body, |Purged { purged }| format!("{purged} removed"))
     }
 }
 
@@ -104,52 +101,45 @@ impl BrowseArgs {
         if api.json {
             return print::json_items(events);
         }
-        let is_on_the_way = |event: &Value| event.get("destination").is_some_and(|to| !to.is_null());
-        print::table(if events.iter().any(is_on_the_way) { ON_THE_WAY } else { EVENT }, &events, "no events")
+        let events: Vec<EventView> = read(&events.into())?;
+        print::table(
+            if events.iter().any(|event| event.destination.is_some()) { ON_THE_WAY } else { EVENT },
+            &events,
+            "no events",
+        )
     }
 }
 
-const EVENT: &[Column] = &[
-    ("ID", |e| member(e, "id")),
-    ("ARRIVED", |e| time(number(e, "arrived"))),
-    ("PRIO", |e| member(e, "priority")),
-    ("TRIES", |e| member(e, "delivery_count")),
+const EVENT: &[Column<EventView>] = &[
+    ("ID", |e| cell(&e.id)),
+    ("ARRIVED", |e| time(e.arrived)),
+    ("PRIO", |e| cell(&e.priority)),
+    ("TRIES", |e| cell(&e.delivery_count)),
     ("COUNTED", counted),
-    ("SIZE", |e| bytes(number(e, "size"))),
-    ("MESSAGE ID", |e| cut(&member(e, "message_id"), 40)),
-    ("PROPERTIES", |e| cut(&properties(e), SHOWN)),
-    ("BODY", |e| cut(&member(e, "body"), SHOWN)),
+    ("SIZE", |e| bytes(e.size)),
+    ("MESSAGE ID", |e| cut(&cell(&e.message_id), 40)),
+    ("PROPERTIES", |e| cut(&properties(&e.properties), SHOWN)),
+    ("BODY", |e| cut(&cell(&e.body), SHOWN)),
 ];
 
 /// Messages that wait for a link.
-const ON_THE_WAY: &[Column] = &[
-    ("ID", |e| member(e, "id")),
-    ("ARRIVED", |e| time(number(e, "arrived"))),
-    ("FOR", |e| member(e, "destination")),
-    ("SIZE", |e| bytes(number(e, "size"))),
-    ("MESSAGE ID", |e| cut(&member(e, "message_id"), 40)),
-    ("PROPERTIES", |e| cut(&properties(e), SHOWN)),
-    ("BODY", |e| cut(&member(e, "body"), SHOWN)),
+const ON_THE_WAY: &[Column<EventView>] = &[
+    ("ID", |e| cell(&e.id)),
+    ("ARRIVED", |e| time(e.arrived)),
+    ("FOR", |e| cell(&e.destination)),
+    ("SIZE", |e| bytes(e.size)),
+    ("MESSAGE ID", |e| cut(&cell(&e.message_id), 40)),
+    ("PROPERTIES", |e| cut(&properties(&e.properties), SHOWN)),
+    ("BODY", |e| cut(&cell(&e.body), SHOWN)),
 ];
 
 /// How many of the failed attempts count, and of how many: of what a crashed client had prefetched, only the oldest message
 /// comes nearer to the dead-letter queue.
-fn counted(event: &Value) -> String {
-    let limit = event.get("max_attempts").and_then(Value::as_u64);
-    limit.map_or_else(|| "-".to_owned(), |limit| format!("{} of {limit}", number(event, "counted_attempts")))
-}
-
-/// A number of an item, 0 if it has none.
-pub(crate) fn number(item: &Value, name: &str) -> u64 {
-    item.get(name).and_then(Value::as_u64).unwrap_or(0)
+fn counted(event: &EventView) -> String {
+    cell(&event.max_attempts.map(|limit| format!("{} of {limit}", event.counted_attempts)))
 }
 
 /// Application properties in one line.
-pub(crate) fn properties(event: &Value) -> String {
-    let Some(members) = event.get("properties").and_then(Value::as_object) else { return "-".to_owned() };
-    let written: Vec<String> = members
-        .iter()
-        .map(|(name, value)| format!("{}={}", print::harmless(name), print::shown(value)))
-        .collect();
-    if written.is_empty() { "-".to_owned() } else { written.join(" ") }
+pub(crate) fn properties(properties: &[(String, String)]) -> String {
+    written(&properties.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" "))
 }

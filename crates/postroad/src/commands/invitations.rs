@@ -1,8 +1,9 @@
 //! `postroad link invite` and `accept`: two sites are linked by one line of text.
 
-use super::api::{Api, Path};
+use super::api::{Api, Path, read};
 use super::failure::{Failure, Outcome};
-use super::print::{self, member};
+use super::print::{self, cell};
+use postroad_api::{Invited, LinkState, LinkView, Remarks};
 use serde_json::{Map, Value};
 use std::time::{Duration, Instant};
 
@@ -34,9 +35,9 @@ impl Allowed {
 }
 
 /// Says what the other broker may do here.
-fn tell_rights(answer: &Value) {
-    if let Some(may) = answer.get("may").and_then(Value::as_str) {
-        print::note(&format!("{}.", print::harmless(may)));
+fn tell_rights(may: &str) {
+    if !may.is_empty() {
+        print::note(&format!("{may}."));
     }
 }
 
@@ -51,14 +52,15 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: All
     if api.json {
         return print::json(&answer);
     }
-    print::warnings(&answer);
-    let address = member(&answer, "address");
+    let invited: Invited = read(&answer)?;
+    print::warnings(&invited.warnings);
+    let address = cell(&invited.address);
     print::note(&format!(
         "Paste this line at {broker} within an hour. That broker must reach {address}. The line is secret: whoever has it can \
          connect as {broker}."
     ));
-    tell_rights(&answer);
-    print::line(&format!("postroad link accept {}", member(&answer, "invitation")))
+    tell_rights(&invited.may);
+    print::line(&format!("postroad link accept {}", cell(&invited.invitation)))
 }
 
 /// Makes the link, and waits until it runs.
@@ -77,16 +79,15 @@ pub(super) fn accept(api: &Api, invitation: &[String], replace: bool, allowed: A
             _ => failure,
         })?
         .body;
-    if !api.json {
-        tell_rights(&made);
-    }
-    let name = member(&made, "name");
+    let made: Remarks = read(&made)?;
+    tell_rights(&made.may.filter(|_| !api.json).unwrap_or_default());
+    let name = cell(&made.name);
     let path = Path::of("links").name(&name);
     let began = Instant::now();
     loop {
         let link = api.get(&path)?;
-        let state = member(&link, "state");
-        let runs = state == "running";
+        let LinkView { state, reason, .. } = read(&link)?;
+        let runs = state == LinkState::Running;
         if !runs && began.elapsed() < PATIENCE {
             std::thread::sleep(Duration::from_millis(100));
             continue;
@@ -99,7 +100,7 @@ pub(super) fn accept(api: &Api, invitation: &[String], replace: bool, allowed: A
         if runs {
             return Ok(());
         }
-        let why = member(&link, "reason");
+        let why = cell(&reason);
         return Err(Failure::failed(format!("link '{name}' is made, and does not run yet: {why}"))
             .with_advice(format!("it goes on trying: see 'postroad link show {name}'")));
     }

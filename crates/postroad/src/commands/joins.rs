@@ -1,11 +1,12 @@
 //! `postroad join`.
 
-use super::api::{Answer, Api, ApiArgs, Path};
+use super::api::{Answer, Api, ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
 use super::flags::{AnySettings, Flags, Said};
-use super::print::{self, Column, cut, member};
+use super::print::{self, Column, cell, cut};
 use super::values::name_matches;
 use clap::{Args, Subcommand};
+use postroad_api::{JoinView, Remarks};
 use postroad_model::settings::JoinSettings;
 use serde_json::{Map, Value};
 
@@ -93,22 +94,20 @@ struct Creation {
     any: AnySettings,
 }
 
-const JOIN: &[Column] = &[
-    ("JOIN", |j| member(j, "name")),
-    ("SOURCE", |j| member(j, "source")),
-    ("DESTINATION", |j| member(j, "destination")),
-    ("STATE", |j| state(j)),
-    ("LAG", |j| member(j, "lag_events")),
-    ("FORWARDED", |j| member(j, "forwarded_total")),
-    ("HOPS", |j| member(j, "max_hops")),
-    ("FILTER", |j| cut(&member(j, "filter"), 40)),
+const JOIN: &[Column<JoinView>] = &[
+    ("JOIN", |j| cell(&j.name)),
+    ("SOURCE", |j| cell(&j.settings.source)),
+    ("DESTINATION", |j| cell(&j.settings.destination)),
+    ("STATE", state),
+    ("LAG", |j| cell(&j.lag_events)),
+    ("FORWARDED", |j| cell(&j.counters.forwarded_total)),
+    ("HOPS", |j| cell(&j.settings.max_hops)),
+    ("FILTER", |j| cut(&cell(&j.settings.filter), 40)),
 ];
 
-fn state(join: &Value) -> String {
-    match join.get("reason").and_then(Value::as_str).unwrap_or_default() {
-        "" => member(join, "state"),
-        reason => format!("{} ({})", member(join, "state"), print::harmless(reason)),
-    }
+fn state(join: &JoinView) -> String {
+    let state = join.state.as_str();
+    if join.reason.is_empty() { state.to_owned() } else { format!("{state} ({})", cell(&join.reason)) }
 }
 
 impl JoinCommand {
@@ -124,29 +123,20 @@ impl JoinCommand {
                 if let Some(filter) = body.get_mut("filter").filter(|filter| **filter == "") {
                     *filter = Value::Null;
                 }
-                let answer = api.patch(&path(&name), body.clone())?.body;
-                if !api.json {
-                    print::file_says(&answer, &body);
-                }
-                done(&api, &answer, "altered")
+                api.tell(&api.patch(&path(&name), body.clone())?.body, |join| done(&join, &body, "altered"))
             }
-            Verb::Show(name) => {
-                let join = api.get(&path(&name))?;
-                if api.json {
-                    return print::json(&join);
-                }
-                print::resource(&join, &["name", "source", "destination", "state", "reason", "lag_events"])
-            }
+            Verb::Show(name) => api.show(
+                &api.get(&path(&name))?,
+                &["name", "source", "destination", "state", "reason", "lag_events"],
+            ),
             Verb::List { store, incoming, outgoing } => list(&api, store.as_deref(), incoming, outgoing),
             Verb::Pause(name) => switch(&api, &name, "pause", "paused"),
             Verb::Resume(name) => switch(&api, &name, "resume", "resumed"),
             Verb::Delete { name, drain } => {
                 let answer = api.delete(&path(&name).flag("drain", drain))?;
-                if !api.json {
-                    print::file_still_defines(&answer);
-                }
-                let left = format!("deleted, {} not forwarded", member(&answer, "not_forwarded"));
-                done(&api, &answer, &left)
+                api.tell(&answer, |join: Remarks| {
+                    done(&join, &Map::new(), &format!("deleted, {} not forwarded", cell(&join.not_forwarded)))
+                })
             }
         }
     }
@@ -154,22 +144,18 @@ impl JoinCommand {
 
 fn switch(api: &Api, name: &Name, verb: &str, what: &str) -> Outcome {
     let answer = api.post(&path(name).word(verb), Map::new())?.body;
-    if !api.json {
-        print::file_says(&answer, &Map::from_iter([("enabled".to_owned(), Value::Null)]));
-    }
-    done(api, &answer, what)
+    api.tell(&answer, |join| done(&join, &Map::from_iter([("enabled".to_owned(), Value::Null)]), what))
 }
 
 fn path(name: &Name) -> Path {
     Path::of("joins").name(&name.name)
 }
 
-fn done(api: &Api, answer: &Value, what: &str) -> Outcome {
-    if api.json {
-        return print::json(answer);
-    }
-    print::warnings(answer);
-    print::line(&format!("join '{}' {what}", member(answer, "name")))
+fn done(join: &Remarks, changed: &Map<String, Value>, what: &str) -> String {
+    print::file_says(join, changed);
+    print::file_still_defines(join);
+    print::warnings(&join.warnings);
+    format!("join '{}' {what}", cell(&join.name))
 }
 
 fn list(api: &Api, store: Option<&str>, incoming: bool, outgoing: bool) -> Outcome {
@@ -177,17 +163,18 @@ fn list(api: &Api, store: Option<&str>, incoming: bool, outgoing: bool) -> Outco
     if let Some(store) = store.filter(|store| !store.contains('*')) {
         path = path.query("store", store);
     }
-    let mut items = api.list(&path)?;
-    if let Some(store) = store {
-        let at = |join: &Value, end| {
-            name_matches(store, join.get(end).and_then(Value::as_str).unwrap_or_default())
-        };
-        items.retain(|join| (!outgoing && at(join, "destination")) || (!incoming && at(join, "source")));
+    let mut items = Vec::new();
+    for item in api.list(&path)? {
+        if let Some(store) = store {
+            let JoinSettings { source, destination, .. } = read::<JoinView>(&item)?.settings;
+            if (outgoing || !name_matches(store, &destination)) && (incoming || !name_matches(store, &source))
+            {
+                continue;
+            }
+        }
+        items.push(item);
     }
-    if api.json {
-        return print::json_items(items);
-    }
-    print::table(JOIN, &items, "no joins")
+    api.table(JOIN, items, "no joins")
 }
 
 impl Creation {
@@ -202,8 +189,9 @@ impl Creation {
                 Err(joins) => print::json_items(joins),
             };
         }
-        joins.iter().for_each(print::warnings);
-        joins.iter().try_for_each(|join| print::line(&member(join, "name")))
+        let joins: Vec<Remarks> = read(&joins.into())?;
+        joins.iter().for_each(|join| print::warnings(&join.warnings));
+        joins.iter().try_for_each(|join| print::line(&cell(&join.name)))
     }
 }
 
@@ -229,12 +217,10 @@ fn create(
         Ok(back) => Ok(vec![there.body, back.body]),
         Err(failure) => {
             if there.created {
-                api.delete(&Path::of("joins").name(&member(&there.body, "name"))).map_err(|_| {
-                    Failure::failed(format!(
-                        "only one of both joins was made: '{}'",
-                        member(&there.body, "name")
-                    ))
-                    .with_advice("delete it, or make the other one")
+                let name = read::<Remarks>(&there.body)?.name;
+                api.delete(&Path::of("joins").name(&name)).map_err(|_| {
+                    Failure::failed(format!("only one of both joins was made: '{}'", cell(&name)))
+                        .with_advice("delete it, or make the other one")
                 })?;
             }
             Err(failure)

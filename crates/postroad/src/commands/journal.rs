@@ -1,8 +1,7 @@
 //! `postroad journal`: the files of a broker that does not run.
 
-use super::events::number;
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, bytes, member};
+use super::print::{self, Column, bytes, cell, yes_or_no};
 use clap::{Args, Subcommand};
 use postroad_journal::{Damage, Error, FileDisk, Report, SegmentReport, verify};
 use serde_json::{Value, json};
@@ -61,15 +60,15 @@ struct Verify {
     json: bool,
 }
 
-const COLUMNS: &[Column] = &[
-    ("SEGMENT", |s| member(s, "segment")),
-    ("FILE", |s| member(s, "file")),
-    ("SIZE", |s| bytes(number(s, "size"))),
-    ("USED", |s| bytes(number(s, "used"))),
-    ("FRAMES", |s| member(s, "frames")),
-    ("FIRST", |s| member(s, "first")),
-    ("LAST", |s| member(s, "last")),
-    ("READ AT START", |s| if s["is_replayed"] == true { "yes" } else { "no" }.to_owned()),
+const COLUMNS: &[Column<SegmentReport>] = &[
+    ("SEGMENT", |s| s.number.to_string().replace("segment ", "")),
+    ("FILE", |s| cell(&s.file)),
+    ("SIZE", |s| bytes(s.size)),
+    ("USED", |s| bytes(s.used)),
+    ("FRAMES", |s| cell(&s.frames)),
+    ("FIRST", |s| cell(&s.first.0)),
+    ("LAST", |s| cell(&s.last.0)),
+    ("READ AT START", |s| yes_or_no(s.is_replayed)),
 ];
 
 impl JournalCommand {
@@ -92,7 +91,7 @@ impl Verify {
         if self.json {
             print::json(&whole(&report, &segments))?;
         } else {
-            print::table(COLUMNS, &segments, "no segments")?;
+            print::table(COLUMNS, &report.segments, "no segments")?;
             print::line(&summary(&report))?;
             for file in &report.unreadable {
                 print::line(&format!(

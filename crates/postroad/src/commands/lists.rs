@@ -3,9 +3,10 @@
 use super::api::{Api, Path};
 use super::define::Pattern;
 use super::failure::Outcome;
-use super::print::{self, Column, cut, member};
+use super::print::{self, Column, cell, cut};
 use clap::Args;
-use serde_json::Value;
+use postroad_api::{Items, StoreRow};
+use serde::de::DeserializeOwned;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -32,19 +33,19 @@ pub(crate) struct ListArgs {
 }
 
 /// Columns for queues and channels at work.
-pub(crate) const STORES: &[Column] = &[
-    ("NAME", |s| member(s, "name")),
-    ("WAIT", |s| member(s, "waits")),
-    ("OLDEST", |s| age(s, "oldest_ms")),
-    ("IN/S", |s| member(s, "in_rate")),
-    ("OUT/S", |s| member(s, "out_rate")),
-    ("CONSUMERS", |s| member(s, "consumers")),
-    ("WHY IT WAITS", |s| cut(&member(s, "why"), 50)),
+pub(crate) const STORES: &[Column<StoreRow>] = &[
+    ("NAME", |s| cell(&s.name)),
+    ("WAIT", |s| cell(&s.waits)),
+    ("OLDEST", |s| age(s.oldest_ms)),
+    ("IN/S", |s| cell(&s.in_rate)),
+    ("OUT/S", |s| cell(&s.out_rate)),
+    ("CONSUMERS", |s| cell(&s.consumers)),
+    ("WHY IT WAITS", |s| cut(&cell(&s.why), 50)),
 ];
 
 /// A duration in its largest unit; `-` for none.
-pub(crate) fn age(item: &Value, name: &str) -> String {
-    let seconds = item.get(name).and_then(Value::as_u64).unwrap_or_default() / 1_000;
+pub(crate) fn age(ms: u64) -> String {
+    let seconds = ms / 1_000;
     match seconds {
         0 => "-".to_owned(),
         1..60 => format!("{seconds} s"),
@@ -62,12 +63,12 @@ impl ListArgs {
     }
 
     /// Shows the list; with `--watch` again and again. `only` is a condition that holds besides.
-    pub(crate) fn show(
+    pub(crate) fn show<T: DeserializeOwned>(
         &self,
         api: &Api,
         collection: &str,
         only: Option<&str>,
-        columns: &[Column],
+        columns: &[Column<T>],
         none: &str,
     ) -> Outcome {
         let filter = match (only, &self.filter) {
@@ -82,19 +83,12 @@ impl ListArgs {
             None => path,
         });
         loop {
-            let items = match api.get(&path)?.get_mut("items").map(Value::take) {
-                Some(Value::Array(items)) => items,
-                _ => Vec::new(),
-            };
+            let Items { items, .. } = api.view(&path)?;
             if self.watch && !api.json && std::io::stdout().is_terminal() {
                 // Clears the screen and begins at its top.
                 print::line("\x1b[2J\x1b[H")?;
             }
-            if api.json {
-                print::json_items(items)?;
-            } else {
-                print::table(columns, &items, none)?;
-            }
+            api.table(columns, items, none)?;
             if !self.watch {
                 return Ok(());
             }

@@ -2,9 +2,10 @@
 
 use super::api::{Api, ApiArgs, Path};
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, member};
+use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
-use serde_json::{Map, Value};
+use postroad_api::MemberView;
+use serde_json::Map;
 use std::time::{Duration, Instant};
 
 /// How long the members may take to have a leader again.
@@ -44,15 +45,15 @@ enum Verb {
     RotateSecret,
 }
 
-pub(super) const MEMBER: &[Column] = &[
-    ("MEMBER", |m| member(m, "member")),
-    ("ROLE", |m| member(m, "role")),
-    ("REACHED", |m| member(m, "reached")),
-    ("BEHIND", |m| member(m, "behind")),
-    ("PRIORITY", |m| member(m, "priority")),
-    ("VERSION", |m| member(m, "version")),
-    ("LEVEL", |m| member(m, "level")),
-    ("ADDRESS", |m| member(m, "address")),
+pub(super) const MEMBER: &[Column<MemberView>] = &[
+    ("MEMBER", |m| cell(&m.member)),
+    ("ROLE", |m| cell(&m.role)),
+    ("REACHED", |m| cell(&m.reached)),
+    ("BEHIND", |m| cell(&m.behind)),
+    ("PRIORITY", |m| cell(&m.priority)),
+    ("VERSION", |m| cell(&m.version)),
+    ("LEVEL", |m| cell(&m.level)),
+    ("ADDRESS", |m| cell(&m.address)),
 ];
 
 impl MemberCommand {
@@ -69,13 +70,9 @@ impl MemberCommand {
             }
             Verb::Remove { member } => return remove(&api, member),
         }
-        let items = api.list(&path)?;
-        if api.json {
-            return print::json_items(items);
-        }
-        print::table(
+        api.table(
             MEMBER,
-            &items,
+            api.list(&path)?,
             "this broker is no cluster: another machine joins with 'postroad serve --join HOST'",
         )
     }
@@ -87,7 +84,7 @@ fn lead(api: &Api, member: u64) -> Outcome {
     begun(api, || api.post(&path, Map::new()).map(drop))?;
     let members =
         next_list(api).map_err(|failure| failure.and(&format!(". Member {member} may still take over")))?;
-    match members.iter().find(|one| one["role"] == "leader").and_then(|leader| leader["member"].as_u64()) {
+    match members.iter().find(|one| one.role == "leader").map(|leader| leader.member) {
         Some(leader) if leader != member => {
             Err(Failure::failed(format!("member {member} did not take over: member {leader} leads"))
                 .with_advice("try again"))
@@ -99,8 +96,7 @@ fn lead(api: &Api, member: u64) -> Outcome {
 /// Asks for a removal. Without a clear answer the list of the members tells.
 fn remove(api: &Api, member: u64) -> Outcome {
     let is_answered = begun(api, || api.delete(&Path::of("members").name(&member.to_string())).map(drop))?;
-    if !is_answered && !next_list(api).is_ok_and(|members| members.iter().all(|one| one["member"] != member))
-    {
+    if !is_answered && !next_list(api).is_ok_and(|members| members.iter().all(|one| one.member != member)) {
         return Err(Failure::failed(format!(
             "the removal of member {member} was not confirmed, and may still take effect [OUTCOME_UNKNOWN]"
         ))
@@ -120,10 +116,10 @@ fn begun(api: &Api, ask: impl FnOnce() -> Outcome) -> Outcome<bool> {
 }
 
 /// The members, as soon as a leader lists them.
-fn next_list(api: &Api) -> Outcome<Vec<Value>> {
+fn next_list(api: &Api) -> Outcome<Vec<MemberView>> {
     let began = Instant::now();
     loop {
-        match api.list(&Path::of("members")) {
+        match api.views(&Path::of("members")) {
             Err(_) if began.elapsed() < ELECTION => std::thread::sleep(Duration::from_millis(50)),
             listed => return listed,
         }

@@ -5,9 +5,10 @@ use super::define::Pattern;
 use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::Outcome;
 use super::flags::{AnySettings, Flags, Said};
-use super::print::{self, Column, cut, member};
+use super::print::{self, Column, cell, cut};
 use super::values::utc;
 use clap::{Args, Subcommand};
+use postroad_api::{ObjectView, Remarks};
 use postroad_model::fields::Members;
 use postroad_model::settings::NamedObjectSettings;
 use serde_json::Value;
@@ -151,16 +152,16 @@ struct Creation {
     any: AnySettings,
 }
 
-const OBJECT: &[Column] = &[
-    ("CHANNEL", |o| member(o, "channel")),
-    ("NAME", |o| member(o, "name")),
-    ("OWNER", |o| member(o, "owner")),
-    ("TYPE", |o| member(o, "type")),
-    ("BACKLOG", |o| member(o, "backlog")),
-    ("IN DELIVERY", |o| member(o, "in_delivery")),
-    ("FINISHED TO", |o| member(o, "last_event_id")),
-    ("CONSUMERS", |o| member(o, "consumers")),
-    ("SELECTOR", |o| cut(&member(o, "selector"), 40)),
+const OBJECT: &[Column<ObjectView>] = &[
+    ("CHANNEL", |o| cell(&o.channel)),
+    ("NAME", |o| cell(&o.name)),
+    ("OWNER", |o| cell(&o.owner)),
+    ("TYPE", |o| cell(&o.settings.object_type)),
+    ("BACKLOG", |o| cell(&o.backlog)),
+    ("IN DELIVERY", |o| cell(&o.in_delivery)),
+    ("FINISHED TO", |o| cell(&o.last_event_id)),
+    ("CONSUMERS", |o| cell(&o.consumers.len())),
+    ("SELECTOR", |o| cut(&cell(&o.settings.selector), 40)),
 ];
 
 impl Key {
@@ -170,9 +171,7 @@ impl Key {
         }
         Path::of("subscriptions").name(&self.channel).name(&self.owner).name(&self.name)
     }
-}
 
-impl Key {
     fn change(
         &self,
         api: &Api,
@@ -182,10 +181,9 @@ impl Key {
     ) -> Outcome {
         let body = body.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let answer = api.post(&self.path().word(verb), body)?.body;
-        if api.json {
-            return print::json(&answer);
-        }
-        print::line(&format!("named object '{}' of channel '{}' {done}", self.name, self.channel))
+        api.tell(&answer, |_: Remarks| {
+            format!("named object '{}' of channel '{}' {done}", self.name, self.channel)
+        })
     }
 }
 
@@ -200,19 +198,15 @@ impl NamedObjectCommand {
         match self.verb {
             Verb::Create(creation) => creation.run(&api),
             Verb::List { pattern, channel, owner } => list(&api, &pattern, channel, owner),
-            Verb::Show(key) => {
-                let object = api.get(&key.path())?;
-                if api.json {
-                    return print::json(&object);
-                }
-                print::resource(&object, &["channel", "name", "owner", "type", "backlog", "last_event_id"])
-            }
+            Verb::Show(key) => api.show(
+                &api.get(&key.path())?,
+                &["channel", "name", "owner", "type", "backlog", "last_event_id"],
+            ),
             Verb::Delete { key, force } => {
                 let answer = api.delete(&key.path().flag("force", force))?;
-                if api.json {
-                    return print::json(&answer);
-                }
-                print::line(&format!("named object '{}' of channel '{}' deleted", key.name, key.channel))
+                api.tell(&answer, |_: Remarks| {
+                    format!("named object '{}' of channel '{}' deleted", key.name, key.channel)
+                })
             }
             Verb::Purge { key, which } => which.run(&api, &key.path().word("purge")),
             Verb::Browse { key, which } => which.run(&api, key.path().word("events")),
@@ -243,7 +237,7 @@ fn list(api: &Api, pattern: &Pattern, channel: Option<String>, owner: Option<Str
         Some(value) => path.query(name, value),
         None => path,
     });
-    pattern.list(api, api.list(&path)?, &["name", "channel"], OBJECT, "named objects")
+    pattern.list(api, api.list(&path)?, 2, OBJECT, "named objects")
 }
 
 impl Creation {
@@ -267,10 +261,9 @@ impl Creation {
         body.extend(self.no_persistent.then(|| ("persistent".to_owned(), false.into())));
         self.any.add_to(&mut body);
         let (answer, done) = request(&native(&self.channel).name(&self.name), body)?;
-        if api.json {
-            return print::json(&answer);
-        }
-        print::warnings(&answer);
-        print::line(&format!("named object '{}' of channel '{}' {done}", self.name, self.channel))
+        api.tell(&answer, |object: Remarks| {
+            print::warnings(&object.warnings);
+            format!("named object '{}' of channel '{}' {done}", self.name, self.channel)
+        })
     }
 }

@@ -1,9 +1,12 @@
 //! `postroad explain` and `postroad net`: where addresses lead, and what the brokers of a network know of each other.
 
-use super::api::{Api, ApiArgs, Path};
+use super::api::{Api, ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, cut, member};
+use super::print::{self, Column, cell, cut};
 use clap::{Args, Subcommand, ValueEnum};
+use postroad_api::{
+    DemandView, NetworkBrokerView, NetworkLinkView, RestingView, RightView, RouteView, Station, Topology,
+};
 use postroad_config::Options;
 use postroad_resolver::Intent;
 use serde_json::Value;
@@ -87,14 +90,10 @@ fn explain_right(api: &Api, user: &str, on: &str, right: Option<&String>) -> Out
         let path =
             Path::of("explain").word("right").query("user", user).query("on", on).query("right", right);
         let answer = api.get(&path)?;
-        if api.json {
-            print::json(&answer)?;
-        } else {
-            let allowed = answer.get("allowed") == Some(&Value::Bool(true));
-            let (may, reason) = (if allowed { "yes" } else { "no " }, member(&answer, "reason"));
-            print::line(&format!("{may} {right:<8} {}: {reason}", member(&answer, "on")))?;
-        }
-        lacks |= answer.get("allowed") == Some(&Value::Bool(false));
+        let RightView { allowed, on, reason, .. } = read(&answer)?;
+        let may = if allowed { "yes" } else { "no " };
+        api.tell(&answer, |_: Value| format!("{may} {right:<8} {}: {}", cell(&on), cell(&reason)))?;
+        lacks |= !allowed;
     }
     match right {
         Some(right) if lacks => Err(Failure::failed(format!("the user '{user}' lacks the right '{right}'"))),
@@ -129,44 +128,34 @@ impl ExplainCommand {
                 self.api.connect()?.get(&path)?
             }
         };
-        let next = explanation.get("next").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        if json {
-            print::json(&explanation)?;
-        } else {
-            for station in std::iter::once(&explanation).chain(next) {
-                let text = station.get("text").and_then(Value::as_str).unwrap_or_default();
-                text.lines().try_for_each(|line| print::line(&print::harmless(line)))?;
-            }
-        }
-        if next.last().unwrap_or(&explanation).get("error").is_some() {
-            Err(Failure::silent())
-        } else {
-            Ok(())
-        }
+        let stations = stations(&explanation, json)?;
+        if stations.last().is_some_and(|last| last.error.is_some()) { Err(Failure::silent()) } else { Ok(()) }
     }
-}
 
-impl ExplainCommand {
     /// Says where a message is. Exit code 1 if no broker has it.
     fn explain_message(&self, id: &str) -> Outcome {
         let api = self.api.clone().connect()?;
         let path = Path::of("explain").word("message").query("id", id).flag("trace", self.trace);
         let path = if let Some(store) = &self.r#in { path.query("in", store) } else { path };
-        let answer = api.get(&path)?;
-        if api.json {
-            print::json(&answer)?;
-        }
-        let next = answer.get("next").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let mut is_found = false;
-        for station in std::iter::once(&answer).chain(next) {
-            is_found |= ["found", "history"].iter().any(|list| station[list].get(0).is_some());
-            let text = station.get("text").and_then(Value::as_str).unwrap_or_default();
-            if !api.json {
-                text.lines().try_for_each(|line| print::line(&print::harmless(line)))?;
-            }
-        }
+        let stations = stations(&api.get(&path)?, api.json)?;
+        let is_found =
+            stations.iter().any(|station| !station.found.is_empty() || !station.history.is_empty());
         if is_found { Ok(()) } else { Err(Failure::silent()) }
     }
+}
+
+/// Writes what each broker says, and gives it.
+fn stations(answer: &Value, json: bool) -> Outcome<Vec<Station>> {
+    let mut first: Station = read(answer)?;
+    let mut stations = std::mem::take(&mut first.next);
+    stations.insert(0, first);
+    if json {
+        print::json(answer)?;
+    } else {
+        let mut lines = stations.iter().flat_map(|station| station.text.lines());
+        lines.try_for_each(|line| print::line(&print::harmless(line)))?;
+    }
+    Ok(stations)
 }
 
 fn explain_with(file: &FilePath, address: &str, intent: Intent, verbose: bool) -> Outcome<Value> {
@@ -216,45 +205,42 @@ enum Verb {
     Stuck,
 }
 
-const BROKER: &[Column] = &[
-    ("BROKER", |b| member(b, "name")),
-    ("OVER LINK", |b| member(b, "via")),
-    ("HOPS", |b| member(b, "hops")),
-    ("COST", |b| member(b, "cost")),
+const BROKER: &[Column<NetworkBrokerView>] = &[
+    ("BROKER", |b| cell(&b.name)),
+    ("OVER LINK", |b| cell(&b.via)),
+    ("HOPS", |b| cell(&b.hops)),
+    ("COST", |b| cell(&b.cost)),
 ];
 
-const LINK: &[Column] = &[
-    ("FROM", |l| member(l, "broker")),
-    ("TO", |l| member(l, "to")),
-    ("LINK", |l| member(l, "link")),
-    ("COST", |l| member(l, "cost")),
-    ("SENDS", |l| member(l, "sends")),
+const LINK: &[Column<NetworkLinkView>] = &[
+    ("FROM", |l| cell(&l.broker)),
+    ("TO", |l| cell(&l.to)),
+    ("LINK", |l| cell(&l.link)),
+    ("COST", |l| cell(&l.cost)),
+    ("SENDS", |l| cell(&l.sends)),
 ];
 
-const DEMAND: &[Column] = &[
-    ("KIND", |d| member(d, "kind")),
-    ("NAME", |d| member(d, "name")),
-    ("BROKER", |d| member(d, "broker")),
-    ("CONSUMERS", |d| member(d, "consumers")),
-    ("SELECTORS", |d| cut(&member(d, "selectors"), 60)),
+const DEMAND: &[Column<DemandView>] = &[
+    ("KIND", |d| cell(&d.kind)),
+    ("NAME", |d| cell(&d.name)),
+    ("BROKER", |d| cell(&d.broker)),
+    ("CONSUMERS", |d| cell(&d.consumers)),
+    ("SELECTORS", |d| cut(&cell(&d.selectors), 60)),
 ];
 
-const ROUTE: &[Column] = &[
-    ("LINK", |r| member(r, "link")),
-    ("STATE", |r| member(r, "state")),
-    ("TO", |r| member(r, "to")),
-    ("HOPS", |r| member(r, "hops")),
-    ("COST", |r| member(r, "cost")),
-    ("PRIORITY", |r| member(r, "priority")),
-    ("WINDOW", |r| member(r, "window")),
-    ("REASON", |r| member(r, "reason")),
+const ROUTE: &[Column<RouteView>] = &[
+    ("LINK", |r| cell(&r.link)),
+    ("STATE", |r| cell(&r.state)),
+    ("TO", |r| cell(&r.to)),
+    ("HOPS", |r| cell(&r.hops)),
+    ("COST", |r| cell(&r.cost)),
+    ("PRIORITY", |r| cell(&r.priority)),
+    ("WINDOW", |r| cell(&r.window)),
+    ("REASON", |r| cell(&r.reason)),
 ];
 
-const RESTING: &[Column] = &[
-    ("QUEUE", |r| member(r, "queue")),
-    ("MESSAGES", |r| member(r, "messages")),
-    ("REASON", |r| member(r, "reason")),
-];
+const RESTING: &[Column<RestingView>] =
+    &[("QUEUE", |r| cell(&r.queue)), ("MESSAGES", |r| cell(&r.messages)), ("REASON", |r| cell(&r.reason))];
 
 impl NetCommand {
     /// Does it.
@@ -267,41 +253,26 @@ impl NetCommand {
                 if api.json {
                     return print::json(&network);
                 }
-                let items =
-                    |name: &str| network.get(name).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-                print::table(BROKER, items("brokers"), "no links lead to other brokers")?;
-                if items("links").is_empty() {
+                let Topology { brokers, links } = read(&network)?;
+                print::table(BROKER, &brokers, "no links lead to other brokers")?;
+                if links.is_empty() {
                     return Ok(());
                 }
                 print::line("")?;
-                print::table(LINK, items("links"), "no links")
+                print::table(LINK, &links, "no links")
             }
             Verb::Demand => {
-                let items = api.list(&path.word("demand"))?;
-                if api.json {
-                    return print::json_items(items);
-                }
-                print::table(DEMAND, &items, "nobody is known to wait for messages")
+                api.table(DEMAND, api.list(&path.word("demand"))?, "nobody is known to wait for messages")
             }
             Verb::Routes { queue, passed } => {
                 let path = path.word("routes").name(&queue).query("passed", &passed);
-                shown(&api.get(&path)?, api.json, ROUTE, "no links lead to other brokers")
+                api.table(ROUTE, api.list(&path)?, "no links lead to other brokers")
             }
-            Verb::Stuck => shown(
-                &api.get(&path.word("resting"))?,
-                api.json,
+            Verb::Stuck => api.table(
                 RESTING,
+                api.list(&path.word("resting"))?,
                 "no message waits for a way to another broker",
             ),
         }
     }
-}
-
-/// Prints the items of an answer.
-fn shown(answer: &Value, json: bool, columns: &[Column], nothing: &str) -> Outcome {
-    if json {
-        return print::json(answer);
-    }
-    let items = answer.get("items").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    print::table(columns, items, nothing)
 }

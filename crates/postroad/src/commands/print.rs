@@ -1,9 +1,13 @@
 //! Output: tables for people, JSON for programs, never a mixture.
 
+use super::api::{Api, read};
 use super::failure::{Failure, Outcome};
 use comfy_table::Table;
 use comfy_table::presets::NOTHING;
+use postroad_api::{Difference, Remarks};
 use postroad_model::fields::Members;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::io::Write;
 
@@ -14,10 +18,8 @@ pub(crate) fn line(text: &str) -> Outcome {
 }
 
 /// Writes what a resource warns of, if anything, to standard error.
-pub(crate) fn warnings(resource: &Value) {
-    for warning in resource.get("warnings").and_then(Value::as_array).into_iter().flatten() {
-        eprintln!("warning: {}", shown(warning));
-    }
+pub(crate) fn warnings(warnings: &[String]) {
+    warnings.iter().for_each(|warning| eprintln!("warning: {}", harmless(warning)));
 }
 
 /// Writes to standard error what a person should know of an answer.
@@ -26,21 +28,19 @@ pub(crate) fn note(text: &str) {
 }
 
 /// Writes to standard error what the configuration file says of settings that were changed just now.
-pub(crate) fn file_says(resource: &Value, changed: &Members) {
-    let differs = resource.get("differs").and_then(Value::as_array).into_iter().flatten();
-    for difference in differs {
-        let setting = member(difference, "setting");
+pub(crate) fn file_says(resource: &Remarks, changed: &Members) {
+    for Difference { setting, file, runs, line, .. } in &resource.differs {
+        let (setting, file, runs) = (cell(setting), shown(file), shown(runs));
         if changed.contains_key(&setting) {
-            let (file, runs) = (member(difference, "file"), member(difference, "runs"));
-            let line = difference.get("line").map_or_else(String::new, |line| format!(" (line {line})"));
+            let line = line.map_or_else(String::new, |line| format!(" (line {line})"));
             eprintln!("note: the file says {setting} = {file}{line}; {runs} counts until the file changes");
         }
     }
 }
 
 /// Writes to standard error that the configuration file still defines what was deleted.
-pub(crate) fn file_still_defines(deleted: &Value) {
-    if let Some(line) = deleted.get("line") {
+pub(crate) fn file_still_defines(deleted: &Remarks) {
+    if let Some(line) = deleted.line {
         eprintln!(
             "note: the file still defines it (line {line}); it stays deleted until that definition changes"
         );
@@ -65,11 +65,33 @@ pub(crate) fn json_items(items: Vec<Value>) -> Outcome {
     json(&Value::Object(Map::from_iter([("items".to_owned(), items.into())])))
 }
 
+impl Api {
+    /// Writes an answer as it came for programs; for people, the line that `say` makes of it.
+    pub(crate) fn tell<T: DeserializeOwned>(&self, answer: &Value, say: impl FnOnce(T) -> String) -> Outcome {
+        if self.json { json(answer) } else { line(&say(read(answer)?)) }
+    }
+
+    /// Writes items as they came for programs, or as a table.
+    pub(crate) fn table<T: DeserializeOwned>(
+        &self,
+        columns: &[Column<T>],
+        items: Vec<Value>,
+        none: &str,
+    ) -> Outcome {
+        if self.json { json_items(items) } else { table(columns, &read::<Vec<T>>(&items.into())?, none) }
+    }
+
+    /// Writes an answer as it came for programs, or a member a line.
+    pub(crate) fn show(&self, answer: &Value, first: &[&str]) -> Outcome {
+        if self.json { json(answer) } else { resource(answer, first) }
+    }
+}
+
 /// A column: its heading and what it shows of an item.
-pub(crate) type Column = (&'static str, fn(&Value) -> String);
+pub(crate) type Column<T> = (&'static str, fn(&T) -> String);
 
 /// Writes a table; `none` if there is nothing to show.
-pub(crate) fn table(columns: &[Column], items: &[Value], none: &str) -> Outcome {
+pub(crate) fn table<T>(columns: &[Column<T>], items: &[T], none: &str) -> Outcome {
     if items.is_empty() {
         return line(none);
     }
@@ -134,9 +156,19 @@ pub(crate) fn shown(value: &Value) -> String {
     }
 }
 
-/// A member of an item as people read it.
-pub(crate) fn member(item: &Value, name: &str) -> String {
-    item.get(name).map_or_else(|| "-".to_owned(), shown)
+/// A member of a view as people read it.
+pub(crate) fn cell(member: &impl Serialize) -> String {
+    shown(&serde_json::json!(member))
+}
+
+/// A text, `-` for a blank one.
+pub(crate) fn written(text: &str) -> String {
+    harmless(if text.is_empty() { "-" } else { text })
+}
+
+/// `yes` or `no`.
+pub(crate) fn yes_or_no(is_so: bool) -> String {
+    if is_so { "yes" } else { "no" }.to_owned()
 }
 
 /// Text without what would move a terminal's cursor.

@@ -1,9 +1,10 @@
 //! `postroad broker retire`: a broker is gone for good, and the others stop keeping messages for it.
 
-use super::api::{Api, ApiArgs, Path};
+use super::api::{Api, ApiArgs, Path, read};
 use super::failure::Outcome;
-use super::print::{self, Column, member};
+use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
+use postroad_api::{RetirementView, Topology};
 use serde_json::{Map, Value};
 
 /// Other brokers of the network: retire one that is gone for good
@@ -41,15 +42,15 @@ struct Retire {
     dry_run: bool,
 }
 
-const WAITING: &[Column] = &[
-    ("AT", |b| member(b, "broker")),
-    ("PUBLICATIONS", |b| member(b, "publications")),
-    ("MESSAGES", |b| member(b, "messages")),
-    ("EVENTS", |b| member(b, "events")),
-    ("IN DOUBT", |b| member(b, "in_doubt")),
-    ("REDIRECTED", |b| member(b, "redirected")),
-    ("DISCARDED", |b| member(b, "discarded")),
-    ("DEAD LETTERS", |b| member(b, "dead_lettered")),
+const WAITING: &[Column<RetirementView>] = &[
+    ("AT", |b| cell(&b.broker)),
+    ("PUBLICATIONS", |b| cell(&b.publications)),
+    ("MESSAGES", |b| cell(&b.messages)),
+    ("EVENTS", |b| cell(&b.events)),
+    ("IN DOUBT", |b| cell(&b.in_doubt)),
+    ("REDIRECTED", |b| cell(&b.redirected)),
+    ("DISCARDED", |b| cell(&b.discarded)),
+    ("DEAD LETTERS", |b| cell(&b.dead_lettered)),
 ];
 
 impl BrokerCommand {
@@ -63,11 +64,11 @@ impl BrokerCommand {
 impl Retire {
     fn run(&self, api: &Api) -> Outcome {
         let here = api.get(&self.path(None))?;
-        let topology = api.get(&Path::of("network").word("topology"))?;
-        let reached = topology["brokers"].as_array().into_iter().flatten().filter(|it| !it["via"].is_null());
+        let topology: Topology = api.view(&Path::of("network").word("topology"))?;
         let mut views = Vec::new();
         // This broker comes last: it tells all others, and they make dead letters of what is left.
-        for broker in reached.filter_map(|broker| broker["name"].as_str()) {
+        for broker in topology.brokers.iter().filter(|broker| broker.via.is_some()).map(|broker| &broker.name)
+        {
             match api.get(&self.path(Some(broker))).and_then(|view| self.carry_out(api, Some(broker), view)) {
                 Ok(view) => views.push(view),
                 Err(failure) => print::note(&format!(
@@ -80,17 +81,17 @@ impl Retire {
         if api.json {
             return print::json_items(views);
         }
+        let views: Vec<RetirementView> = read(&views.into())?;
         print::table(WAITING, &views, "")?;
         if self.dry_run {
             return Ok(());
         }
         for view in &views {
-            let names = |what: &str| view[what].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let at = member(view, "broker");
-            for link in names("links") {
+            let at = &view.broker;
+            for link in &view.links {
                 print::note(&format!("take link '{link}' out of the configuration file of {at}"));
             }
-            for join in names("joins").filter(|_| self.to.is_none()) {
+            for join in view.joins.iter().filter(|_| self.to.is_none()) {
                 print::note(&format!("join '{join}' at {at} goes on collecting events: delete it"));
             }
         }
@@ -112,8 +113,8 @@ impl Retire {
         if let Some(to) = &self.to {
             path = path.query("to", to);
         } else if self.discard {
-            let counts = ["publications", "messages", "events", "in_doubt"];
-            let shown: u64 = counts.into_iter().filter_map(|count| waiting[count].as_u64()).sum();
+            let RetirementView { publications, messages, events, in_doubt, .. } = read(&waiting)?;
+            let shown = publications + messages + events + in_doubt;
             path = path.query("discard", &shown.to_string());
         }
         Ok(api.post(&path, Map::new())?.body)

@@ -1,10 +1,11 @@
 //! Messages that wait for their delivery time: shown, and cancelled.
 
 use super::api::{Api, Path};
-use super::events::{SHOWN, number, properties};
+use super::events::{SHOWN, properties};
 use super::failure::Outcome;
-use super::print::{self, Column, bytes, cut, member, time};
+use super::print::{self, Column, bytes, cell, cut, time};
 use clap::Args;
+use postroad_api::ScheduledView;
 use serde_json::Value;
 
 /// The action for them.
@@ -22,7 +23,7 @@ impl ScheduledArgs {
     /// Shows them in the order in which their time comes, or cancels some.
     pub(crate) fn run(&self, api: &Api, path: &Path) -> Outcome {
         if self.cancel.is_empty() {
-            return self.show(api, path);
+            return api.table(SCHEDULED, api.first(path, self.max as usize)?, "nothing waits");
         }
         let mut cancelled: Vec<Value> = Vec::new();
         for number in &self.cancel {
@@ -33,23 +34,15 @@ impl ScheduledArgs {
         }
         print::line(&format!("{} cancelled", cancelled.len()))
     }
-
-    fn show(&self, api: &Api, path: &Path) -> Outcome {
-        let messages = api.first(path, self.max as usize)?;
-        if api.json {
-            return print::json_items(messages);
-        }
-        print::table(SCHEDULED, &messages, "nothing waits")
-    }
 }
 
-const SCHEDULED: &[Column] = &[
-    ("NUMBER", |m| member(m, "number")),
-    ("DUE", |m| time(number(m, "due"))),
-    ("TAKEN", |m| time(number(m, "taken"))),
-    ("PRIO", |m| member(m, "priority")),
-    ("SIZE", |m| bytes(number(m, "size"))),
-    ("MESSAGE ID", |m| cut(&member(m, "message_id"), 40)),
-    ("PROPERTIES", |m| cut(&properties(m), SHOWN)),
-    ("BODY", |m| cut(&member(m, "body"), SHOWN)),
+const SCHEDULED: &[Column<ScheduledView>] = &[
+    ("NUMBER", |m| cell(&m.number)),
+    ("DUE", |m| time(m.due)),
+    ("TAKEN", |m| time(m.taken)),
+    ("PRIO", |m| cell(&m.priority)),
+    ("SIZE", |m| bytes(m.size)),
+    ("MESSAGE ID", |m| cut(&cell(&m.message_id), 40)),
+    ("PROPERTIES", |m| cut(&properties(&m.properties), SHOWN)),
+    ("BODY", |m| cut(&cell(&m.body), SHOWN)),
 ];

@@ -2,9 +2,9 @@
 
 use super::api::{ApiArgs, Path};
 use super::failure::Outcome;
-use super::print::{self, member};
+use super::print::{self, cell};
 use clap::Args;
-use serde_json::Value;
+use postroad_api::Overview;
 
 /// Show what a broker is and does
 #[derive(Debug, Args)]
@@ -25,18 +25,16 @@ impl StatusCommand {
         if api.json {
             return print::json(&status);
         }
-        let overview = api.get(&Path::of("overview"))?;
+        let overview: Overview = api.view(&Path::of("overview"))?;
         // Right after a start nothing was counted yet.
-        if let Some(headline) =
-            overview.get("headline").and_then(Value::as_str).filter(|text| !text.is_empty())
-        {
-            print::line(headline)?;
+        if !overview.headline.is_empty() {
+            print::line(&overview.headline)?;
         }
-        for alarm in overview.get("alarms").and_then(Value::as_array).into_iter().flatten() {
-            print::line(&format!("- {}. {}", member(alarm, "what"), member(alarm, "why")))?;
+        for alarm in &overview.alarms {
+            print::line(&format!("- {}. {}", cell(&alarm.what), cell(&alarm.why)))?;
         }
         print::line("")?;
-        let members = api.list(&Path::of("members"))?;
+        let members = api.views(&Path::of("members"))?;
         if !members.is_empty() {
             print::table(super::members::MEMBER, &members, "")?;
             print::line("")?;

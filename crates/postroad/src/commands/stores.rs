@@ -2,15 +2,17 @@
 
 use super::api::{Api, ApiArgs, Path};
 use super::define::{Definition, Kind, Name};
-use super::events::{BrowseArgs, PurgeArgs, number};
+use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::{Failure, Outcome};
 use super::flags::{Flags, Said};
 use super::lists::{ListArgs, STORES};
-use super::print::{self, bytes, member};
+use super::print::{self, bytes, cell};
 use super::scheduled::ScheduledArgs;
 use clap::{Args, Subcommand};
+use postroad_api::{DeletedView, Remarks, StoreView};
 use postroad_model::fields::Members;
 use postroad_model::settings::{ChannelSettings, QueueSettings};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::io::{IsTerminal, stdin};
 
@@ -153,40 +155,40 @@ fn publish_key(written: &str) -> Outcome<Value> {
 /// Members of a store that are shown first.
 const FIRST: &[&str] = &["name", "kind", "type", "made_by", "depth", "bytes", "consumers"];
 
-const CHANNEL: Kind = Kind {
+const CHANNEL: Kind<StoreView<ChannelSettings>> = Kind {
     word: "channel",
     collection: "channels",
     exists: "CHANNEL_EXISTS",
     first: FIRST,
     columns: &[
-        ("CHANNEL", |s| member(s, "name")),
-        ("TYPE", |s| member(s, "type")),
-        ("RETENTION", |s| member(s, "retention")),
-        ("EVENTS", |s| member(s, "depth")),
-        ("SCHEDULED", |s| member(s, "scheduled")),
-        ("SIZE", |s| bytes(number(s, "bytes"))),
-        ("FIRST", |s| member(s, "first_event_id")),
-        ("LAST", |s| member(s, "last_event_id")),
-        ("CONSUMERS", |s| member(s, "consumers")),
-        ("MADE BY", |s| member(s, "made_by")),
+        ("CHANNEL", |s| cell(&s.name)),
+        ("TYPE", |s| cell(&s.settings.store_type)),
+        ("RETENTION", |s| cell(&s.settings.retention)),
+        ("EVENTS", |s| cell(&s.depth)),
+        ("SCHEDULED", |s| cell(&s.scheduled)),
+        ("SIZE", |s| bytes(s.bytes)),
+        ("FIRST", |s| cell(&s.first_event_id)),
+        ("LAST", |s| cell(&s.last_event_id)),
+        ("CONSUMERS", |s| cell(&s.consumers)),
+        ("MADE BY", |s| cell(&s.made_by)),
     ],
 };
 
-const QUEUE: Kind = Kind {
+const QUEUE: Kind<StoreView<QueueSettings>> = Kind {
     word: "queue",
     collection: "queues",
     exists: "QUEUE_EXISTS",
     first: FIRST,
     columns: &[
-        ("QUEUE", |s| member(s, "name")),
-        ("TYPE", |s| member(s, "type")),
-        ("MESSAGES", |s| member(s, "depth")),
-        ("SCHEDULED", |s| member(s, "scheduled")),
-        ("SIZE", |s| bytes(number(s, "bytes"))),
-        ("IN DELIVERY", |s| member(s, "in_delivery")),
-        ("STRANDED", |s| member(s, "stranded")),
-        ("CONSUMERS", |s| member(s, "consumers")),
-        ("MADE BY", |s| member(s, "made_by")),
+        ("QUEUE", |s| cell(&s.name)),
+        ("TYPE", |s| cell(&s.settings.store_type)),
+        ("MESSAGES", |s| cell(&s.depth)),
+        ("SCHEDULED", |s| cell(&s.scheduled)),
+        ("SIZE", |s| bytes(s.bytes)),
+        ("IN DELIVERY", |s| cell(&s.in_delivery)),
+        ("STRANDED", |s| cell(&s.stranded)),
+        ("CONSUMERS", |s| cell(&s.consumers)),
+        ("MADE BY", |s| cell(&s.made_by)),
     ],
 };
 
@@ -205,7 +207,7 @@ impl QueueCommand {
 }
 
 impl<S: Said> Verb<S> {
-    fn run(self, api: &Api, kind: &Kind) -> Outcome {
+    fn run(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
         let path = |name: &Name| kind.path(name);
         match self {
             Self::Create { definition, force } => definition.create(api, kind, force),
@@ -227,7 +229,7 @@ impl<S: Said> Verb<S> {
 }
 
 impl Deletion {
-    fn run(self, api: &Api, kind: &Kind) -> Outcome {
+    fn run(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
         let path = kind.path(&self.name).flag("cascade", self.cascade).flag("force", self.force);
         let answer = match api.delete(&path.clone().flag("discard", self.discard)) {
             Err(failure) if failure.code().ends_with("_NOT_EMPTY") => {
@@ -242,17 +244,16 @@ impl Deletion {
             }
             answer => answer?,
         };
-        if api.json {
-            return print::json(&answer);
-        }
-        print::file_still_defines(&answer);
-        // A hint for people only, who may lack the right to this list.
-        let kept = std::io::stderr().is_terminal().then(|| api.list(&Path::of("deleted")));
-        let kept = kept.and_then(Result::ok).unwrap_or_default();
-        if let Some(kept) = kept.last().filter(|kept| kept["name"] == answer["name"]) {
-            print::note(&format!("'postroad undelete {}' brings it back", member(kept, "name")));
-        }
-        print::line(&format!("{} '{}' deleted", kind.word, member(&answer, "name")))
+        api.tell(&answer, |deleted: Remarks| {
+            print::file_still_defines(&deleted);
+            // A hint for people only, who may lack the right to this list.
+            let kept = std::io::stderr().is_terminal().then(|| api.views(&Path::of("deleted")));
+            let kept: Vec<DeletedView> = kept.and_then(Result::ok).unwrap_or_default();
+            if kept.last().is_some_and(|kept| *kept.name == deleted.name) {
+                print::note(&format!("'postroad undelete {}' brings it back", deleted.name));
+            }
+            format!("{} '{}' deleted", kind.word, cell(&deleted.name))
+        })
     }
 }
 

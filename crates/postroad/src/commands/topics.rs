@@ -1,14 +1,16 @@
 //! `postroad topic`, `stream` and `subscription`: settings of topics, and queued programs that publish and subscribe.
 
-use super::api::{Api, ApiArgs, Path};
-use super::define::{Kind, Pattern};
-use super::definitions::{Verb, written};
-use super::events::number;
+use super::api::{Api, ApiArgs, Path, read};
+use super::define::Kind;
+use super::definitions::Verb;
 use super::failure::{Failure, Outcome};
-use super::print::{self, member};
+use super::print::{self, cell, written, yes_or_no};
 use clap::{Args, Subcommand};
+use postroad_api::{
+    DefinitionView, Inherited, MatchView, ObjectView, Purged, Remarks, StreamCheck, TopicView,
+};
 use postroad_model::definition::{StreamSettings, SubscriptionSettings, TopicSettings};
-use serde_json::Value;
+use postroad_model::fields::unit::show_duration;
 
 /// Topic objects: settings for a topic and all topics below it
 #[derive(Debug, Args)]
@@ -50,32 +52,28 @@ enum TopicVerb {
 }
 
 /// What the columns of `topic status` mean.
-const STATUS: &[print::Column] = &[
-    ("TOPIC", |t| member(t, "topic")),
-    ("PUBLISH", |t| inherited(t, "publish")),
-    ("SUBSCRIBE", |t| inherited(t, "subscribe")),
-    ("SCOPE", |t| inherited(t, "scope")),
-    ("MAX EXPIRY MS", |t| inherited(t, "max_expiry_ms")),
-    ("SUBSCRIBERS", |t| member(t, "subscribers")),
-    ("LAST PUBLICATION", |t| print::time(number(t, "last_publication_time"))),
-    ("RETAINED", |t| print::time(number(t, "retained_time"))),
+const STATUS: &[print::Column<TopicView>] = &[
+    ("TOPIC", |t| cell(&t.topic)),
+    ("PUBLISH", |t| inherited(&t.publish)),
+    ("SUBSCRIBE", |t| inherited(&t.subscribe)),
+    ("SCOPE", |t| inherited(&t.scope)),
+    ("MAX EXPIRY MS", |t| inherited(&t.max_expiry_ms)),
+    ("SUBSCRIBERS", |t| cell(&t.subscribers)),
+    ("LAST PUBLICATION", |t| print::time(t.last_publication_time.unwrap_or(0))),
+    ("RETAINED", |t| print::time(t.retained_time.unwrap_or(0))),
 ];
 
-const MATCHES: &[print::Column] = &[
-    ("SUBSCRIPTION", |m| member(m, "subscription")),
-    ("FILTER", |m| member(m, "filter")),
-    ("TO", |m| written(m, "to")),
-    ("GETS IT", |m| if m.get("gets") == Some(&Value::Bool(true)) { "yes".into() } else { "no".into() }),
-    ("WHY", |m| member(m, "why")),
+const MATCHES: &[print::Column<MatchView>] = &[
+    ("SUBSCRIPTION", |m| cell(&m.subscription)),
+    ("FILTER", |m| cell(&m.filter)),
+    ("TO", |m| written(m.to.as_deref().unwrap_or_default())),
+    ("GETS IT", |m| yes_or_no(m.gets)),
+    ("WHY", |m| cell(&m.why)),
 ];
 
 /// A setting, and the topic object that sets it.
-fn inherited(topic: &Value, name: &str) -> String {
-    let setting = topic.get(name).unwrap_or(&Value::Null);
-    match setting.get("from").and_then(Value::as_str) {
-        Some(from) => format!("{} ({})", member(setting, "value"), print::harmless(from)),
-        None => member(setting, "value"),
-    }
+fn inherited(Inherited { value, from }: &Inherited<impl serde::Serialize>) -> String {
+    from.as_ref().map_or_else(|| cell(value), |from| format!("{} ({})", cell(value), cell(from)))
 }
 
 /// Streams: queues on which queued programs publish and subscribe
@@ -122,70 +120,54 @@ pub(crate) struct SubscriptionCommand {
     verb: Verb<SubscriptionSettings>,
 }
 
-const TOPIC: Kind = Kind {
+const TOPIC: Kind<DefinitionView<TopicSettings>> = Kind {
     word: "topic",
     collection: "topics",
     exists: "TOPIC_EXISTS",
     first: &["name", "topic_string"],
     columns: &[
-        ("TOPIC OBJECT", |t| member(t, "name")),
+        ("TOPIC OBJECT", |t| cell(&t.name)),
         ("TOPIC STRING", string),
-        ("PUBLISH", |t| set(t, "publish")),
-        ("SUBSCRIBE", |t| set(t, "subscribe")),
-        ("SCOPE", |t| set(t, "scope")),
-        ("MAX EXPIRY", |t| set(t, "max_expiry")),
-        ("MADE BY", |t| member(t, "made_by")),
+        ("PUBLISH", |t| cell(&t.definition.publish)),
+        ("SUBSCRIBE", |t| cell(&t.definition.subscribe)),
+        ("SCOPE", |t| cell(&t.definition.scope)),
+        ("MAX EXPIRY", |t| cell(&t.definition.max_expiry.map(show_duration))),
+        ("MADE BY", |t| cell(&t.made_by)),
     ],
 };
 
-const STREAM: Kind = Kind {
+const STREAM: Kind<DefinitionView<StreamSettings>> = Kind {
     word: "stream",
     collection: "streams",
     exists: "STREAM_EXISTS",
     first: &["name", "topic_string"],
     columns: &[
-        ("STREAM", |s| member(s, "name")),
-        ("TOPIC STRING", |s| written(s, "topic_string")),
-        ("STATE", |s| if warnings(s).is_empty() { "ok".to_owned() } else { warnings(s).join("; ") }),
+        ("STREAM", |s| cell(&s.name)),
+        ("TOPIC STRING", |s| written(&s.definition.topic_string)),
+        ("STATE", |s| if s.warnings.is_empty() { "ok".to_owned() } else { s.warnings.join("; ") }),
     ],
 };
 
-const SUBSCRIPTION: Kind = Kind {
+const SUBSCRIPTION: Kind<ObjectView> = Kind {
     word: "subscription",
     collection: "subscriptions",
     exists: "SUBSCRIPTION_EXISTS",
     first: &["name", "topic", "to"],
     columns: &[
-        ("SUBSCRIPTION", |s| member(s, "name")),
-        ("OWNER", |s| member(s, "owner")),
-        ("TOPICS", |s| member(s, "channel")),
-        ("TO", |s| {
-            s.pointer("/topics/to").map_or_else(|| "-".to_owned(), |to| written(&to_member(to), "to"))
-        }),
-        ("WAITING", |s| member(s, "backlog")),
+        ("SUBSCRIPTION", |s| cell(&s.name)),
+        ("OWNER", |s| cell(&s.owner)),
+        ("TOPICS", |s| cell(&s.channel)),
+        ("TO", |s| written(s.settings.topics.as_ref().map_or("", |topics| &topics.to))),
+        ("WAITING", |s| cell(&s.backlog)),
     ],
 };
 
-fn to_member(to: &Value) -> Value {
-    serde_json::json!({ "to": to })
-}
-
 /// The topic string of an object: what is not written is its name, but for those of the root.
-fn string(topic: &Value) -> String {
-    match (written(topic, "topic_string"), member(topic, "name")) {
+fn string(topic: &DefinitionView<TopicSettings>) -> String {
+    match (written(&topic.definition.topic_string), cell(&topic.name)) {
         (none, name) if none == "-" && !name.starts_with("SYSTEM.") => name,
         (string, _) => string,
     }
-}
-
-/// A setting that may come from above.
-fn set(topic: &Value, name: &str) -> String {
-    topic.get(name).filter(|value| !value.is_null()).map_or_else(|| "-".to_owned(), |_| member(topic, name))
-}
-
-fn warnings(stream: &Value) -> Vec<&str> {
-    let warnings = stream.get("warnings").and_then(Value::as_array).into_iter().flatten();
-    warnings.filter_map(Value::as_str).collect()
 }
 
 impl TopicCommand {
@@ -195,19 +177,14 @@ impl TopicCommand {
         let of = |topic: &str| Path::of("topic-strings").name(topic);
         match self.verb {
             TopicVerb::Plain(verb) => verb.run(&api, &TOPIC),
-            TopicVerb::Status { topic } => {
-                Pattern::default().list(&api, api.list(&of(&topic))?, &[], STATUS, "such topics")
-            }
+            TopicVerb::Status { topic } => api.table(STATUS, api.list(&of(&topic))?, "no such topics"),
             TopicVerb::Match { topic } => {
                 let items = api.list(&of(&topic).word("subscriptions"))?;
-                Pattern::default().list(&api, items, &[], MATCHES, "subscriptions for it")
+                api.table(MATCHES, items, "no subscriptions for it")
             }
             TopicVerb::Clear { topic } => {
                 let answer = api.delete(&of(&topic).word("retained"))?;
-                if api.json {
-                    return print::json(&answer);
-                }
-                print::line(&format!("{} retained publications deleted", member(&answer, "purged")))
+                api.tell(&answer, |Purged { purged }| format!("{purged} retained publications deleted"))
             }
         }
     }
@@ -235,23 +212,18 @@ impl SubscriptionCommand {
 /// Fails if streams mix, so that scripts notice.
 fn check_network(api: &Api) -> Outcome {
     let found = api.get(&Path::of("network").word("streams"))?;
-    let items = |name: &str| found.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
-    let mixed = items("items");
+    let StreamCheck { items: mixed, missing, unreachable } = read(&found)?;
     if api.json {
         print::json(&found)?;
     } else {
         for conflict in &mixed {
-            print::line(&member(conflict, "text"))?;
+            print::line(&cell(&conflict.text))?;
         }
-        for lacking in items("missing") {
-            print::line(&format!(
-                "{} is missing at {}",
-                member(&lacking, "stream"),
-                names(&lacking, "brokers")
-            ))?;
+        for lacking in missing {
+            print::line(&format!("{} is missing at {}", cell(&lacking.stream), cell(&lacking.brokers)))?;
         }
-        for away in items("unreachable") {
-            print::line(&format!("{} was not asked: {}", member(&away, "broker"), member(&away, "why")))?;
+        for away in unreachable {
+            print::line(&format!("{} was not asked: {}", cell(&away.broker), cell(&away.why)))?;
         }
     }
     match mixed.len() {
@@ -261,22 +233,18 @@ fn check_network(api: &Api) -> Outcome {
     }
 }
 
-fn names(item: &Value, member: &str) -> String {
-    let names = item.get(member).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
-    names.map(print::harmless).collect::<Vec<_>>().join(", ")
-}
-
 /// Fails if there is anything to say, so that scripts notice.
 fn check(api: &Api) -> Outcome {
-    let streams = api.list(&Path::of(STREAM.collection))?;
-    let faulty: Vec<Value> = streams.into_iter().filter(|stream| !warnings(stream).is_empty()).collect();
+    let mut faulty = Vec::new();
+    for stream in api.list(&Path::of(STREAM.collection))? {
+        let Remarks { name, warnings, .. } = read(&stream)?;
+        for warning in warnings.iter().filter(|_| !api.json) {
+            print::line(&format!("{}: {warning}", cell(&name)))?;
+        }
+        faulty.extend((!warnings.is_empty()).then_some(stream));
+    }
     if api.json {
         print::json_items(faulty.clone())?;
-    }
-    for stream in faulty.iter().filter(|_| !api.json) {
-        for warning in warnings(stream) {
-            print::line(&format!("{}: {warning}", member(stream, "name")))?;
-        }
     }
     match faulty.len() {
         0 if api.json => Ok(()),

@@ -1,11 +1,11 @@
 //! `postroad undelete`.
 
-use super::api::{ApiArgs, Path};
-use super::events::number;
+use super::api::{ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, member};
+use super::print::{self, Column, cell};
 use clap::Args;
-use serde_json::{Map, Value};
+use postroad_api::{DeletedView, Remarks};
+use serde_json::Map;
 
 /// Bring back a deleted queue or channel with its messages; without a name, list those that are kept
 ///
@@ -34,13 +34,13 @@ pub(crate) struct UndeleteCommand {
     api: ApiArgs,
 }
 
-const COLUMNS: &[Column] = &[
-    ("NUMBER", |d| member(d, "number")),
-    ("KIND", |d| member(d, "kind")),
-    ("NAME", |d| member(d, "name")),
-    ("MESSAGES", |d| member(d, "messages")),
-    ("SIZE", |d| print::bytes(number(d, "bytes"))),
-    ("KEPT UNTIL", |d| print::time(number(d, "until"))),
+const COLUMNS: &[Column<DeletedView>] = &[
+    ("NUMBER", |d| cell(&d.number)),
+    ("KIND", |d| cell(&d.kind)),
+    ("NAME", |d| cell(&d.name)),
+    ("MESSAGES", |d| cell(&d.messages)),
+    ("SIZE", |d| print::bytes(d.bytes)),
+    ("KEPT UNTIL", |d| print::time(d.until)),
 ];
 
 impl UndeleteCommand {
@@ -48,12 +48,11 @@ impl UndeleteCommand {
     pub(crate) fn run(self) -> Outcome {
         let api = self.api.connect()?;
         let kept = api.list(&Path::of("deleted"))?;
-        let one = match &self.name {
-            Some(name) => choose(kept, name, self.number)?,
-            None if api.json => return print::json_items(kept),
-            None => return print::table(COLUMNS, &kept, "no deleted queue or channel is kept"),
+        let Some(name) = &self.name else {
+            return api.table(COLUMNS, kept, "no deleted queue or channel is kept");
         };
-        let path = Path::of("deleted").name(&number(&one, "number").to_string());
+        let one = choose(read(&kept.into())?, name, self.number)?;
+        let path = Path::of("deleted").name(&one.number.to_string());
         let (answer, done) = if self.forget {
             (api.delete(&path)?, "is removed for good".to_owned())
         } else {
@@ -62,18 +61,17 @@ impl UndeleteCommand {
                 "NAME_TAKEN" => failure.with_advice("add --as NAME"),
                 _ => failure,
             })?;
-            (answer.body, format!("is back. Messages: {}", member(&one, "messages")))
+            (answer.body, format!("is back. Messages: {}", one.messages))
         };
-        if api.json {
-            return print::json(&answer);
-        }
-        print::warnings(&answer);
-        print::line(&format!("{} '{}' {done}", member(&one, "kind"), member(&answer, "name")))
+        api.tell(&answer, |store: Remarks| {
+            print::warnings(&store.warnings);
+            format!("{} '{}' {done}", cell(&one.kind), cell(&store.name))
+        })
     }
 }
 
-fn choose(mut kept: Vec<Value>, name: &str, wanted: Option<u64>) -> Outcome<Value> {
-    kept.retain(|one| one["name"] == name && wanted.is_none_or(|wanted| one["number"] == wanted));
+fn choose(mut kept: Vec<DeletedView>, name: &str, wanted: Option<u64>) -> Outcome<DeletedView> {
+    kept.retain(|one| *one.name == *name && wanted.is_none_or(|wanted| one.number == wanted));
     let what = match kept.len() {
         1 => return Ok(kept.remove(0)),
         0 => format!("no deleted queue or channel '{name}' is kept"),

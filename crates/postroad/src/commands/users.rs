@@ -1,10 +1,12 @@
 //! `postroad user`: who may log in.
 
-use super::api::{Api, ApiArgs};
+use super::api::{Api, ApiArgs, read};
 use super::define::{Kind, Name, Pattern};
 use super::failure::{Failure, Outcome};
-use super::print::{self, member};
+use super::print::{self, cell};
 use clap::{Args, Subcommand};
+use postroad_api::{DefinitionView, Remarks};
+use postroad_model::definition::UserSettings;
 use serde_json::{Map, Value};
 use std::io::Read;
 use std::path::PathBuf;
@@ -73,16 +75,16 @@ struct Settings {
     password_file: Option<PathBuf>,
 }
 
-const USER: Kind = Kind {
+const USER: Kind<DefinitionView<UserSettings>> = Kind {
     word: "user",
     collection: "users",
     exists: "USER_EXISTS",
     first: &["name", "groups", "brokers", "made_by"],
     columns: &[
-        ("USER", |u| member(u, "name")),
-        ("GROUPS", |u| member(u, "groups")),
-        ("BROKERS", |u| member(u, "brokers")),
-        ("MADE BY", |u| member(u, "made_by")),
+        ("USER", |u| cell(&u.name)),
+        ("GROUPS", |u| cell(&u.definition.groups)),
+        ("BROKERS", |u| cell(&u.definition.brokers)),
+        ("MADE BY", |u| cell(&u.made_by)),
     ],
 };
 
@@ -114,7 +116,7 @@ impl UserCommand {
             }
             Verb::Show(name) => USER.show(&api, &name),
             Verb::List(pattern) => USER.list(&api, &pattern),
-            Verb::Delete(name) => USER.done(&api, &api.delete(&USER.path(&name))?, "deleted"),
+            Verb::Delete(name) => USER.done(&api, &api.delete(&USER.path(&name))?, &Map::new(), "deleted"),
         }
     }
 }
@@ -142,11 +144,8 @@ impl Settings {
 }
 
 fn told(api: &Api, answer: &Value, done: &str) -> Outcome {
-    if !api.json {
-        print::warnings(answer);
-    }
-    USER.done(api, answer, done)?;
-    match answer.get("password").and_then(Value::as_str) {
+    USER.done(api, answer, &Map::new(), done)?;
+    match read::<Remarks>(answer)?.password {
         Some(password) if !api.json => {
             print::line(&format!("password: {password}"))?;
             print::line("nobody can read it again: write it down, or make a new one with --new-password")

@@ -8,11 +8,11 @@ use crate::cluster::{Amendment, Common};
 use crate::engine_loop::EngineLoopError;
 use crate::handoff::mailbox::EffectSender;
 use bytes::Bytes;
+use postroad_api::{Concerns, MemberView};
 use postroad_cluster::{Fault, Group, MemberId, Position, Progress, TICK_MS};
 use postroad_durable::DurableEngine;
 use postroad_durable::member::StateCopy;
 use postroad_engine::Wanted;
-use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -52,45 +52,6 @@ pub(crate) enum FromMember {
     FileDiffers(Vec<String>),
     /// List the members.
     List(oneshot::Sender<Vec<MemberView>>),
-}
-
-/// A member, as operators see it.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct MemberView {
-    /// Its number.
-    pub(crate) member: MemberId,
-    /// Where it is reached.
-    pub(crate) address: String,
-    /// `leader`, `voter` or `copy`.
-    pub(crate) role: &'static str,
-    /// Whether it answers.
-    pub(crate) reached: bool,
-    /// Milliseconds since its last answer.
-    pub(crate) silent_ms: u64,
-    /// Entries of the log that it lacks.
-    pub(crate) behind: u64,
-    /// Whether its last answer said so. A member falls silent while it can't write.
-    pub(crate) disk_full: bool,
-    priority: Option<u8>,
-    version: Option<String>,
-    /// The highest level of records that it reads.
-    level: Option<u8>,
-    /// Whether it counts other events than the leader.
-    pub(crate) differs: bool,
-    /// The machine of a second process that calls in its name.
-    pub(crate) twin: Option<std::net::IpAddr>,
-    /// Known of the leader only.
-    #[serde(flatten)]
-    pub(crate) concerns: Concerns,
-}
-
-/// The leader's findings about itself.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Concerns {
-    /// The first damage on its disk.
-    pub(crate) damage: Option<String>,
-    /// The settings in which its file differs from the cluster's.
-    pub(crate) file_differs: Option<Vec<String>>,
 }
 
 /// The members as their leader sees them.

@@ -9,7 +9,6 @@ use super::errors::{ApiError, ApiResult};
 use aws_lc_rs::digest::{Context, SHA256};
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::State;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_journal::{Pin, Reader, SegmentNumber};
@@ -91,10 +90,7 @@ fn unreadable(error: &postroad_journal::Error) -> ApiError {
     ApiError::unavailable(format!("the journal can't be read: {error}"))
 }
 
-pub(super) async fn begin(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn begin(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     let backups = &app.info.backups;
     let text = "this broker has no journal";
     let reader = backups.reader.clone().ok_or_else(|| ApiError::unavailable(text))?;
@@ -141,7 +137,7 @@ pub(super) struct ReadParams {
 
 /// A piece of a segment; an empty one at its end.
 pub(super) async fn read(
-    State(app): State<App>,
+    app: App,
     Names((id, number)): Names<(u64, u64)>,
     Params(ReadParams { from }): Params<ReadParams>,
 ) -> ApiResult<Bytes> {
@@ -157,9 +153,9 @@ fn failed_read(id: u64, error: &postroad_journal::Error) -> ApiError {
 
 /// The digest of a segment. Its number does not identify its content: a restored broker gives the same numbers again.
 pub(super) async fn digest(
-    State(app): State<App>,
+    app: App,
     Names((id, number)): Names<(u64, u64)>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let moment = app.info.backups.moment(id)?;
     let read = move || {
@@ -168,7 +164,7 @@ pub(super) async fn digest(
             let piece =
                 moment.read(SegmentNumber(number), at, PIECE).map_err(|error| failed_read(id, &error))?;
             if piece.is_empty() {
-                return Ok(Json(json!({ "sha256": STANDARD.encode(digest.finish()) })));
+                return Ok(Json(json!(postroad_api::Digest { sha256: STANDARD.encode(digest.finish()) })));
             }
             digest.update(&piece);
             at += piece.len() as u64;
@@ -177,11 +173,7 @@ pub(super) async fn digest(
     tokio::task::spawn_blocking(read).await?
 }
 
-pub(super) async fn end(
-    State(app): State<App>,
-    Names(id): Names<u64>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn end(app: App, Names(id): Names<u64>, _: NoParams) -> ApiResult<Json<Value>> {
     let ended = app.info.backups.held().all.remove(&id);
     ended.ok_or_else(|| over(id))?;
     tracing::info!(id, "a backup ends");

@@ -99,6 +99,22 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Params<T> {
 #[serde(deny_unknown_fields)]
 pub(super) struct NoParams {}
 
+impl<S: Send + Sync> FromRequestParts<S> for NoParams {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        Ok(Params::from_request_parts(parts, state).await?.0)
+    }
+}
+
+impl FromRequestParts<super::App> for super::App {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(_: &mut Parts, app: &Self) -> Result<Self, Self::Rejection> {
+        Ok(app.clone())
+    }
+}
+
 /// The names in the path, percent-decoded.
 #[derive(Debug)]
 pub(super) struct Names<T>(pub(super) T);

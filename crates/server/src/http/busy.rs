@@ -7,42 +7,10 @@ use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
 use crate::stats::{PERIOD, StoreLine, Table};
 use axum::Json;
-use axum::extract::State;
-use postroad_api::{Severity, StoreKind};
+use postroad_api::{Severity, StoreKind, StoreRow};
 use postroad_model::refusal::Code;
-use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// A queue or channel in a list.
-#[derive(Debug, Serialize)]
-struct StoreRow {
-    name: String,
-    kind: StoreKind,
-    /// Whether it holds messages for a link.
-    transmission: bool,
-    /// Whether it takes dead letters.
-    dead_letters: bool,
-    /// For a queue its messages; for a channel those that its slowest join has yet to forward.
-    waits: u64,
-    /// How long they have waited, in milliseconds.
-    oldest_ms: u64,
-    /// Events stored.
-    depth: u64,
-    /// The newest event id at that count.
-    last_event_id: u64,
-    bytes: u64,
-    /// Messages a second that are stored.
-    in_rate: f64,
-    /// Deliveries a second.
-    out_rate: f64,
-    consumers: usize,
-    in_delivery: u64,
-    scheduled: u64,
-    state: Severity,
-    /// Why messages wait, if that needs somebody.
-    why: String,
-}
 
 /// Why messages wait, by kind and name of the store.
 type Reasons = BTreeMap<(StoreKindName, String), (Severity, String)>;
@@ -136,7 +104,7 @@ fn row(
 }
 
 /// Both kinds in one list.
-pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
+pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
     let (reasons, lags) = (reasons(&table), lags(&table));
     let lines =
@@ -149,9 +117,9 @@ pub(super) async fn list(State(app): State<App>, Params(params): Params<ListPara
 
 /// One of them, with its samples of both rates.
 pub(super) async fn show(
-    State(app): State<App>,
+    app: App,
     Names((kind, name)): Names<(StoreKind, String)>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     if app.info.statistics.table().store(kind, &name).is_none() {
         // One that was just made is in the next round.

@@ -5,7 +5,6 @@ use super::body::Params;
 use super::errors::ApiResult;
 use super::paging;
 use axum::Json;
-use axum::extract::State;
 use postroad_api::{Page, Selection, StoreKind, ask};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -42,10 +41,7 @@ struct Cause {
 }
 
 /// The causes, most letters first.
-pub(super) async fn causes(
-    State(app): State<App>,
-    Params(params): Params<CauseParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> ApiResult<Json<Value>> {
     let max = paging::limit(params.max, DEFAULT_MAX)?;
     let queue = match params.queue {
         Some(queue) => queue,

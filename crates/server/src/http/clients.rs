@@ -7,37 +7,11 @@ use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
 use crate::auth::login::Caller;
 use crate::stats::{ClientLine, Table};
-use axum::extract::State;
 use axum::{Extension, Json};
-use postroad_api::{Alarm, EndCount, ask};
+use postroad_api::{Alarm, ClientRow, EndCount, ask};
 use postroad_model::refusal::{Code, Refusal};
-use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// A client in a list.
-#[derive(Debug, Serialize)]
-struct ClientRow {
-    /// The number of its connection, as text: it has more digits than a number of JavaScript.
-    id: String,
-    name: String,
-    user: String,
-    address: String,
-    /// Since when it is connected, in wall-clock milliseconds.
-    since: u64,
-    /// Its action, in words.
-    does: String,
-    /// Messages a second, sent and taken.
-    rate: f64,
-    /// Messages that it was given and has not answered.
-    holds: u64,
-    /// How long it has not answered the first of them, in milliseconds.
-    held_ms: u64,
-    /// `info`, `warn` or `bad`.
-    state: Value,
-    /// Why it needs a look.
-    why: String,
-}
 
 /// The first alarm of each client, by its number.
 fn alarms(table: &Table) -> BTreeMap<&str, &Alarm> {
@@ -57,7 +31,7 @@ fn row(table: &Table, alarms: &BTreeMap<&str, &Alarm>, line: &ClientLine) -> Cli
         rate: line.messages.rate(),
         holds: line.count.held,
         held_ms: line.longest_held().map_or(0, |(since, _)| table.at().saturating_sub(since)),
-        state: json!(alarm.map(|alarm| alarm.severity).unwrap_or_default()),
+        state: alarm.map(|alarm| alarm.severity).unwrap_or_default(),
         why: alarm.map_or_else(String::new, |alarm| alarm.why.clone()),
         id: number,
     }
@@ -96,7 +70,7 @@ fn uses(line: &ClientLine, store: &str) -> bool {
 }
 
 /// Clients with their present rates, from the table of statistics.
-pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
+pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
     let clients = table.clients().filter(|line| params.store.as_ref().is_none_or(|store| uses(line, store)));
     let alarms = alarms(&table);
@@ -113,11 +87,7 @@ fn unknown(number: &str) -> ApiError {
     Refusal::new(Code::ClientNotFound, number, text).into()
 }
 
-pub(super) async fn show(
-    State(app): State<App>,
-    Names(number): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn show(app: App, Names(number): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     let table = app.info.statistics.table();
     let line = number.parse().ok().and_then(|number| table.client(number)).ok_or_else(|| unknown(&number))?;
     let mut client = json!(row(&table, &alarms(&table), line));
@@ -128,10 +98,10 @@ pub(super) async fn show(
 
 /// Closes a connection. What the client held goes to others, and it may come back.
 pub(super) async fn close(
-    State(app): State<App>,
+    app: App,
     caller: Option<Extension<Caller>>,
     Names(number): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let by = caller
         .map_or_else(|| "an operator".to_owned(), |Extension(caller)| format!("operator {}", caller.user));

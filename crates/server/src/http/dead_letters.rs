@@ -1,21 +1,16 @@
 //! `POST /api/v1/dead-letters`: sends dead letters to where they belong.
 
 use super::App;
-use super::body::{JsonBody, NoParams, Params};
+use super::body::{JsonBody, NoParams};
 use super::errors::ApiResult;
 use super::events::selection;
 use axum::Json;
-use axum::extract::State;
 use postroad_api::{Resend, ask};
 use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Map, Value, json};
 
 /// `{"action": "retry" | "forward" | "return", "address": …, "queue": …}`, with the selection of a purge.
-pub(super) async fn resend(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-    JsonBody(mut body): JsonBody,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn resend(app: App, _: NoParams, JsonBody(mut body): JsonBody) -> ApiResult<Json<Value>> {
     let queue = match text(&mut body, "queue")? {
         Some(queue) => queue,
         None => app.admin.ask(ask::status()).await?.dead_letter_queue,
@@ -32,8 +27,7 @@ pub(super) async fn resend(
         }
     };
     let selection = selection(&queue, &body)?;
-    let (resent, (stuck, next), last) = app.admin.ask(ask::resend(queue, selection, to)).await?;
-    Ok(Json(json!({ "resent": resent, "stuck": stuck, "next": next, "to": last })))
+    Ok(Json(json!(app.admin.ask(ask::resend(queue, selection, to)).await?)))
 }
 
 /// Takes a text out of a body.

@@ -9,7 +9,6 @@ use super::settings::{drop_name, settings};
 use super::shapes;
 use crate::handoff::admin::Change;
 use axum::Json;
-use axum::extract::State;
 use axum::response::Response as HttpResponse;
 use postroad_api::ask::{self, Ask};
 use postroad_api::{DefinitionView, LinkOrder};
@@ -17,18 +16,15 @@ use postroad_model::definition::Plain;
 use serde::Deserialize;
 use serde_json::Value;
 
-pub(super) async fn list<S: Plain + Send>(
-    State(app): State<App>,
-    Params(page): Params<PageParams>,
-) -> ApiResult<Large> {
+pub(super) async fn list<S: Plain + Send>(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let request = |after, limit| ask::list_definitions(S::NOUN, after, limit);
     page.in_pieces(&app, request, |item| item.name.clone(), shapes::definition).await
 }
 
 pub(super) async fn show<S: Plain + Send>(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let mut view = app.admin.ask(ask::show_definition(S::NOUN, name)).await?;
     app.admin.file().place(&mut view.differs);
@@ -37,9 +33,9 @@ pub(super) async fn show<S: Plain + Send>(
 
 /// Creates, or replaces all settings: those that the body leaves out take their defaults.
 pub(super) async fn put<S: Plain + Send>(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
@@ -49,9 +45,9 @@ pub(super) async fn put<S: Plain + Send>(
 
 /// Changes what the body names and keeps the rest.
 pub(super) async fn alter<S: Plain + Send>(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
@@ -62,9 +58,9 @@ pub(super) async fn alter<S: Plain + Send>(
 }
 
 pub(super) async fn delete<S: Plain + Send>(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let change = app.admin.change().await;
     let file = change.file();
@@ -72,27 +68,15 @@ pub(super) async fn delete<S: Plain + Send>(
     Ok(Json(shapes::deleted(&name, file.line(S::NOUN, &name))))
 }
 
-pub(super) async fn start(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn start(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     changed(app.admin.change().await, ask::order_link(name, LinkOrder::Start)).await
 }
 
-pub(super) async fn stop(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn stop(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     changed(app.admin.change().await, ask::order_link(name, LinkOrder::Stop)).await
 }
 
-pub(super) async fn drain(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn drain(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     changed(app.admin.change().await, ask::order_link(name, LinkOrder::Drain)).await
 }
 
@@ -105,7 +89,7 @@ pub(super) struct Doubt {
 }
 
 pub(super) async fn resolve(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
     Params(Doubt { delivered, queue }): Params<Doubt>,
 ) -> ApiResult<HttpResponse> {

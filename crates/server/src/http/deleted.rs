@@ -4,8 +4,7 @@ use super::body::{Names, NoParams, Params};
 use super::errors::ApiResult;
 use super::{App, shapes};
 use axum::Json;
-use axum::extract::State;
-use postroad_api::ask;
+use postroad_api::{Items, ask};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,25 +15,18 @@ pub(super) struct UndeleteParams {
     name: Option<String>,
 }
 
-pub(super) async fn list(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
-    Ok(Json(json!({ "items": app.admin.change().await.ask(ask::list_deleted()).await? })))
+pub(super) async fn list(app: App, _: NoParams) -> ApiResult<Json<Value>> {
+    Ok(Json(json!(Items { items: app.admin.change().await.ask(ask::list_deleted()).await?, next: None })))
 }
 
 pub(super) async fn undelete(
-    State(app): State<App>,
+    app: App,
     Names(number): Names<u64>,
     Params(UndeleteParams { name }): Params<UndeleteParams>,
 ) -> ApiResult<Json<Value>> {
     Ok(Json(shapes::store(&app.admin.change().await.ask(ask::undelete(number, name)).await?)))
 }
 
-pub(super) async fn forget(
-    State(app): State<App>,
-    Names(number): Names<u64>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn forget(app: App, Names(number): Names<u64>, _: NoParams) -> ApiResult<Json<Value>> {
     Ok(Json(shapes::deleted(&app.admin.change().await.ask(ask::forget_deleted(number)).await?, None)))
 }

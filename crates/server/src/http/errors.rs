@@ -5,22 +5,17 @@ use crate::handoff::admin::AdminError;
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use postroad_api::Problem;
 use postroad_model::refusal::{Code, Refusal};
-use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// A refusal in the form of the REST interface.
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(super) struct ApiError {
-    #[serde(skip)]
     status: StatusCode,
-    code: &'static str,
-    message: String,
-    object: String,
-    detail: Value,
+    problem: Problem,
     /// Whether a browser is to ask for a login by itself.
-    #[serde(skip)]
     challenges: bool,
 }
 
@@ -29,12 +24,10 @@ pub(super) type ApiResult<T> = Result<T, ApiError>;
 
 impl ApiError {
     fn of_http(status: StatusCode, code: &'static str, object: &str, message: impl Into<String>) -> Self {
+        let (code, object) = (code.to_owned(), object.to_owned());
         Self {
             status,
-            code,
-            message: message.into(),
-            object: object.to_owned(),
-            detail: Value::Null,
+            problem: Problem { code, message: message.into(), object, detail: Value::Null },
             challenges: true,
         }
     }
@@ -51,13 +44,13 @@ impl ApiError {
 
     /// More for programs about the same refusal.
     pub(super) fn with_detail(mut self, detail: Value) -> Self {
-        self.detail = detail;
+        self.problem.detail = detail;
         self
     }
 
     /// The sentence.
     pub(super) fn message(&self) -> &str {
-        &self.message
+        &self.problem.message
     }
 
     /// For the console, which asks for a login itself.
@@ -135,14 +128,8 @@ impl ApiError {
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let status = StatusCode::from_u16(refusal.code.http_status());
-        Self {
-            status: status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
-            code: refusal.code.as_str(),
-            message: refusal.message,
-            object: refusal.object,
-            detail: Value::Null,
-            challenges: true,
-        }
+        let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        Self::of_http(status, refusal.code.as_str(), &refusal.object, refusal.message)
     }
 }
 
@@ -166,7 +153,7 @@ impl From<AdminError> for ApiError {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let (status, challenges) = (self.status, self.challenges);
-        let mut response = (status, Json(self)).into_response();
+        let mut response = (status, Json(self.problem)).into_response();
         if status == StatusCode::UNAUTHORIZED && challenges {
             let scheme = HeaderValue::from_static("Basic realm=\"postroad\", charset=\"UTF-8\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);

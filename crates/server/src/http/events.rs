@@ -8,7 +8,7 @@ use super::settings::merge;
 use super::shapes;
 use axum::Json;
 use postroad_api::ask::{self, Ask, Paged};
-use postroad_api::{EventView, Page, Selection, StoreKind};
+use postroad_api::{EventView, Page, Purged, Selection, StoreKind};
 use postroad_model::id::EventId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -116,6 +116,6 @@ pub(super) async fn count(
 ///
 /// # Errors
 /// The engine's refusal.
-pub(super) async fn purge(app: &App, request: Ask<u64>) -> ApiResult<Json<Value>> {
-    Ok(Json(json!({ "purged": app.admin.ask(request).await? })))
+pub(super) async fn purge(app: &App, request: Ask<Purged>) -> ApiResult<Json<Value>> {
+    Ok(Json(json!(app.admin.ask(request).await?)))
 }

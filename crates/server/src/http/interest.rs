@@ -8,7 +8,6 @@ use super::paging::PageParams;
 use super::settings::settings;
 use crate::handoff::admin::{AdminError, AdminHandle};
 use axum::Json;
-use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::stream::{Stream, unfold};
 use postroad_api::{InterestView, ask};
@@ -27,7 +26,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Channels asked for at a time, so that no look holds up the engine.
 const CHANNELS_PER_LOOK: usize = 200;
 
-pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+pub(super) async fn list(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
     page.in_pieces(&app, ask::list_interest, |view| view.channel.clone(), |view| json!(view)).await
 }
 
@@ -35,19 +34,15 @@ async fn shown(admin: &AdminHandle, channel: String) -> ApiResult<Json<Value>> {
     Ok(Json(json!(admin.ask(ask::show_interest(channel)).await?)))
 }
 
-pub(super) async fn show(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn show(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     shown(&app.admin, name).await
 }
 
 /// Sets all switches: those that the body leaves out take their defaults.
 pub(super) async fn put(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     let defaults = SWITCHES.iter().map(|switch| ((*switch).to_owned(), Value::Null));
@@ -57,9 +52,9 @@ pub(super) async fn put(
 
 /// Changes the switches that the body names.
 pub(super) async fn alter(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     change(&app, name, body).await
@@ -88,7 +83,7 @@ pub(super) struct ExplainParams {
 }
 
 pub(super) async fn explain(
-    State(app): State<App>,
+    app: App,
     Params(ExplainParams { channel, from, to }): Params<ExplainParams>,
 ) -> ApiResult<Json<Value>> {
     Ok(Json(json!(app.admin.ask(ask::explain_interest(channel, from, to)).await?)))
@@ -96,8 +91,8 @@ pub(super) async fn explain(
 
 /// Every channel of the table as an event, and from then on each one that changes.
 pub(super) async fn watch(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
+    app: App,
+    _: NoParams,
 ) -> ApiResult<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
     let (known, ready) = (BTreeMap::new(), VecDeque::new());
     let watch = Watch { _place: app.info.answers.watcher()?, admin: app.admin, changes: None, known, ready };

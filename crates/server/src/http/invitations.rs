@@ -4,7 +4,7 @@
 //! whoever has it can connect as that broker, until somebody invites it again.
 
 use super::App;
-use super::body::{JsonBody, NoParams, Params};
+use super::body::{JsonBody, NoParams};
 use super::errors::{ApiError, ApiResult};
 use super::grants::Grant;
 use super::shapes;
@@ -15,11 +15,10 @@ use crate::auth::passwords::make;
 use crate::cluster::Amendment;
 use crate::handoff::admin::{AdminError, Change};
 use axum::Json;
-use axum::extract::State;
 use axum::response::Response as HttpResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use postroad_api::ask;
+use postroad_api::{Invited, Remarks, ask};
 use postroad_config::{Config, Protocol, TlsSettings, host_name};
 use postroad_model::definition::{
     Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Plain, UserSettings,
@@ -130,11 +129,7 @@ impl Invitation {
 }
 
 /// `{"broker": NAME, "address": [URL, …], "allow": [RIGHT, …]}`: makes a user for that broker, and the line.
-pub(super) async fn invite(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-    JsonBody(mut body): JsonBody,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn invite(app: App, _: NoParams, JsonBody(mut body): JsonBody) -> ApiResult<Json<Value>> {
     let Some(Value::String(to)) = body.remove("broker") else {
         return Err(ApiError::bad_value("invitation", "broker", "'broker' names the broker that is invited"));
     };
@@ -180,11 +175,8 @@ pub(super) async fn invite(
     }
     warnings.extend(view.warnings);
     let invitation = Invitation { from, to, address, password, ca, until };
-    let (broker, address) = (&invitation.to, &invitation.address);
-    Ok(Json(json!({
-        "broker": broker, "address": address, "until": until, "warnings": warnings, "invitation": invitation.line(),
-        "may": rights,
-    })))
+    let (invitation, broker, address) = (invitation.line(), invitation.to, invitation.address);
+    Ok(Json(json!(Invited { broker, address, until, warnings, invitation, may: rights })))
 }
 
 /// The user as whom a broker logs in: the one of an earlier invitation, or a new one. `None`: a client has that name.
@@ -259,11 +251,7 @@ async fn vouching(tls: &TlsSettings, address: &[String]) -> ApiResult<(Vec<Strin
 }
 
 /// `{"invitation": LINE, "replace": false, "allow": [RIGHT, …]}`: makes the link.
-pub(super) async fn accept(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-    JsonBody(mut body): JsonBody,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn accept(app: App, _: NoParams, JsonBody(mut body): JsonBody) -> ApiResult<HttpResponse> {
     let refused = |why: &str| ApiError::bad_value("invitation", "invitation", why);
     let Some(Value::String(line)) = body.remove("invitation") else {
         return Err(refused("'invitation' is the line that 'postroad link invite' printed"));
@@ -308,9 +296,7 @@ pub(super) async fn accept(
     };
     let rights = Grant::told(grant.as_ref(), &app, &name, without);
     let view = app.admin.change().await.ask(ask::put_definition(name, settings.wrap())).await?;
-    let mut answer = shapes::definition(&view);
-    answer["may"] = rights.into();
-    Ok(shapes::defined(view.created, answer))
+    Ok(shapes::remarked(&view, Remarks { may: Some(rights), ..Remarks::default() }))
 }
 
 /// The inviter chooses the name in the line, and must not get the rights of a user here by that.

@@ -10,14 +10,13 @@ use super::settings::{drop_name, settings, take_name};
 use super::shapes;
 use crate::handoff::admin::AdminError;
 use axum::Json;
-use axum::extract::State;
 use axum::response::{IntoResponse, Response as HttpResponse};
-use postroad_api::{JoinView, ask};
+use postroad_api::{JoinView, Remarks, ask};
 use postroad_model::definition::Noun;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::JoinSettings;
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -27,7 +26,7 @@ pub(super) struct ListParams {
     after: Option<String>,
 }
 
-pub(super) async fn list(State(app): State<App>, Params(params): Params<ListParams>) -> ApiResult<Large> {
+pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
     let mut items = app.admin.ask(ask::list_joins(params.store)).await?;
     items.retain(|join| params.after.as_ref().is_none_or(|after| join.name > *after));
@@ -48,7 +47,7 @@ pub(super) struct CreateParams {
 }
 
 pub(super) async fn create(
-    State(app): State<App>,
+    app: App,
     Params(CreateParams { dry_run }): Params<CreateParams>,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
@@ -60,11 +59,7 @@ pub(super) async fn create(
     Ok(answered(&app, app.admin.change().await.ask(ask::create_join(name, settings)).await?))
 }
 
-pub(super) async fn show(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn show(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     let mut view = app.admin.ask(ask::show_join(name)).await?;
     app.admin.file().place(&mut view.differs);
     Ok(Json(shapes::join(&view)))
@@ -72,9 +67,9 @@ pub(super) async fn show(
 
 /// Creates, or replaces all settings that can change.
 pub(super) async fn put(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
@@ -96,9 +91,9 @@ pub(super) async fn put(
 
 /// Changes what the body names and keeps the rest.
 pub(super) async fn alter(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
@@ -133,7 +128,7 @@ pub(super) struct DeleteParams {
 }
 
 pub(super) async fn delete(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
     Params(DeleteParams { drain }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
@@ -144,24 +139,15 @@ pub(super) async fn delete(
     }
     let file = change.file();
     let (name, not_forwarded) = change.ask(ask::delete_join(name, drain)).await?;
-    let mut deleted = shapes::deleted(&name, file.line(Noun::Join, &name));
-    deleted["not_forwarded"] = not_forwarded.into();
-    Ok(Json(deleted))
+    let (line, not_forwarded) = (file.line(Noun::Join, &name), Some(not_forwarded));
+    Ok(Json(json!(Remarks { name, line, not_forwarded, ..Remarks::default() })))
 }
 
-pub(super) async fn pause(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn pause(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     enable(&app, name, false).await
 }
 
-pub(super) async fn resume(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn resume(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     enable(&app, name, true).await
 }
 
@@ -173,11 +159,7 @@ async fn enable(app: &App, name: String, enabled: bool) -> ApiResult<HttpRespons
 
 /// Forwards what waits and leaves the join as it was. One that runs does so by itself; a paused one is resumed for
 /// the purpose. `lag_events` of the answer says what is left.
-pub(super) async fn drain(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<HttpResponse> {
+pub(super) async fn drain(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
     // A task of its own: it must pause the join again even if the caller has gone.
     match tokio::spawn(super::drain::drain(app.admin.clone(), name)).await {
         Ok(view) => Ok(answered(&app, view?)),

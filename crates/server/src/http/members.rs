@@ -1,6 +1,6 @@
 //! `/api/v1/members`, for operators and for who wants to join; and `/cluster`, for the members themselves.
 
-use super::body::{NoParams, Params};
+use super::body::NoParams;
 use super::errors::{ApiError, ApiResult};
 use super::{App, Origin};
 use crate::cluster::{
@@ -15,6 +15,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use postroad_api::Items;
 use postroad_cluster::{TooOld, Unchanged};
 use postroad_config::member_url;
 use postroad_durable::member::StateCopy;
@@ -83,20 +84,16 @@ pub(crate) struct Joined {
 }
 
 /// The members; a broker of its own has none.
-pub(super) async fn list(State(app): State<App>) -> ApiResult<Json<Value>> {
+pub(super) async fn list(app: App) -> ApiResult<Json<Value>> {
     let items: Vec<MemberView> = match &app.info.gate {
         Some(gate) => gate.ask(FromMember::List).await?,
         None => Vec::new(),
     };
-    Ok(Json(json!({ "items": items })))
+    Ok(Json(json!(Items { items, next: None })))
 }
 
 /// Lets a new member join. A broker of its own becomes the first member of a cluster, for which it starts anew.
-pub(super) async fn join(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-    Json(joining): Json<Joining>,
-) -> ApiResult<Json<Joined>> {
+pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) -> ApiResult<Json<Joined>> {
     let Joining { info, found_at } = joining;
     for url in [&info.address, &found_at] {
         if member_url(url, false, 0).as_ref() != Ok(url) {
@@ -128,28 +125,17 @@ pub(super) async fn join(
 }
 
 /// Lets another member lead. This one ends its clients' connections.
-pub(super) async fn lead(
-    State(app): State<App>,
-    Path(member): Path<u64>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn lead(app: App, Path(member): Path<u64>, _: NoParams) -> ApiResult<Json<Value>> {
     tell(&app, Change::Lead(member)).await
 }
 
 /// Ends the membership of another member.
-pub(super) async fn remove(
-    State(app): State<App>,
-    Path(member): Path<u64>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn remove(app: App, Path(member): Path<u64>, _: NoParams) -> ApiResult<Json<Value>> {
     tell(&app, Change::Remove(member)).await
 }
 
 /// Replaces the members' secret. The old one ends only when every disk has the new one, so no member is locked out.
-pub(super) async fn rotate_secret(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn rotate_secret(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     let gate = gate_of(&app)?;
     let _alone = gate.rotation.try_lock().map_err(|_| busy())?;
     if let Some(silent) = gate.ask(FromMember::List).await?.iter().find(|view| !view.reached) {
@@ -212,7 +198,7 @@ pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSen
 
 /// The answer of a single broker to members that call it. It may have been one of them, and have lost its disk. Anybody can call,
 /// so a broker with logins refuses messages only for calls that begin soon after its start, as those of its cluster would.
-pub(super) async fn no_member(State(app): State<App>, request: Request) -> Response {
+pub(super) async fn no_member(app: App, request: Request) -> Response {
     if request.headers().contains_key(INFO) {
         let (statistics, peer) = (&app.info.statistics, Origin::of(&request).peer.ip());
         if statistics.table().called_as_member.replace((peer, statistics.now())).is_none() {

@@ -7,7 +7,6 @@ use crate::auth::login::Caller;
 use crate::observe::{Histogram, Timings};
 use crate::stats::{CODES, Details, LinkLine, Table};
 use axum::Extension;
-use axum::extract::State;
 use axum::http::{HeaderName, header};
 use postroad_api::{
     InterestedView, JoinState, JoinView, ObjectView, RightOn, StatusView, StoreCount, StoreKind,
@@ -110,7 +109,7 @@ pub(super) struct ScrapeParams {
 
 /// Everything that is counted, for a scraper.
 pub(super) async fn metrics(
-    State(app): State<App>,
+    app: App,
     caller: Option<Extension<Caller>>,
     Params(ScrapeParams { prefix }): Params<ScrapeParams>,
 ) -> ApiResult<([(HeaderName, &'static str); 1], String)> {

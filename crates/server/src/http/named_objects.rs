@@ -10,7 +10,6 @@ use super::paging::{PageParams, first_page, limit};
 use super::settings::{drop_name, settings, take_name};
 use super::shapes;
 use axum::Json;
-use axum::extract::State;
 use axum::response::Response as HttpResponse;
 use postroad_api::{ObjectChange, ObjectView, Selection, ask};
 use serde::Deserialize;
@@ -63,7 +62,7 @@ impl ObjectPath for Owned {
 }
 
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     Names(channel): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
@@ -83,17 +82,11 @@ pub(super) struct ObjectParams {
     after: Option<String>,
 }
 
-pub(super) async fn list_all(
-    State(app): State<App>,
-    Params(params): Params<ObjectParams>,
-) -> ApiResult<Large> {
+pub(super) async fn list_all(app: App, Params(params): Params<ObjectParams>) -> ApiResult<Large> {
     listed(&app, params, |_| true).await
 }
 
-pub(super) async fn list_subscriptions(
-    State(app): State<App>,
-    Params(params): Params<ObjectParams>,
-) -> ApiResult<Large> {
+pub(super) async fn list_subscriptions(app: App, Params(params): Params<ObjectParams>) -> ApiResult<Large> {
     listed(&app, params, |object| object.owner != "native" || object.settings.topics.is_some()).await
 }
 
@@ -112,9 +105,9 @@ fn cursor(object: &ObjectView) -> String {
 }
 
 pub(super) async fn create(
-    State(app): State<App>,
+    app: App,
     Names(channel): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     let Some(name) = take_name(&mut body)? else {
@@ -125,9 +118,9 @@ pub(super) async fn create(
 
 /// Creates; the same again changes nothing, other attributes are refused (NO-11).
 pub(super) async fn put(
-    State(app): State<App>,
+    app: App,
     Names(Native { channel, name }): Names<Native>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
@@ -146,9 +139,9 @@ async fn define(
 }
 
 pub(super) async fn show<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let Key { channel, owner, name } = path.key()?;
     Ok(Json(shapes::object(&app.admin.ask(ask::show_object(channel, owner, name)).await?)))
@@ -161,7 +154,7 @@ pub(super) struct DeleteParams {
 }
 
 pub(super) async fn delete<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
     Params(DeleteParams { force }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
@@ -171,7 +164,7 @@ pub(super) async fn delete<P: ObjectPath>(
 }
 
 pub(super) async fn browse<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
     Params(params): Params<BrowseParams>,
 ) -> ApiResult<Large> {
@@ -182,9 +175,9 @@ pub(super) async fn browse<P: ObjectPath>(
 }
 
 pub(super) async fn purge<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     let Key { channel, owner, name } = path.key()?;
@@ -194,9 +187,9 @@ pub(super) async fn purge<P: ObjectPath>(
 
 /// Changes the settings that the body names. The object keeps what it owes.
 pub(super) async fn alter(
-    State(app): State<App>,
+    app: App,
     Names(Native { channel, name }): Names<Native>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     drop_name(&name, &mut body)?;
@@ -213,25 +206,25 @@ async fn changed<P: ObjectPath>(app: &App, path: P, change: ObjectChange) -> Api
 
 /// It collects events, and gives none to its consumers.
 pub(super) async fn pause<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Enabled(false)).await
 }
 
 pub(super) async fn resume<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Enabled(true)).await
 }
 
 pub(super) async fn detach<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     changed(&app, path, ObjectChange::Detached).await
 }
@@ -251,9 +244,9 @@ fn only(body: &Map<String, Value>, names: &[&'static str]) -> ApiResult<(&'stati
 
 /// `{"event_id": N}` or `{"time": MS}`.
 pub(super) async fn seek<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     let change = match only(&body, &["event_id", "time"])? {
@@ -265,9 +258,9 @@ pub(super) async fn seek<P: ObjectPath>(
 
 /// `{"up_to": N}`: records everything up to an event as finished.
 pub(super) async fn acknowledge<P: ObjectPath>(
-    State(app): State<App>,
+    app: App,
     Names(path): Names<P>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     let (_, up_to) = only(&body, &["up_to"])?;
@@ -278,9 +271,9 @@ pub(super) async fn acknowledge<P: ObjectPath>(
 
 /// `{"to": NAME}`.
 pub(super) async fn rename(
-    State(app): State<App>,
+    app: App,
     Names(Native { channel, name }): Names<Native>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Json<Value>> {
     let Some(to) = body.get("to").and_then(Value::as_str).filter(|_| body.len() == 1) else {

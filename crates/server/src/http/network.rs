@@ -6,8 +6,7 @@ use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
 use axum::Json;
-use axum::extract::State;
-use postroad_api::{DemandView, Disposal, Retirement, ask};
+use postroad_api::{DemandView, Disposal, Items, Retirement, ask};
 use postroad_resolver::Intent;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -31,7 +30,7 @@ const fn put() -> Intent {
 
 /// How an address is resolved; `text` is the same for people. With `trace`, `next` has the explanations of the brokers on the way.
 pub(super) async fn explain(
-    State(app): State<App>,
+    app: App,
     Params(ExplainParams { address, intent, verbose, trace }): Params<ExplainParams>,
 ) -> ApiResult<Json<Value>> {
     if trace && intent != Intent::Put {
@@ -47,16 +46,12 @@ pub(super) async fn explain(
 }
 
 /// The brokers of the network, the links between them, and the way to each.
-pub(super) async fn topology(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
-    let (brokers, links) = app.admin.ask(ask::topology()).await?;
-    Ok(Json(json!({ "brokers": brokers, "links": links })))
+pub(super) async fn topology(app: App, _: NoParams) -> ApiResult<Json<Value>> {
+    Ok(Json(json!(app.admin.ask(ask::topology()).await?)))
 }
 
 /// Which brokers have consumers, and for what.
-pub(super) async fn demand(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+pub(super) async fn demand(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
     let mut items = app.admin.ask(ask::demand()).await?;
     items.sort_by_cached_key(cursor);
@@ -73,20 +68,17 @@ pub(super) struct RouteParams {
 
 /// Over which links messages of a queue go to consumers at other brokers.
 pub(super) async fn routes(
-    State(app): State<App>,
+    app: App,
     Names(queue): Names<String>,
     Params(RouteParams { passed }): Params<RouteParams>,
 ) -> ApiResult<Json<Value>> {
     let passed = passed.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    Ok(Json(json!({ "items": app.admin.ask(ask::routes(queue, passed)).await? })))
+    Ok(Json(json!(Items { items: app.admin.ask(ask::routes(queue, passed)).await?, next: None })))
 }
 
 /// Messages that can't go to the brokers which want them.
-pub(super) async fn resting(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
-    Ok(Json(json!({ "items": app.admin.ask(ask::resting()).await? })))
+pub(super) async fn resting(app: App, _: NoParams) -> ApiResult<Json<Value>> {
+    Ok(Json(json!(Items { items: app.admin.ask(ask::resting()).await?, next: None })))
 }
 
 /// The place in the list. Neither kinds nor names of brokers hold a blank.
@@ -104,17 +96,13 @@ pub(super) struct RetireParams {
 }
 
 /// What waits here for a broker that is gone.
-pub(super) async fn waiting(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn waiting(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     retirement(&app, Retirement { name, disposal: None, only_here: true }).await
 }
 
 /// Retires a broker for good.
 pub(super) async fn retire(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
     Params(RetireParams { to, discard, only_here }): Params<RetireParams>,
 ) -> ApiResult<Json<Value>> {

@@ -10,9 +10,9 @@ use super::remote;
 use super::{App, ServerInfo};
 use crate::stats::{PERIOD, Situation, headline};
 use axum::Json;
-use axum::extract::State;
 use postroad_api::{
-    Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity, ask,
+    Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity, Topology,
+    ask,
 };
 use postroad_api::{NetworkBrokerView, NetworkLinkView};
 use serde::Deserialize;
@@ -87,10 +87,7 @@ fn at(notice: &Notice, broker: &str) -> Notice {
     Notice { broker: broker.to_owned(), ..notice.clone() }
 }
 
-pub(super) async fn overview(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Overview>> {
+pub(super) async fn overview(app: App, _: NoParams) -> ApiResult<Json<Overview>> {
     Ok(Json(own(&app.info)))
 }
 
@@ -102,7 +99,7 @@ pub(super) struct ActivityParams {
 
 /// Shows the latest notices, the newest first.
 pub(super) async fn activity(
-    State(app): State<App>,
+    app: App,
     Params(ActivityParams { limit }): Params<ActivityParams>,
 ) -> ApiResult<Json<Value>> {
     let limit = paging::limit(limit, 100)?;
@@ -120,10 +117,7 @@ pub(crate) struct Network {
 }
 
 /// The whole network. All who look share one round of questions.
-pub(super) async fn network(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<NetworkOverview>> {
+pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOverview>> {
     let mut network = app.info.network.lock().await;
     if network.asked.is_none_or(|asked| asked.elapsed() >= PERIOD / 2) {
         network.refresh(&app).await?;
@@ -133,7 +127,7 @@ pub(super) async fn network(
 
 impl Network {
     async fn refresh(&mut self, app: &App) -> ApiResult<()> {
-        let (brokers, links) = app.admin.ask(ask::topology()).await?;
+        let Topology { brokers, links } = app.admin.ask(ask::topology()).await?;
         let own = own(&app.info);
         let now = app.info.statistics.now();
         self.ask_all(app, &own.name, &brokers, now).await;

@@ -6,7 +6,7 @@ use super::{App, rights, routes};
 use crate::auth::login::Caller;
 use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{Request as HttpRequest, State};
+use axum::extract::Request as HttpRequest;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Json, Router};
@@ -54,7 +54,7 @@ struct Answer {
 }
 
 /// Passes a request on, and the answer back.
-pub(super) async fn ask(State(app): State<App>, request: HttpRequest) -> ApiResult<HttpResponse> {
+pub(super) async fn ask(app: App, request: HttpRequest) -> ApiResult<HttpResponse> {
     if request.extensions().get::<FromAfar>().is_some() {
         let text = "a broker that is asked from elsewhere asks nobody else: ask that broker itself";
         return Err(Refusal::new(Code::NotSupported, "request", text).into());

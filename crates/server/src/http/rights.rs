@@ -6,7 +6,7 @@ use super::errors::{ApiError, ApiResult};
 use crate::auth::login::Caller;
 use axum::Json;
 use axum::body::{Body, to_bytes};
-use axum::extract::{Request as HttpRequest, State};
+use axum::extract::Request as HttpRequest;
 use axum::http::{StatusCode, header};
 use axum::response::Response as HttpResponse;
 use postroad_api::{RightOn, RightView, ask};
@@ -154,7 +154,7 @@ pub(super) struct RightParams {
 
 /// Whether a user has a right, and which entry decides.
 pub(super) async fn explain(
-    State(app): State<App>,
+    app: App,
     Params(RightParams { user, on, right }): Params<RightParams>,
 ) -> ApiResult<Json<Value>> {
     let Some(right) = Right::parse(&right) else {

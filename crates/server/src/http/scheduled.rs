@@ -51,7 +51,7 @@ pub(super) async fn list(
 pub(super) async fn cancel(
     State(stores): State<Stores>,
     Names((name, number)): Names<(String, u64)>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let number = stores.app.admin.ask(ask::cancel_scheduled(stores.kind, name, number)).await?;
     Ok(Json(json!({ "number": number })))

@@ -1,10 +1,9 @@
 //! `POST /api/v1/messages`: a message that an operator sends.
 
 use super::App;
-use super::body::{JsonBody, NoParams, Noted, Params};
+use super::body::{JsonBody, NoParams, Noted};
 use super::errors::{ApiError, ApiResult};
 use super::settings::merge;
-use axum::extract::State;
 use axum::{Extension, Json};
 use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties};
@@ -34,9 +33,9 @@ postroad_model::described!(Sent);
 
 /// Sends a message with a text body. The answer comes when it is stored.
 pub(super) async fn send(
-    State(app): State<App>,
+    app: App,
     caller: Option<Extension<crate::Caller>>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<(Extension<Noted>, Json<Value>)> {
     // Their names are the application's.

@@ -108,11 +108,13 @@ pub(super) async fn show(
     Params(NoParams {}): Params<NoParams>,
 ) -> ApiResult<Json<Value>> {
     let user = caller.map(|Extension(caller)| caller.user);
-    let amqp: Vec<Value> =
-        app.info.reach.ports.iter().map(|(port, tls)| json!({ "port": port, "tls": tls })).collect();
-    Ok(Json(
-        json!({ "broker": app.info.name, "user": user, "open": app.info.logins.is_open(), "amqp": amqp }),
-    ))
+    let amqp = app.info.reach.ports.iter().map(|&(port, tls)| postroad_api::Port { port, tls }).collect();
+    Ok(Json(json!(postroad_api::Session {
+        broker: app.info.name.clone(),
+        user,
+        open: app.info.logins.is_open(),
+        amqp
+    })))
 }
 
 /// Logs in: `{"user": …, "password": …}`.

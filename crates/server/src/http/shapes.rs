@@ -4,7 +4,9 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
-use postroad_api::{DefinitionView, EventView, JoinView, ObjectView, ScheduledView, SettingsView, StoreView};
+use postroad_api::{
+    DefinitionView, EventView, JoinView, ObjectView, Remarks, ScheduledView, SettingsView, StoreView,
+};
 use postroad_model::definition::Definition;
 use postroad_model::fields::show;
 use serde::Serialize;
@@ -20,27 +22,20 @@ pub(super) fn defined(created: bool, resource: Value) -> HttpResponse {
 /// numbers begin, is shown as `configured_first_event_id`.
 pub(super) fn store(view: &StoreView) -> Value {
     let mut members = members(view);
-    members.remove("settings");
     let mut settings = match &view.settings {
         SettingsView::Channel(settings) => show(settings),
         SettingsView::Queue(settings) => show(settings),
     };
-    if let Some(first) = settings.remove("first_event_id") {
-        members.insert("configured_first_event_id".to_owned(), first);
-    }
+    settings.remove("first_event_id");
     members.append(&mut settings);
-    let mut counters = take_object(&mut members, "counters");
-    members.append(&mut counters);
     Value::Object(members)
 }
 
 /// A named object: `consumers` is a number as on stores, `attached_consumers` says who they are.
 pub(super) fn object(view: &ObjectView) -> Value {
     let mut members = members(view);
-    members.remove("settings");
-    let mut settings = show(&view.settings);
-    settings.remove("earlier");
-    members.append(&mut settings);
+    members.extend(show(&view.settings));
+    members.remove("earlier");
     let attached = members.insert("consumers".to_owned(), view.consumers.len().into());
     members.insert("attached_consumers".to_owned(), attached.unwrap_or_default());
     Value::Object(members)
@@ -78,11 +73,14 @@ pub(super) fn definition(view: &DefinitionView) -> Value {
 /// Answers that a thing is deleted. The file may define it still: it stays deleted until the file says something new
 /// of it.
 pub(super) fn deleted(name: &str, line: Option<usize>) -> Value {
-    let mut deleted = json!({ "name": name });
-    if let Some(line) = line {
-        deleted["line"] = line.into();
-    }
-    deleted
+    json!(Remarks { name: name.to_owned(), line, ..Remarks::default() })
+}
+
+/// A definition with what only this answer says of it.
+pub(super) fn remarked(view: &DefinitionView, remarks: Remarks) -> HttpResponse {
+    let mut answer = members(&definition(view));
+    answer.extend(members(&Remarks { name: view.name.clone(), ..remarks }));
+    defined(view.created, answer.into())
 }
 
 /// An event; its application properties become an object.
@@ -109,11 +107,4 @@ pub(super) fn members(view: &impl Serialize) -> Map<String, Value> {
     };
     members.remove("created");
     members
-}
-
-fn take_object(members: &mut Map<String, Value>, name: &str) -> Map<String, Value> {
-    match members.remove(name) {
-        Some(Value::Object(inner)) => inner,
-        _ => Map::new(),
-    }
 }

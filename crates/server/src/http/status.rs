@@ -1,10 +1,9 @@
 //! `/healthz`, `/readyz` and `/api/v1/status`.
 
 use super::App;
-use super::body::{NoParams, Params};
+use super::body::NoParams;
 use super::errors::{ApiError, ApiResult};
 use axum::Json;
-use axum::extract::State;
 use postroad_api::ask;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -18,7 +17,7 @@ pub(super) async fn healthz() -> Json<Value> {
 }
 
 /// The engine answers: recovery is over, and it is not stuck.
-pub(super) async fn readyz(State(app): State<App>) -> ApiResult<Json<Value>> {
+pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
     match tokio::time::timeout(READY_WITHIN, app.admin.ask(ask::status())).await {
         Ok(answer) => Ok(answer.map(|_| Json(json!({ "status": "ready" })))?),
         Err(_) => Err(ApiError::unavailable("the broker is too busy to answer: look at its log")),
@@ -26,10 +25,7 @@ pub(super) async fn readyz(State(app): State<App>) -> ApiResult<Json<Value>> {
 }
 
 /// Shows the identity and state of the broker.
-pub(super) async fn status(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn status(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     let view = app.admin.ask(ask::status()).await?;
     let mut status = serde_json::to_value(&view).unwrap_or_default();
     if let Value::Object(members) = &mut status {

@@ -31,7 +31,7 @@ pub(super) async fn list(State(stores): State<Stores>, Params(page): Params<Page
 pub(super) async fn show(
     State(stores): State<Stores>,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let mut view = stores.app.admin.ask(ask::show_store(stores.kind, name)).await?;
     stores.app.admin.file().place(&mut view.differs);
@@ -63,7 +63,7 @@ pub(super) async fn put(
 pub(super) async fn alter(
     State(stores): State<Stores>,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     let change = stores.app.admin.change().await;
@@ -145,7 +145,7 @@ pub(super) async fn browse(
 pub(super) async fn browse_by_body(
     state: State<Stores>,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<Large> {
     let params = merge("a browse", &name, &BrowseParams::default(), &body)?;

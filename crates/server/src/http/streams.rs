@@ -2,44 +2,23 @@
 //! other's publications (STR-15).
 
 use super::App;
-use super::body::{NoParams, Params};
+use super::body::NoParams;
 use super::errors::ApiResult;
 use super::remote::look;
 use crate::handoff::admin::AdminHandle;
 use crate::stats::Statistics;
 use axum::Json;
-use axum::extract::State;
-use postroad_api::{Notice, Severity, ask};
+use postroad_api::{Conflict, Missing, Notice, Severity, StreamAt, StreamCheck, Unasked, ask};
 use postroad_model::definition::{Definition, Noun};
-use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Streams that one broker is asked for.
 const STREAMS: usize = 1_000;
 
-/// A stream with the topic string that it has at one broker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Stream {
-    broker: String,
-    stream: String,
-    topic_string: String,
-}
-
-/// Two streams that mix.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Conflict {
-    first: Stream,
-    second: Stream,
-    text: String,
-}
-
 /// Compares the streams of all brokers that can be reached.
-pub(super) async fn conflicts(
-    State(app): State<App>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn conflicts(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     let own = &app.info.name;
-    let (brokers, _) = app.admin.ask(ask::topology()).await?;
+    let brokers = app.admin.ask(ask::topology()).await?.brokers;
     let (mut streams, mut unreachable) = (own_streams(&app.admin, own).await?, Vec::new());
     let mut asked = vec![own.clone()];
     for broker in brokers.into_iter().map(|broker| broker.name).filter(|name| name != own) {
@@ -48,30 +27,30 @@ pub(super) async fn conflicts(
                 streams.extend(found);
                 asked.push(broker);
             }
-            Err(error) => unreachable.push(json!({ "broker": broker, "why": error.message() })),
+            Err(error) => unreachable.push(Unasked { broker, why: error.message().to_owned() }),
         }
     }
     let missing = missing(&streams, &asked);
-    Ok(Json(json!({ "items": mixed(&streams), "missing": missing, "unreachable": unreachable })))
+    Ok(Json(json!(StreamCheck { items: mixed(&streams), missing, unreachable })))
 }
 
-async fn own_streams(admin: &AdminHandle, own: &str) -> ApiResult<Vec<Stream>> {
+async fn own_streams(admin: &AdminHandle, own: &str) -> ApiResult<Vec<StreamAt>> {
     let items = admin.ask(ask::list_definitions(Noun::Stream, None, STREAMS)).await?;
     let stream = |name: String, definition| match definition {
         Definition::Stream(settings) => {
-            Some(Stream { broker: own.to_owned(), stream: name, topic_string: settings.topic_string })
+            Some(StreamAt { broker: own.to_owned(), stream: name, topic_string: settings.topic_string })
         }
         _ => None,
     };
     Ok(items.into_iter().filter_map(|item| stream(item.name, item.definition)).collect())
 }
 
-async fn of_neighbour(admin: &AdminHandle, own: &str, broker: &str) -> ApiResult<Vec<Stream>> {
+async fn of_neighbour(admin: &AdminHandle, own: &str, broker: &str) -> ApiResult<Vec<StreamAt>> {
     let page = look(admin, own, broker.to_owned(), &format!("/streams?limit={STREAMS}")).await?;
     let text =
         |item: &Value, name: &str| item.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
     let items = page.get("items").and_then(Value::as_array).into_iter().flatten();
-    let stream = |item| Stream {
+    let stream = |item| StreamAt {
         broker: broker.to_owned(),
         stream: text(item, "name"),
         topic_string: text(item, "topic_string"),
@@ -80,10 +59,10 @@ async fn of_neighbour(admin: &AdminHandle, own: &str, broker: &str) -> ApiResult
 }
 
 /// Streams of other names whose topics lie in the same place.
-fn mixed(streams: &[Stream]) -> Vec<Conflict> {
+fn mixed(streams: &[StreamAt]) -> Vec<Conflict> {
     let mut conflicts = Vec::new();
     // The default stream has all topics that belong to no other one.
-    let named: Vec<&Stream> = streams.iter().filter(|stream| !stream.topic_string.is_empty()).collect();
+    let named: Vec<&StreamAt> = streams.iter().filter(|stream| !stream.topic_string.is_empty()).collect();
     for (at, first) in named.iter().enumerate() {
         for second in named.iter().skip(at + 1).filter(|second| second.stream != first.stream) {
             let (one, other) = (&first.topic_string, &second.topic_string);
@@ -107,19 +86,18 @@ fn lies_in(inner: &str, outer: &str) -> bool {
 }
 
 /// Streams that some brokers have and others do not: queued programs can't use them there.
-fn missing(streams: &[Stream], brokers: &[String]) -> Vec<Value> {
+fn missing(streams: &[StreamAt], brokers: &[String]) -> Vec<Missing> {
     let mut names: Vec<&str> = streams.iter().map(|stream| stream.stream.as_str()).collect();
     names.sort_unstable();
     names.dedup();
     let has = |name: &str, broker: &String| {
         streams.iter().any(|stream| stream.stream == name && stream.broker == *broker)
     };
-    let lacking = names.into_iter().map(|name| {
-        let brokers: Vec<&String> = brokers.iter().filter(|broker| !has(name, broker)).collect();
-        (name, brokers)
+    let lacking = names.into_iter().map(|name| Missing {
+        stream: name.to_owned(),
+        brokers: brokers.iter().filter(|broker| !has(name, broker)).cloned().collect(),
     });
-    let lacking = lacking.filter(|(_, brokers)| !brokers.is_empty());
-    lacking.map(|(name, brokers)| json!({ "stream": name, "brokers": brokers })).collect()
+    lacking.filter(|missing| !missing.brokers.is_empty()).collect()
 }
 
 /// A link came up: warns of streams here and at the neighbour that mix.
@@ -144,8 +122,8 @@ pub(crate) async fn compare_streams(admin: AdminHandle, own: String, neighbour: 
 mod tests {
     use super::*;
 
-    fn stream(broker: &str, stream: &str, topic_string: &str) -> Stream {
-        Stream { broker: broker.into(), stream: stream.into(), topic_string: topic_string.into() }
+    fn stream(broker: &str, stream: &str, topic_string: &str) -> StreamAt {
+        StreamAt { broker: broker.into(), stream: stream.into(), topic_string: topic_string.into() }
     }
 
     #[test]
@@ -165,6 +143,6 @@ mod tests {
     fn streams_are_missing_where_others_have_them() {
         let streams = [stream("A", "Sport", "xyz"), stream("B", "Sport", "games"), stream("A", "News", "n")];
         let found = missing(&streams, &["A".to_owned(), "B".to_owned()]);
-        assert_eq!(found, [json!({ "stream": "News", "brokers": ["B"] })]);
+        assert_eq!(json!(found), json!([{ "stream": "News", "brokers": ["B"] }]));
     }
 }

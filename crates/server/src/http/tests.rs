@@ -20,6 +20,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tower::ServiceExt;
 
+mod asks;
 mod changes;
 mod console;
 mod definitions;

@@ -7,13 +7,12 @@ use super::errors::ApiResult;
 use super::events;
 use super::paging::PageParams;
 use axum::Json;
-use axum::extract::State;
 use postroad_api::ask;
 use serde_json::{Value, json};
 
 /// What holds for a topic, or for those that a filter matches.
 pub(super) async fn status(
-    State(app): State<App>,
+    app: App,
     Names(topic): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
@@ -27,7 +26,7 @@ pub(super) async fn status(
 
 /// Which subscriptions get what is published on a topic.
 pub(super) async fn matches(
-    State(app): State<App>,
+    app: App,
     Names(topic): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Json<Value>> {
@@ -36,10 +35,6 @@ pub(super) async fn matches(
 }
 
 /// Deletes the retained publications.
-pub(super) async fn clear(
-    State(app): State<App>,
-    Names(topic): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn clear(app: App, Names(topic): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     events::purge(&app, ask::clear_topic(topic)).await
 }

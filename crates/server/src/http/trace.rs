@@ -11,7 +11,6 @@ use super::remote;
 use crate::observe::{Operation, Passage, Past};
 use crate::stats;
 use axum::Json;
-use axum::extract::State;
 use postroad_api::{
     EventView, JoinView, Page, PublicationView, ReturnView, SearchPlace, Selection, StoreKind, ask,
 };
@@ -48,7 +47,7 @@ pub(super) struct MessageParams {
 type Store = (StoreKind, String);
 
 pub(super) async fn message(
-    State(app): State<App>,
+    app: App,
     Params(MessageParams { id, r#in, trace }): Params<MessageParams>,
 ) -> ApiResult<Json<Value>> {
     if id.is_empty() {
@@ -67,7 +66,7 @@ pub(super) async fn message(
 
 /// Asks all brokers that links lead to, at once.
 async fn ask_others(app: &App, id: &str) -> ApiResult<JoinSet<Value>> {
-    let (brokers, _) = app.admin.ask(ask::topology()).await?;
+    let brokers = app.admin.ask(ask::topology()).await?.brokers;
     let mut asked = JoinSet::new();
     for broker in brokers.into_iter().filter(|broker| broker.via.is_some()) {
         let (admin, own, name) = (app.admin.clone(), app.info.name.clone(), broker.name.clone());

@@ -13,9 +13,8 @@ use crate::auth::passwords::{keep, make};
 use crate::handoff::admin::{AdminError, AdminHandle, Change};
 use crate::startup::define::{USERS, user};
 use axum::Json;
-use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::ask;
+use postroad_api::{Remarks, ask};
 use postroad_model::definition::{Noun, Plain, UserSettings};
 use postroad_model::fields::Members;
 use postroad_model::refusal::Code;
@@ -26,7 +25,7 @@ fn in_file((name, groups, brokers): &Listed) -> Value {
 }
 
 /// Those of the file stand on the first page.
-pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+pub(super) async fn list(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let limit = page.limit()?;
     let first = if page.after.is_none() { app.info.logins.in_file() } else { Vec::new() };
     let mut items = app.admin.ask(ask::list_definitions(Noun::User, page.after, limit + 1)).await?;
@@ -40,11 +39,7 @@ pub(super) async fn list(State(app): State<App>, Params(page): Params<PageParams
     Ok(page)
 }
 
-pub(super) async fn show(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn show(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     if let Some(user) = app.info.logins.in_file().iter().find(|(known, ..)| *known == name) {
         return Ok(Json(in_file(user)));
     }
@@ -54,9 +49,9 @@ pub(super) async fn show(
 
 /// Creates, or replaces all settings. Without a password the user gets a new one, which stands in the answer.
 pub(super) async fn put(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     let mut body = body;
@@ -67,9 +62,9 @@ pub(super) async fn put(
 
 /// Changes what the body names and keeps the rest. A password that is `null` becomes a new one, which stands in the answer.
 pub(super) async fn alter(
-    State(app): State<App>,
+    app: App,
     Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
+    _: NoParams,
     JsonBody(body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     check_not_in_file(&app.info.logins, &name)?;
@@ -78,11 +73,7 @@ pub(super) async fn alter(
     define(&app, change, &name, &held, body).await
 }
 
-pub(super) async fn delete(
-    State(app): State<App>,
-    Names(name): Names<String>,
-    Params(NoParams {}): Params<NoParams>,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn delete(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     check_not_in_file(&app.info.logins, &name)?;
     let name = app.admin.change().await.ask(ask::delete_definition(Noun::User, name)).await?;
     follow_one(&app, &name).await?;
@@ -124,11 +115,7 @@ async fn define(
     let definition = settings(name, held, &body)?.wrap();
     let view = change.ask(ask::put_definition(name.to_owned(), definition)).await?;
     follow_one(app, name).await?;
-    let mut answer = shapes::definition(&view);
-    if let Some(password) = told {
-        answer["password"] = password.into();
-    }
-    Ok(shapes::defined(view.created, answer))
+    Ok(shapes::remarked(&view, Remarks { password: told, ..Remarks::default() }))
 }
 
 /// Has logins know a user as it is now.

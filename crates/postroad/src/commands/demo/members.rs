@@ -1,6 +1,6 @@
 //! The members of a cluster as processes of this program, on free ports of this machine.
 
-use serde_json::Value;
+use postroad_api::{Items, MemberView};
 use std::error::Error;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl Members {
             members.members.push(Member { amqp, http, process: None });
             members.run(number)?;
         }
-        members.wait(|listed| listed.iter().filter(|member| member["role"] == "voter").count() == 2)?;
+        members.wait(|listed| listed.iter().filter(|member| member.role == "voter").count() == 2)?;
         Ok(members)
     }
 
@@ -59,7 +59,7 @@ impl Members {
     /// Ends the leader as a power cut would; its place in the list.
     pub(super) fn kill_leader(&mut self) -> Result<usize, Box<dyn Error>> {
         let listed = self.wait(|listed| listed.iter().any(leads))?;
-        let leader = listed.iter().find(|member| leads(member)).and_then(|member| member["address"].as_str());
+        let leader = listed.iter().find(|member| leads(member)).map(|member| member.address.as_str());
         let is_leader = |member: &Member| leader == Some(&format!("http://127.0.0.1:{}", member.http));
         let number = self.members.iter().position(is_leader).ok_or("the leader is no member")?;
         if let Some(mut process) = self.members[number].process.take() {
@@ -75,7 +75,7 @@ impl Members {
     }
 
     /// The list of the members, once it is as wanted.
-    fn wait(&self, is_wanted: impl Fn(&[Value]) -> bool) -> Result<Vec<Value>, Box<dyn Error>> {
+    fn wait(&self, is_wanted: impl Fn(&[MemberView]) -> bool) -> Result<Vec<MemberView>, Box<dyn Error>> {
         let began = Instant::now();
         while began.elapsed() < PATIENCE {
             let running = self.members.iter().filter(|member| member.process.is_some());
@@ -83,8 +83,7 @@ impl Members {
                 let answer = ureq::get(format!("http://127.0.0.1:{http}/api/v1/members")).call();
                 let text =
                     answer.and_then(|mut answer| answer.body_mut().read_to_string()).unwrap_or_default();
-                let listed: Value = serde_json::from_str(&text).unwrap_or_default();
-                let listed = listed["items"].as_array().cloned().unwrap_or_default();
+                let listed = serde_json::from_str(&text).map_or(Vec::new(), |Items { items, .. }| items);
                 if is_wanted(&listed) {
                     return Ok(listed);
                 }
@@ -115,8 +114,8 @@ pub(super) fn run_broker(folder: &Path, http: u16, arguments: &[String]) -> Resu
     Ok(process)
 }
 
-fn leads(member: &Value) -> bool {
-    member["role"] == "leader" && member["reached"] == true
+fn leads(member: &MemberView) -> bool {
+    member.role == "leader" && member.reached
 }
 
 pub(super) fn free_port() -> std::io::Result<(TcpListener, u16)> {

@@ -1,10 +1,11 @@
 //! `postroad interest explain`: each condition for events to cross, with yes or no.
 
 use super::name_of;
-use crate::commands::api::{Api, Path};
+use crate::commands::api::{Api, Path, read};
 use crate::commands::failure::Outcome;
-use crate::commands::print::{self, Column, member, time};
+use crate::commands::print::{self, Column, cell, time, written, yes_or_no};
 use clap::Args;
+use postroad_api::{ConditionView, ExplainedInterest};
 use serde_json::{Value, json};
 
 /// How many conditions the receiving broker knows best. They come first.
@@ -22,18 +23,11 @@ pub(super) struct Question {
     to: String,
 }
 
-const CONDITION: &[Column] = &[
-    ("HOLDS", |c| match c["holds"].as_bool() {
-        Some(true) => "yes".to_owned(),
-        Some(false) => "no".to_owned(),
-        None => "-".to_owned(),
-    }),
-    ("CONDITION", |c| member(c, "condition")),
-    ("SINCE", |c| time(c["since"].as_u64().unwrap_or_default())),
-    ("REASON", |c| match c["reason"].as_str() {
-        Some("") | None => "-".to_owned(),
-        Some(_) => member(c, "reason"),
-    }),
+const CONDITION: &[Column<ConditionView>] = &[
+    ("HOLDS", |c| cell(&c.holds.map(yes_or_no))),
+    ("CONDITION", |c| cell(&c.condition)),
+    ("SINCE", |c| time(c.since)),
+    ("REASON", |c| written(&c.reason)),
 ];
 
 impl Question {
@@ -54,13 +48,13 @@ impl Question {
         if brokers.iter().any(|broker| broker.json) {
             return print::json(&answer);
         }
-        let conditions = answer["conditions"].as_array().cloned().unwrap_or_default();
+        let ExplainedInterest { channel, conditions, .. } = read(&answer)?;
         print::table(CONDITION, &conditions, "no conditions")?;
-        let (channel, to) = (member(&answer, "channel"), &self.to);
-        match conditions.iter().find(|condition| condition["holds"] == false) {
+        let (channel, to) = (cell(&channel), &self.to);
+        match conditions.iter().find(|condition| condition.holds == Some(false)) {
             Some(first) => print::line(&format!(
                 "'{channel}' does not go from '{from}' to '{to}': {}",
-                member(first, "reason")
+                cell(&first.reason)
             )),
             None => print::line(&format!("'{channel}' goes from '{from}' to '{to}'")),
         }
@@ -72,7 +66,7 @@ impl Question {
     }
 }
 
-/// Joins the answers of both brokers, each about its own side.
+/// Joins the answers of both brokers, each about its own side. They stay JSON, so that members of newer brokers are kept.
 fn merged(mut here: Value, there: &Value) -> Value {
     let (Some(conditions), Some(known)) = (here["conditions"].as_array_mut(), there["conditions"].as_array())
     else {

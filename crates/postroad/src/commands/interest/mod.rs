@@ -4,11 +4,13 @@ mod explain;
 mod run;
 mod watch;
 
-use super::api::{Api, ApiArgs, Path};
+use super::api::{Api, ApiArgs, Path, read};
 use super::failure::{Failure, Outcome};
-use super::print::{self, Column, harmless, member};
+use super::print::{self, Column, cell, written, yes_or_no};
 use clap::{Args, Subcommand};
+use postroad_api::{InterestView, InterestedView, Remarks, StatusView};
 use postroad_model::name::topic_pattern_matches;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 /// Interest: channels go to neighbour brokers while those have subscribers
@@ -90,32 +92,30 @@ fn switch(text: &str) -> Result<(String, Value), String> {
     Ok((member.to_owned(), value))
 }
 
-const CHANNEL: &[Column] = &[
-    ("BROKER", |c| member(c, "broker")),
-    ("CHANNEL", |c| member(c, "channel")),
-    ("SEND", |c| on_or_off(c, "can_send")),
-    ("RECEIVE", |c| on_or_off(c, "can_receive")),
-    ("SUBSCRIBERS", |c| if c["subscribers"] == true { "yes" } else { "no" }.to_owned()),
-    ("NEIGHBOURS", neighbours),
-];
-
-fn on_or_off(channel: &Value, name: &str) -> String {
-    if channel[name] == true { "on" } else { "off" }.to_owned()
+/// A channel's interest, and the name of the broker that told it.
+#[derive(Deserialize)]
+struct Told {
+    broker: String,
+    #[serde(flatten)]
+    view: InterestView,
 }
 
-/// The state for each neighbour, such as `rome: forwarding`.
-fn neighbours(channel: &Value) -> String {
-    let all = channel["neighbours"].as_array().into_iter().flatten();
-    let texts: Vec<String> = all
-        .map(|neighbour| {
-            let (broker, state) = (member(neighbour, "broker"), member(neighbour, "state"));
-            match neighbour["reason"].as_str().unwrap_or_default() {
-                "" => format!("{broker}: {state}"),
-                reason => format!("{broker}: {state} ({})", harmless(reason)),
-            }
-        })
-        .collect();
-    if texts.is_empty() { "-".to_owned() } else { texts.join("; ") }
+const CHANNEL: &[Column<Told>] = &[
+    ("BROKER", |c| cell(&c.broker)),
+    ("CHANNEL", |c| cell(&c.view.channel)),
+    ("SEND", |c| on_or_off(c.view.can_send)),
+    ("RECEIVE", |c| on_or_off(c.view.can_receive)),
+    ("SUBSCRIBERS", |c| yes_or_no(c.view.subscribers)),
+    ("NEIGHBOURS", |c| written(&c.view.neighbours.iter().map(neighbour).collect::<Vec<_>>().join("; "))),
+];
+
+fn on_or_off(is_on: bool) -> String {
+    if is_on { "on" } else { "off" }.to_owned()
+}
+
+/// The state for a neighbour, such as `rome: forwarding`.
+fn neighbour(InterestedView { broker, state, reason, .. }: &InterestedView) -> String {
+    if reason.is_empty() { format!("{broker}: {state}") } else { format!("{broker}: {state} ({reason})") }
 }
 
 impl InterestCommand {
@@ -160,7 +160,7 @@ impl Verb {
 
 /// The broker's own name.
 fn name_of(broker: &Api) -> Outcome<String> {
-    Ok(member(&broker.get(&Path::of("status"))?, "name"))
+    Ok(cell(&broker.view::<StatusView>(&Path::of("status"))?.name))
 }
 
 fn of_channel(channel: &str) -> Path {
@@ -179,7 +179,11 @@ fn show(brokers: &[Api], channel: Option<&str>) -> Outcome {
     if brokers.iter().any(|broker| broker.json) {
         print::json_items(all)?;
     } else if !all.is_empty() || failed.is_ok() {
-        print::table(CHANNEL, &all, "no channel takes part: see 'postroad interest set --help'")?;
+        print::table(
+            CHANNEL,
+            &read::<Vec<Told>>(&all.into())?,
+            "no channel takes part: see 'postroad interest set --help'",
+        )?;
     }
     failed
 }
@@ -203,9 +207,8 @@ fn set(brokers: &[Api], channel: &str, switches: &Map<String, Value>) -> Outcome
     for broker in brokers {
         let name = name_of(broker)?;
         let channels = if is_pattern {
-            let all = broker.list(&Path::of("channels"))?;
-            let names = all.iter().filter_map(|channel| channel["name"].as_str());
-            names.filter(|name| topic_pattern_matches(channel, name)).map(str::to_owned).collect()
+            let all: Vec<Remarks> = broker.views(&Path::of("channels"))?;
+            all.into_iter().map(|one| one.name).filter(|name| topic_pattern_matches(channel, name)).collect()
         } else {
             vec![channel.to_owned()]
         };
@@ -223,8 +226,9 @@ fn set(brokers: &[Api], channel: &str, switches: &Map<String, Value>) -> Outcome
         return print::json_items(changed);
     }
     changed.iter().try_for_each(|channel| {
-        let (send, receive) = (on_or_off(channel, "can_send"), on_or_off(channel, "can_receive"));
-        let (broker, name) = (member(channel, "broker"), member(channel, "channel"));
+        let Told { broker, view } = read(channel)?;
+        let (name, send, receive) =
+            (cell(&view.channel), on_or_off(view.can_send), on_or_off(view.can_receive));
         print::line(&format!("channel '{name}' at '{broker}': send {send}, receive {receive}"))
     })
 }

@@ -1,7 +1,7 @@
 //! `postroad interest watch`: changes as they happen.
 
 use super::{CHANNEL, name_of};
-use crate::commands::api::{Api, Path};
+use crate::commands::api::{Api, Path, read};
 use crate::commands::failure::{Failure, Outcome};
 use crate::commands::print;
 use serde_json::Value;
@@ -25,6 +25,7 @@ fn follow(broker: &Api) -> Outcome {
         if broker.json {
             return print::line(&channel.to_string());
         }
+        let channel = read(&channel)?;
         let parts =
             CHANNEL.iter().map(|(heading, show)| format!("{}={}", heading.to_lowercase(), show(&channel)));
         print::line(&parts.collect::<Vec<_>>().join("  "))

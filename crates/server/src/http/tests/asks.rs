@@ -1,0 +1,150 @@
+//! The table of requests against the engine.
+
+use super::*;
+use postroad_api::ask::{self, Ask};
+use postroad_api::{
+    LinkOrder, ObjectChange, Page, Resend, Retirement, RightOn, SearchPlace, Selection, StoreKind, Written,
+};
+use postroad_model::definition::{LinkSettings, Noun, Plain, Right};
+use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
+use postroad_resolver::Intent;
+use std::collections::BTreeSet;
+
+struct Asker {
+    backend: Backend,
+    asked: BTreeSet<&'static str>,
+}
+
+impl Asker {
+    /// Sends a request, and gives the effects.
+    fn send<T>(&mut self, ask: &Ask<T>) -> Vec<Effect> {
+        self.backend.perform(Command::Admin { reply: 1, request: Box::new(ask.request.clone()) })
+    }
+
+    /// The answer, which must be of the declared type.
+    fn ask<T>(&mut self, ask: impl Borrow<Ask<T>>) -> T {
+        let effects = self.send(ask.borrow());
+        self.read(ask.borrow(), effects)
+    }
+
+    fn read<T>(&mut self, ask: &Ask<T>, effects: Vec<Effect>) -> T {
+        self.asked.insert(ask.name);
+        let reply = effects.into_iter().find_map(|effect| match effect {
+            Effect::AdminReply { result, .. } => Some(*result),
+            _ => None,
+        });
+        let Some(Ok(response)) = reply else { panic!("{}: {reply:?}", ask.name) };
+        (ask.read)(response.clone()).unwrap_or_else(|| panic!("{}: {response:?}", ask.name))
+    }
+
+    fn stores(&mut self) {
+        let (kind, q, all) = (StoreKind::Queue, || "q".to_owned(), Selection::default);
+        let page = || Page { after: None, limit: 5 };
+        self.ask(ask::put_queue(q(), QueueSettings::default(), false));
+        self.ask(ask::send(q(), encoded("now").into(), None));
+        self.ask(ask::show_store(kind, q()));
+        self.ask(ask::list_stores(kind, None, 5));
+        self.ask(ask::browse_store(kind, q(), all(), page()));
+        self.ask(ask::custody(kind, q(), 1));
+        self.ask(ask::resend(q(), all(), Resend::Retry));
+        self.ask(ask::count_stores(kind, None, 5));
+        self.ask(ask::count_stranded(vec!["q".into()]));
+        self.ask(ask::routes(q(), Vec::new()));
+        self.ask(ask::explain(q(), Intent::Put));
+        self.ask(ask::trace(q(), false));
+        self.ask(ask::delete_store(kind, q(), false, false, true));
+        let number = self.ask(ask::list_deleted())[0].number;
+        self.ask(ask::undelete(number, None));
+        self.ask(ask::delete_store(kind, q(), false, false, true));
+        let number = self.ask(ask::list_deleted())[0].number;
+        self.ask(ask::forget_deleted(number));
+        self.ask(ask::put_queue(q(), QueueSettings::default(), false));
+        self.backend.publish_delayed("q", &["later"], Some(Delay::For(60_000)));
+        let number = self.ask(ask::list_scheduled(kind, q(), page())).0[0].number;
+        self.ask(ask::cancel_scheduled(kind, q(), number));
+        self.ask(ask::purge_store(kind, q(), all()));
+        let number = self.ask(ask::count_clients(None, 5))[0].number;
+        self.ask(ask::close_client(number, "jo".into()));
+    }
+
+    fn channels(&mut self) {
+        let (c, o, all) = (|| "c".to_owned(), || "o".to_owned(), Selection::default);
+        self.ask(ask::put_channel(c(), ChannelSettings::default()));
+        self.ask(ask::channel_settings(c()));
+        self.ask(ask::create_object(c(), o(), NamedObjectSettings::default()));
+        self.ask(ask::show_object(c(), None, o()));
+        self.ask(ask::list_objects(None));
+        self.ask(ask::change_object(c(), None, o(), ObjectChange::Enabled(false)));
+        self.ask(ask::browse_object(c(), None, o(), all(), Page { after: None, limit: 5 }));
+        self.ask(ask::purge_object(c(), None, o(), all()));
+        self.ask(ask::delete_object(c(), None, o(), false));
+        let join = || JoinSettings { source: c(), destination: "q".into(), ..JoinSettings::default() };
+        self.ask(ask::check_join(None, join()));
+        let name = self.ask(ask::create_join(None, join())).name;
+        self.ask(ask::alter_join(name.clone(), join()));
+        self.ask(ask::show_join(name.clone()));
+        self.ask(ask::enable_join(name.clone(), false));
+        self.ask(ask::list_joins(None));
+        self.ask(ask::delete_join(name, false));
+        self.ask(ask::show_interest(c()));
+        self.ask(ask::list_interest(None, 5));
+        self.ask(ask::interest_changes());
+        self.ask(ask::explain_interest(c(), None, "B".into()));
+        self.ask(ask::topic_status(c(), None, 5));
+        self.ask(ask::match_topic(c(), 5));
+        self.ask(ask::clear_topic(c()));
+        self.ask(ask::publications("a = 1".into(), SearchPlace::default()));
+    }
+
+    fn network(&mut self) {
+        let b = || "B".to_owned();
+        self.ask(ask::put_definition(b(), LinkSettings::default().wrap()));
+        self.ask(ask::show_definition(Noun::Link, b()));
+        self.ask(ask::settings::<LinkSettings>(b()));
+        self.ask(ask::list_definitions(Noun::Link, None, 5));
+        self.ask(ask::order_link(b(), LinkOrder::Stop));
+        self.ask(ask::retire(Retirement { name: b(), disposal: None, only_here: true }));
+        self.ask(ask::delete_definition(Noun::Link, b()));
+        self.ask(ask::topology());
+        self.ask(ask::demand());
+        self.ask(ask::resting());
+        let question = ask::ask_broker("A".into(), "?".into());
+        let number = self.send(&question).into_iter().find_map(|effect| match effect {
+            Effect::Remote(request) => Some(request.number),
+            _ => None,
+        });
+        let answer = ask::answer_broker(number.unwrap(), "!".into());
+        let request = Box::new(answer.request.clone());
+        let effects = self.backend.perform(Command::Admin { reply: 2, request }).into_iter();
+        let (asker, answerer) =
+            effects.partition(|effect| matches!(effect, Effect::AdminReply { reply: 1, .. }));
+        assert_eq!(self.read(&question, asker), "!");
+        self.read(&answer, answerer);
+    }
+
+    fn broker(&mut self) {
+        self.ask(ask::applying(false));
+        self.ask(ask::set_broker(BrokerSettings { name: "A".into(), ..BrokerSettings::default() }));
+        self.ask(ask::set_users(None));
+        self.ask(ask::admit_company_user("jo@corp".into(), Vec::new()));
+        self.ask(ask::disk_low(false));
+        self.ask(ask::configure(Written::new("f", &QueueSettings::default())));
+        self.ask(ask::list_configured());
+        self.ask(ask::list_differences(None));
+        self.ask(ask::unconfigure(Noun::Queue, "f".into()));
+        self.ask(ask::explain_right("jo".into(), Right::View, RightOn::Broker));
+        self.ask(ask::status());
+        self.ask(ask::claimed(false));
+        self.ask(ask::separate());
+    }
+}
+
+#[test]
+fn every_request_gets_the_answer_that_the_table_declares() {
+    let mut asker = Asker { backend: Backend::new(), asked: BTreeSet::new() };
+    asker.stores();
+    asker.channels();
+    asker.network();
+    asker.broker();
+    assert_eq!(asker.asked, ask::ALL.iter().copied().collect());
+}
