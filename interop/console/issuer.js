@@ -2,7 +2,8 @@
 
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import http from 'node:http';
+import https from 'node:https';
 import Provider from 'oidc-provider';
 
 export const SECRET = 'the client: secret+1';
@@ -24,15 +25,15 @@ export class Issuer {
   /** The addresses of consoles. */
   consoles = [];
 
-  /** Listens until the test ends. */
-  async start(test) {
-    this.server = createServer((request, response) => {
+  /** Listens until the test ends; with a key and a certificate, for HTTPS. */
+  async start(test, tls) {
+    this.server = (tls ? https : http).createServer({ ...tls }, (request, response) => {
       this.asked.push(request.url);
       if (!this.hangs) this.handle(request, response);
     });
     test.after(() => this.stop());
     await once(this.server.listen(0, '127.0.0.1'), 'listening');
-    this.url = `http://localhost:${this.server.address().port}`;
+    this.url = `${tls ? 'https' : 'http'}://localhost:${this.server.address().port}`;
     this.use([newKey()]);
     return this;
   }

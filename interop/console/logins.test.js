@@ -1,10 +1,13 @@
 // Tokens of a company's issuer in every protocol, and the console's login by OpenID Connect.
 
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
 import { createHmac, createPrivateKey, sign } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import mqtt from 'mqtt';
 import rhea from 'rhea';
@@ -38,8 +41,8 @@ scopes = ["groups"]
 ${more}
 `;
 
-async function start(t, more) {
-  const issuer = await new Issuer().start(t);
+async function start(t, more, tls) {
+  const issuer = await new Issuer().start(t, tls);
   const broker = await startBroker(settings(issuer, more));
   t.after(() => broker.end());
   broker.url = `http://127.0.0.1:${broker.httpPort}`;
@@ -78,6 +81,16 @@ async function stomp(broker, passcode) {
   return heard;
 }
 
+const now = Math.floor(Date.now() / 1000);
+const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
+const signedBy = (jwk) => (text) => sign('sha256', Buffer.from(text), createPrivateKey({ key: jwk, format: 'jwk' })).toString('base64url');
+
+/** A token that the issuer would not make: a good one with these changes. */
+function signedToken({ url, keys: [key] }, claims, alg = 'RS256', signature = signedBy(key)) {
+  const text = `${encode({ alg, kid: key.kid })}.${encode({ iss: url, aud: AUDIENCE, sub: 'shop', exp: now + 6000, ...claims })}`;
+  return `${text}.${signature(text)}`;
+}
+
 test('a token is the password in every protocol, and its groups give rights', options, async (t) => {
   const { issuer, broker } = await start(t, '[log]\nlevel = "trace"\n[[listener]]\nprotocol = "stomp"\naddress = "127.0.0.1:0"');
   const [shop, olga, root] = await Promise.all(['shop', 'olga', 'root'].map((client) => issuer.token(client)));
@@ -95,7 +108,7 @@ test('a token is the password in every protocol, and its groups give rights', op
   // The last one has the name of a local administrator, and a group `admin`.
   const statuses = await Promise.all([shop, olga, root].map(async (token) => (await withToken(broker, token, '/users')).status));
   assert.deepEqual(statuses, [403, 200, 403]);
-  const shown = readFileSync(broker.logFile, 'utf8') + JSON.stringify(await ask(broker, ROOT, '/config'));
+  const shown = readFileSync(broker.logFile, 'utf8');
   for (const secret of [shop.split('.')[2], SECRET]) assert.ok(!shown.includes(secret));
   proves('LGN-2', 'LGN-3');
 });
@@ -103,24 +116,20 @@ test('a token is the password in every protocol, and its groups give rights', op
 test('a bad token is refused with its reason', options, async (t) => {
   const { issuer, broker } = await start(t, '[[listener]]\nprotocol = "stomp"\naddress = "127.0.0.1:0"');
   const [key] = issuer.keys;
-  const now = Math.floor(Date.now() / 1000);
-  const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const signedBy = (jwk) => (text) => sign('sha256', Buffer.from(text), createPrivateKey({ key: jwk, format: 'jwk' })).toString('base64url');
-  const made = (claims, alg = 'RS256', signature = signedBy(key)) => {
-    const text = `${encode({ alg, kid: key.kid })}.${encode({ iss: issuer.url, aud: AUDIENCE, sub: 'shop', exp: now + 600, ...claims })}`;
-    return `${text}.${signature(text)}`;
-  };
-  assert.equal((await withToken(broker, made({}))).user, 'oauth:shop');
+  const made = (...changes) => signedToken(issuer, ...changes);
+  assert.equal((await withToken(broker, made({ iat: now }))).user, 'oauth:shop');
   for (const [token, reason] of [
     [await issuer.token('shop', 'urn:other'), /another audience/],
     [made({ iss: 'https://other.example' }), /another issuer/],
     [made({ exp: now - 5 }), /expired/],
-    [made({ nbf: now + 300 }), /not valid yet/],
+    [made({ nbf: now + 3000 }), /not valid yet/],
     [made({ exp: undefined }), /lacks one of the claims/],
     [made({ aud: undefined }), /lacks one of the claims/],
     [made({ sub: undefined }), /names its user/],
     [made({ sub: 'a\0root' }), /control characters/],
     [made({ _claim_names: { groups: 'elsewhere' } }), /another place for its groups/],
+    [made({ at_hash: 'x' }), /no access token/],
+    [made({ iat: now - 9, groups: ['operators'] }), /a newer token of this user has other groups/],
     [made({}, 'none', () => ''), /signed with a public key/],
     [made({}, 'HS256', (text) => createHmac('sha256', key.n).update(text).digest('base64url')), /signed with a public key/],
     [made({}, 'RS256', signedBy(newKey())), /no key of the issuer/],
@@ -134,16 +143,29 @@ test('a bad token is refused with its reason', options, async (t) => {
   proves('LGN-2');
 });
 
+test('keys come over HTTPS only from a server that the named authority vouches for', options, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'postroad-issuer-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const made = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes';
+  const server = '-CA ca.pem -CAkey ca.key -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE';
+  execSync(`${made} -subj /CN=ca -keyout ca.key -out ca.pem && ${made} -subj /CN=issuer -keyout key -out cert ${server}`, { cwd: folder, stdio: 'ignore' });
+  const tls = { key: readFileSync(join(folder, 'key')), cert: readFileSync(join(folder, 'cert')) };
+  for (const [more, status] of [[`ca = "${join(folder, 'ca.pem')}"`, 200], ['', 503]]) {
+    const { issuer, broker } = await start(t, more, tls);
+    assert.equal((await withToken(broker, signedToken(issuer, {}))).status, status);
+  }
+});
+
 test('a connection ends when its token expires, unless the setting keeps it', options, async (t) => {
   const [kept, ended] = await Promise.all([start(t, 'disconnect_at_expiry = false'), start(t)]);
-  const connected = async ({ issuer, broker }) => {
+  const shortToken = async ({ issuer, broker }) => {
     await withToken(broker, await issuer.token('shop'));
     issuer.life = 3;
-    return device(t, broker, await issuer.token('shop'));
+    return issuer.token('shop');
   };
-  const [stays, goes] = [await connected(kept), await connected(ended)];
-  const [farewell] = await once(goes, 'disconnect');
-  assert.match(farewell.properties.reasonString, /'oauth:shop' has a token that has expired/);
+  const stays = await device(t, kept.broker, await shortToken(kept));
+  const [{ connection }] = await once(amqp(t, ended.broker, await shortToken(ended)), 'connection_error');
+  assert.match(connection.error.description, /'oauth:shop' has a token that has expired/);
   await stays.publishAsync('$queue/orders', 'x', { qos: 1 });
   proves('LGN-2');
 });

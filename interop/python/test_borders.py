@@ -152,7 +152,10 @@ def test_a_broker_with_an_odd_name_is_linked_asked_and_sent_to(site, name):
     pair(inviter, accepter, ["--allow", "send"], ["--allow", "send"])
     inviter.queues("q")
     reaches(accepter, name)
-    admin(accepter).sender(f"q@{name}").send("x")
+    admin(accepter).sender(f"q@{name.replace('%', '%25')}").send("x")
     eventually(lambda: depth(inviter, "q"), 1)
+    replies = admin(inviter).receiver(None, dynamic=True)
+    admin(inviter).sender(replies.address).send("to itself")
+    assert replies.receive().body == "to itself"
     assert "q" in operator(accepter, "queue", "list", f"--at={name}").stdout
     assert "running" in operator(accepter, "link", "show", name).stdout

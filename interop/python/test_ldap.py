@@ -2,7 +2,6 @@
 
 import json
 import queue
-import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -66,7 +65,7 @@ def test_groups_give_rights_in_every_protocol(directory, make_broker):
     assert [message.annotations["x-opt-postroad-sender"] for message in taken] == ["ldap:ann"] * 3
     assert [ask(broker, "ann", *path).status for path in (["queues", "orders"], ["users"])] == [200, 403]
     assert broker.api.must("GET", "explain", "right", query="?user=ldap:ann&on=orders&right=send")["groups"] == ["shops"]
-    shown = json.dumps(broker.api.must("GET", "config")) + broker.tail(100_000)
+    shown = json.dumps(broker.api.must("POST", "config", "reload")) + broker.tail(100_000)
     assert "directory secret" not in shown and SEARCHER_PASSWORD not in shown
     proves("LGN-1", "LGN-3")
 
@@ -78,7 +77,7 @@ def test_a_name_finds_its_own_entry_and_no_other(directory, make_broker, way, sc
     for user in ODD:
         assert ask(broker, user).body["user"] == f"ldap:{user}"
         assert ask(broker, user, "queues", "orders").status == 200
-    for spelling in (" ANN", "\uff41nn"):
+    for spelling in (" ANN", "\uff41nn", "ldap:ann"):
         assert ask(broker, spelling, password=password_of("ann")).body["user"] == "ldap:ann"
     right = password_of("ann")
     wrong = [("ann", ""), ("olga", right), ("an*", right), ("x)(uid=ann", right), ("", right), ("nobody", right)]
@@ -142,13 +141,32 @@ def test_a_reload_that_changes_the_table_ends_its_logins(directory, make_broker)
     device = Device(broker.mqtt_port, user="olga", password=password_of("olga"))
     device.connect()
     broker.api.login = ("root", "local")
+    broker.configure(settings(directory, timeout="9s"))
     broker.api.must("POST", "config", "reload")
     with pytest.raises(queue.Empty):
         device.ended.get(timeout=0.2)
     broker.configure(settings(directory, admin_groups=[]))
-    broker.process.send_signal(signal.SIGHUP)
-    assert device.ended.get(timeout=10).is_failure
+    broker.api.must("POST", "config", "reload")
+    device.ended.get(timeout=10)
+    assert broker.api.must("GET", "explain", "right", query="?user=ldap:olga&on=orders&right=send")["groups"] == ["operators"]
     assert ask(broker, "olga", "users").status == 403
+
+
+def test_the_password_of_one_entry_is_not_that_of_another(directory, make_broker):
+    # The pattern means ann, and the filter finds olga.
+    broker = make_broker(settings(directory, BY_PATTERN, user_base=PEOPLE, user_filter="(&(uid=olga)(!(uid={user})))"))
+    assert ask(broker, "ann").status == 401
+
+
+def test_an_entry_spells_a_user_in_any_case_and_a_local_namesake_locks_out_an_administrator(directory, make_broker):
+    broker = make_broker(settings(directory) + '[[authority]]\nwho = "user:ldap:Ann"\nqueue = "orders"\ndeny = ["view"]\n')
+    assert ask(broker, "ann", "queues", "orders").status == 403
+    device = Device(broker.mqtt_port, user="olga", password=password_of("olga"))
+    device.connect()
+    assert broker.cli("user", "create", "ldap:olga", "--user", "root", "--password", "local").returncode == 0
+    device.ended.get(timeout=10)
+    assert ask(broker, "olga").status == 401
+    proves("LGN-3")
 
 
 def test_check_finds_a_bad_filter(directory, make_broker):

@@ -51,7 +51,7 @@ def test_the_name_of_a_temporary_queue_is_no_right(secure):
 
 
 def test_a_device_answers_a_request_and_a_retained_one_of_its_own_gives_no_right(secure):
-    broker = secure(app=[], press=[])
+    broker = secure('[[topic]]\nname = "ask"\n', app=[], press=[])
     for user in ("app", "press"):
         broker.api.must("PUT", "authorities", user, body={"who": f"user:{user}", "topic": "ask", "allow": ["send", "receive"]})
     app, press = login(broker, "app"), Device(broker.mqtt_port, "press", user="press", password="press")
@@ -190,6 +190,7 @@ def test_the_last_of_the_disk_is_kept_for_administrators(secure):
     with pytest.raises(Refused, match="admin_disk"):
         sender.send("x", durable=True)
     login(broker, "admin").sender("q").send("x", durable=True)
+    broker.api.must("PUT", "authorities", "rest", body={"who": "user:shop", "allow": ["manage"]})
     broker.api.login = ("shop", "shop")
     assert broker.api.call("POST", "messages", body={"to": "q", "body": "x"}).code == "DISK_FULL"
     proves("AU-19")

@@ -35,6 +35,10 @@ impl Person<'_> {
     #[must_use]
     pub fn is(&self, who: &str) -> bool {
         match who.split_once(':') {
+            // A directory's users have their names in lower case, however an entry spells them.
+            Some(("user", name)) if name.starts_with("ldap:") => {
+                name == self.user || name.to_lowercase() == self.user
+            }
             Some(("user", name)) => name == self.user,
             Some(("group", name)) => self.groups.iter().any(|group| group == name),
             _ => who == "anyone",

@@ -224,7 +224,8 @@ table! {
         applying(begins: bool) => Applying(begins);
         check_join(name: Option<String>, settings: JoinSettings) => Console(ConsoleRequest::CheckJoin { name, settings });
         disk_low(is_low: bool) => DiskLow(is_low);
-        admit_company_user(user: String, groups: Vec<String>) => AdmitCompanyUser { user, groups };
+        admit_company_user(user: String, groups: Vec<String>, issued: u64) => AdmitCompanyUser { user, groups, issued };
+        set_company_sources(sources: BTreeMap<String, Vec<String>>) => SetCompanySources(sources);
         send(address: String, message: Bytes, user: Option<String>) =>
             Console(ConsoleRequest::Send { address, message, user });
         close_client(number: u64, by: String) => Console(ConsoleRequest::CloseClient { number, by });

@@ -382,7 +382,11 @@ pub enum Request {
         user: String,
         /// Its groups, sorted.
         groups: Vec<String>,
+        /// When its token was issued, in milliseconds since 1970; 0 if that is not known.
+        issued: u64,
     },
+    /// The prefixes of the company users that the configuration has, each with the groups that make administrators.
+    SetCompanySources(BTreeMap<String, Vec<String>>),
     /// The disk has no more free space than is kept for administrators, or has more again.
     DiskLow(bool),
     /// The broker's settings in the configuration. What can change in a running broker changes

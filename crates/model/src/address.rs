@@ -219,6 +219,12 @@ fn escape_name(f: &mut fmt::Formatter<'_>, name: &str, bare: bool) -> fmt::Resul
     escape(f, name)
 }
 
+/// The address `QUEUE@BROKER`, escaped so that it reads back as these names.
+#[must_use]
+pub fn at_broker(queue: &str, broker: &str) -> String {
+    Address { name: queue.to_owned(), broker: Some(broker.to_owned()), ..Address::default() }.to_string()
+}
+
 impl fmt::Display for Address {
     /// The canonical form `NAME[::OBJECT][@BROKER][?OPTIONS]`, with a scheme only where the kind is known.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

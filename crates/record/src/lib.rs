@@ -758,6 +758,8 @@ pub enum Record {
         groups: Option<Vec<String>>,
         /// When.
         at: WallMs,
+        /// When the first token with these groups was issued; 0 if that is not known.
+        issued: WallMs,
     },
     /// A user or neighbour was given a request whose reply-to is a temporary destination of another broker.
     MayAnswer {

@@ -88,6 +88,15 @@ pub(super) fn oauth(mut table: Table<'_>) -> Provider<OauthSettings> {
     settings.admin_groups = texts(&mut table, "admin_groups");
     set(&mut settings.disconnect_at_expiry, table.boolean("disconnect_at_expiry"));
     settings.client_id = text(&mut table, "client_id");
+    if settings.client_id.as_ref() == Some(&settings.audience) {
+        let message = "ID tokens of this client name the audience too, so they may count as access tokens";
+        table.sink.warn(
+            Code::Conflict,
+            table.place("client_id"),
+            message,
+            "give the console a client with another id",
+        );
+    }
     settings.scopes = texts(&mut table, "scopes");
     set(&mut settings.refresh_keys, at_least_one(&mut table, "refresh_keys"));
     set(&mut settings.timeout, at_least_one(&mut table, "timeout"));

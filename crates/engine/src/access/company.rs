@@ -5,6 +5,7 @@ use crate::admin::Response;
 use crate::broker::Broker;
 use crate::manage::configure;
 use crate::state::State;
+use postroad_access::{ADMIN, Person};
 use postroad_model::definition::UserSettings;
 use postroad_model::id::WallMs;
 use postroad_model::refusal::{Code, Refusal};
@@ -24,31 +25,51 @@ const SWEEP_MS: u64 = 600_000;
 /// The company users who have logged in.
 #[derive(Debug, Default)]
 pub(crate) struct CompanyUsers {
-    /// The groups of each, and the time of a login on the day of its last one.
-    known: BTreeMap<String, (Vec<String>, WallMs)>,
+    known: BTreeMap<String, Known>,
     next_sweep: WallMs,
+}
+
+#[derive(Clone, Debug)]
+struct Known {
+    groups: Vec<String>,
+    /// The time of a login on the day of its last one.
+    at: WallMs,
+    /// When the first token with these groups was issued; 0 if that is not known.
+    issued: WallMs,
+}
+
+/// The record that keeps a user, or forgets it.
+fn record_of(user: &str, known: Option<Known>) -> Record {
+    let (at, issued) = known.as_ref().map_or((0, 0), |known| (known.at, known.issued));
+    Record::CompanyUser { user: user.to_owned(), groups: known.map(|known| known.groups), at, issued }
 }
 
 impl CompanyUsers {
     pub(super) fn groups(&self, user: &str) -> Option<&Vec<String>> {
-        self.known.get(user).map(|(groups, _)| groups)
+        self.known.get(user).map(|known| &known.groups)
     }
 
     /// The records of a checkpoint.
     pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for (user, (groups, at)) in &self.known {
-            visit(Record::CompanyUser { user: user.clone(), groups: Some(groups.clone()), at: *at });
+        for (user, known) in &self.known {
+            visit(record_of(user, Some(known.clone())));
         }
     }
 }
 
 impl State {
     /// Applies [`Record::CompanyUser`].
-    pub(crate) fn apply_company_user(&mut self, user: String, groups: Option<Vec<String>>, at: WallMs) {
+    pub(crate) fn apply_company_user(
+        &mut self,
+        user: String,
+        groups: Option<Vec<String>>,
+        at: WallMs,
+        issued: WallMs,
+    ) {
         let known = &mut self.access.company.known;
-        let before = known.remove(&user).map(|(groups, _)| groups);
+        let before = known.remove(&user).map(|known| known.groups);
         self.definitions_changed += u64::from(before.is_some() && before != groups);
-        known.extend(groups.map(|groups| (user, (groups, at))));
+        known.extend(groups.map(|groups| (user, Known { groups, at, issued })));
     }
 
     /// Whether the file or an operator has made a user of this name.
@@ -64,11 +85,13 @@ impl State {
 }
 
 impl Broker {
-    /// A company user has logged in with these groups. They hold for all its connections from now on.
+    /// A company user has logged in with these groups. They hold for all its connections from now on. So an old token must
+    /// not bring back groups that a newer one has replaced.
     pub(crate) fn admit_company_user(
         &mut self,
         user: &str,
         groups: Vec<String>,
+        issued: WallMs,
     ) -> Result<Response, Refusal> {
         self.forget_company_users();
         let state = &self.storage.state;
@@ -77,15 +100,24 @@ impl Broker {
         }
         let (known, now) = (&state.access.company.known, state.now.wall);
         let before = known.get(user);
-        if before.is_some_and(|(before, at)| *before == groups && now < at.saturating_add(DAY_MS)) {
+        let same = before.filter(|before| before.groups == groups);
+        if same.is_some_and(|same| now < same.at.saturating_add(DAY_MS)) {
             return Ok(Response::Done);
+        }
+        let has_other_groups = before.is_some() && same.is_none();
+        if has_other_groups && before.is_some_and(|before| (1..=before.issued).contains(&issued)) {
+            return Err(Refusal::new(
+                Code::NotAuthorized,
+                user,
+                "a newer token of this user has other groups",
+            ));
         }
         if before.is_none() && known.len() >= MOST {
             let text = format!("{MOST} company users have logged in lately, which is the limit");
             return Err(Refusal::new(Code::LimitReached, "users", text));
         }
-        let has_other_groups = before.is_some_and(|(before, _)| *before != groups);
-        let record = Record::CompanyUser { user: user.to_owned(), groups: Some(groups), at: now };
+        let issued = same.map_or(issued, |same| same.issued);
+        let record = record_of(user, Some(Known { groups, at: now, issued }));
         if record.level() > state.level {
             let text = "a member of this cluster knows no company logins: upgrade all members first";
             return Err(Refusal::new(Code::NotSupported, user, text));
@@ -98,6 +130,31 @@ impl Broker {
         Ok(Response::Done)
     }
 
+    /// The configuration has these directories and issuers now. Users of others are forgotten, and administrators whose groups make none
+    /// any more lose that at once: their subscriptions and wills would keep it until their next login.
+    pub(crate) fn follow_company_sources(&mut self, sources: &BTreeMap<String, Vec<String>>) -> Response {
+        let changed = self.storage.state.access.company.known.iter().filter_map(|(user, known)| {
+            let Some((_, admin_groups)) = sources.iter().find(|(prefix, _)| user.starts_with(*prefix)) else {
+                return Some(record_of(user, None));
+            };
+            let is_admin = Person { user, groups: &known.groups }.is_admin();
+            (is_admin && !admin_groups.iter().any(|group| known.groups.contains(group))).then(|| {
+                let groups = known.groups.iter().filter(|group| *group != ADMIN).cloned().collect();
+                record_of(user, Some(Known { groups, ..*known }))
+            })
+        });
+        let changed: Vec<Record> = changed.collect();
+        let is_news = !changed.is_empty();
+        for record in changed {
+            self.storage.record(record, true);
+            self.storage.work.end_long_step();
+        }
+        if is_news {
+            self.review_consumers();
+        }
+        Response::Done
+    }
+
     /// Forgets users who have not logged in for long, unless something at this broker goes by their rights.
     fn forget_company_users(&mut self) {
         let state = &mut self.storage.state;
@@ -107,8 +164,10 @@ impl Broker {
         }
         state.access.company.next_sweep = now + SWEEP_MS;
         let known = state.access.company.known.iter();
-        let mut idle: BTreeSet<&str> =
-            known.filter(|(_, (_, at))| at.saturating_add(KEPT_MS) < now).map(|(user, _)| &**user).collect();
+        let mut idle: BTreeSet<&str> = known
+            .filter(|(_, known)| known.at.saturating_add(KEPT_MS) < now)
+            .map(|(user, _)| &**user)
+            .collect();
         if idle.is_empty() {
             return;
         }
@@ -118,7 +177,7 @@ impl Broker {
         }
         let gone = idle.into_iter().filter(|user| self.clients.conns_of(user).next().is_none());
         for user in gone.take(FORGOTTEN_AT_ONCE).map(str::to_owned).collect::<Vec<_>>() {
-            self.storage.record(Record::CompanyUser { user, groups: None, at: now }, true);
+            self.storage.record(record_of(&user, None), true);
             self.storage.work.end_long_step();
         }
     }

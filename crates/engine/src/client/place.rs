@@ -283,7 +283,7 @@ impl State {
         let Some(store) = self.store(store) else { return String::new() };
         // The name of a topic may hold any character, so there a broker can't be told from it.
         if store.owner.is_some() && store.is_queue() {
-            return format!("{}@{}", store.name, self.settings.name);
+            return postroad_model::address::at_broker(&store.name, &self.settings.name);
         }
         store.name.to_string()
     }

@@ -192,7 +192,7 @@ impl Broker {
         }
         let mut resolved = store.map(|store| self.storage.state.resolved(store));
         if let (Some(resolved), Some(away)) = (&mut resolved, away) {
-            resolved.address = format!("{}@{}", away.store, away.broker);
+            resolved.address = postroad_model::address::at_broker(&away.store, &away.broker);
         }
         // A store that was made for it must be on disk before the client learns of it.
         let after = self.storage.work.step_under_way();

@@ -79,55 +79,52 @@ fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Resul
 }
 
 fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option<Response>, Refusal> {
+    let broker = &mut engine.broker;
     let response = match request {
         Request::PutChannel { name, settings } => {
-            stores::put_channel(&mut engine.broker, &name, settings, MadeBy::Operator)?
+            stores::put_channel(broker, &name, settings, MadeBy::Operator)?
         }
         Request::PutQueue { name, settings, force } => {
-            stores::put_queue_asked(&mut engine.broker, &name, settings, force)?
+            stores::put_queue_asked(broker, &name, settings, force)?
         }
-        Request::ShowStore { kind, name } => stores::show_store(&engine.broker, kind, &name)?,
+        Request::ShowStore { kind, name } => stores::show_store(broker, kind, &name)?,
         Request::ListStores { kind, after, limit } => {
-            stores::list_stores(&engine.broker, kind, after.as_deref(), limit)
+            stores::list_stores(broker, kind, after.as_deref(), limit)
         }
         Request::DeleteStore { kind, name, cascade, force, discard } => {
-            stores::delete_store(&mut engine.broker, kind, &name, cascade, force, discard)?
+            stores::delete_store(broker, kind, &name, cascade, force, discard)?
         }
         Request::PurgeStore { kind, name, selection } => {
-            return stores::purge_store(&mut engine.broker, reply, kind, &name, selection);
+            return stores::purge_store(broker, reply, kind, &name, selection);
         }
         Request::BrowseStore { kind, name, selection, page } => {
-            browse::browse_store(&engine.broker, kind, &name, &selection, &page)?
+            browse::browse_store(broker, kind, &name, &selection, &page)?
         }
-        Request::Resend { queue, selection, to } => {
-            dead_letters::resend(&mut engine.broker, &queue, &selection, &to)?
-        }
-        Request::ListScheduled { kind, name, page } => {
-            scheduled::list_scheduled(&engine.broker, kind, &name, &page)?
-        }
+        Request::Resend { queue, selection, to } => dead_letters::resend(broker, &queue, &selection, &to)?,
+        Request::ListScheduled { kind, name, page } => scheduled::list_scheduled(broker, kind, &name, &page)?,
         Request::CancelScheduled { kind, name, number } => {
             scheduled::cancel_scheduled(engine.storage(), kind, &name, number)?
         }
         Request::CreateObject { channel, name, settings } => {
-            return objects::create_native(&mut engine.broker, reply, &channel, &name, settings);
+            return objects::create_native(broker, reply, &channel, &name, settings);
         }
         Request::ShowObject { channel, owner, name } => {
-            return objects::show_object(&mut engine.broker, reply, &channel, owner, &name);
+            return objects::show_object(broker, reply, &channel, owner, &name);
         }
         Request::ListObjects { channel } => {
-            return objects::list_objects(&mut engine.broker, reply, channel.as_deref());
+            return objects::list_objects(broker, reply, channel.as_deref());
         }
         Request::DeleteObject { channel, owner, name, force } => {
-            objects::delete_object(&mut engine.broker, &channel, owner, &name, force)?
+            objects::delete_object(broker, &channel, owner, &name, force)?
         }
         Request::ChangeObject { channel, owner, name, change } => {
-            return object_changes::change_object(&mut engine.broker, reply, &channel, owner, &name, change);
+            return object_changes::change_object(broker, reply, &channel, owner, &name, change);
         }
         Request::PurgeObject { channel, owner, name, selection } => {
-            return objects::purge_object(&mut engine.broker, reply, &channel, owner, &name, selection);
+            return objects::purge_object(broker, reply, &channel, owner, &name, selection);
         }
         Request::BrowseObject { channel, owner, name, selection, page } => {
-            browse::browse_object(&engine.broker, &channel, owner, &name, &selection, &page)?
+            browse::browse_object(broker, &channel, owner, &name, &selection, &page)?
         }
         Request::CreateJoin { name, settings } => {
             joins::create_join(engine.storage(), name, settings, MadeBy::Operator)?
@@ -136,9 +133,9 @@ fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option
         Request::ShowJoin { name } => joins::show_join(engine.state(), &name)?,
         Request::ListJoins { store } => joins::list_joins(engine.state(), store.as_deref())?,
         Request::DeleteJoin { name, drain } => {
-            return joins::delete_join(&mut engine.broker, reply, &name, drain);
+            return joins::delete_join(broker, reply, &name, drain);
         }
-        Request::EnableJoin { name, enabled } => joins::switch_join(&mut engine.broker, &name, enabled)?,
+        Request::EnableJoin { name, enabled } => joins::switch_join(broker, &name, enabled)?,
         Request::PutDefinition { name, definition } => {
             definitions::put_definition(engine, &name, definition)?
         }
@@ -178,7 +175,10 @@ fn carry_out_for_broker(
         Request::ListConfigured => configure::list_configured(engine.state()),
         Request::ListDifferences { after } => configure::list_differences(engine.state(), after),
         Request::SetUsers(users) => set_users(&mut engine.broker, users),
-        Request::AdmitCompanyUser { user, groups } => engine.broker.admit_company_user(&user, groups)?,
+        Request::AdmitCompanyUser { user, groups, issued } => {
+            engine.broker.admit_company_user(&user, groups, issued)?
+        }
+        Request::SetCompanySources(sources) => engine.broker.follow_company_sources(&sources),
         Request::DiskLow(is_low) => {
             engine.storage().state.access.is_disk_low = is_low;
             Response::Done

@@ -276,14 +276,7 @@ impl<'a> SessionManager<'a> {
         }
         let extra = Extra { report, publisher, ..Extra::default() };
         let published = allowed.and_then(|()| {
-            publish::publish_to_topic(
-                self.broker,
-                &topic,
-                body,
-                &facts,
-                extra.clone(),
-                retain && !is_empty,
-            )
+            publish::publish_to_topic(self.broker, &topic, body, &facts, extra.clone(), retain && !is_empty)
         });
         if let Err(refusal) = published {
             let event = self.state().event(0, body, &facts, Some(Arc::new(extra)));

@@ -145,7 +145,9 @@ impl Storage {
             Record::BodyPage { page } => self.state.apply_body_page(&page),
             Record::EventPage { store, page } => self.state.apply_event_page(store, &page),
             Record::BrokerCreated { id } => self.state.broker_id = id,
-            Record::CompanyUser { user, groups, at } => self.state.apply_company_user(user, groups, at),
+            Record::CompanyUser { user, groups, at, issued } => {
+                self.state.apply_company_user(user, groups, at, issued)
+            }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),

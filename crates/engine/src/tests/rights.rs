@@ -29,7 +29,7 @@ fn entry(broker: &mut Broker, who: &str, on: &str, allow: &[Right], deny: &[Righ
 
 fn admit(broker: &mut Broker, user: &str, groups: &[&str]) -> Result<Response, Refusal> {
     let groups = groups.iter().map(|group| (*group).to_owned()).collect();
-    broker.ask(Request::AdmitCompanyUser { user: user.into(), groups })
+    broker.ask(Request::AdmitCompanyUser { user: user.into(), groups, issued: 0 })
 }
 
 fn groups_of(broker: &mut Broker, user: &str) -> Vec<String> {
@@ -66,6 +66,36 @@ fn the_groups_of_the_latest_login_count() {
         send(&mut broker, "ldap:ann@1", "ORDERS", &Draft::new("2")).unwrap_err().code,
         Code::NotAuthorized
     );
+}
+
+#[test]
+fn an_old_token_does_not_bring_back_its_groups() {
+    let mut broker = check("");
+    secure(&mut broker);
+    let token = |broker: &mut Broker, group: &str, issued| {
+        let request =
+            Request::AdmitCompanyUser { user: "oauth:olga".into(), groups: vec![group.into()], issued };
+        broker.ask(request).is_ok()
+    };
+    assert!(token(&mut broker, "admin", 1) && token(&mut broker, "shops", 5));
+    broker.crash();
+    secure(&mut broker);
+    assert!(!token(&mut broker, "admin", 2) && token(&mut broker, "shops", 3));
+    assert_eq!(groups_of(&mut broker, "oauth:olga"), ["shops"]);
+}
+
+#[test]
+fn groups_end_with_the_settings_that_gave_them() {
+    let mut broker = check("");
+    secure(&mut broker);
+    let users = ["ldap:ann", "ldap:bob", "oauth:cy"];
+    for (user, group) in users.into_iter().zip(["ops", "former", "ops"]) {
+        admit(&mut broker, user, &["admin", group]).unwrap();
+    }
+    broker.ask(Request::SetCompanySources([("ldap:".to_owned(), vec!["ops".to_owned()])].into())).unwrap();
+    assert_eq!(users.map(|user| groups_of(&mut broker, user).join(" ")), ["admin ops", "former", ""]);
+    broker.engine.broker.storage.state.level = 1;
+    assert_eq!(admit(&mut broker, "ldap:new", &[]).unwrap_err().code, Code::NotSupported);
 }
 
 #[test]
@@ -142,7 +172,7 @@ fn a_retained_publication_names_its_sender() {
     }
 }
 
-/// A client at the first broker sends a request to this address; the name of its temporary queue.
+/// A client at the first broker sends a request to this address; the address of its temporary queue.
 fn request(net: &mut Network, to: &str) -> String {
     let node = TemporaryNode { lifetime: Lifetime::OnClose, private: false, is_topic: false };
     net.brokers[0].consume("R", "asker", ConsumerSpec::new(ConsumerSource::Temporary(node)), 9).unwrap();
@@ -161,7 +191,7 @@ fn the_right_to_answer_outlives_a_restart() {
     entry(&mut net.brokers[1], "user:jo", "queue:ASK", &[Right::Receive], &[]);
     net.link(1, "a", 0, LinkSettings::default());
     net.settle();
-    let reply_to = format!("{}@a", request(&mut net, "ASK@b"));
+    let reply_to = request(&mut net, "ASK@b");
     assert_eq!(
         send(&mut net.brokers[1], "jo@1", &reply_to, &Draft::new("early")).unwrap_err().code,
         Code::NotAuthorized
@@ -190,7 +220,7 @@ fn with_partner(names: &[&str]) -> Network {
 fn an_entry_for_temporary_queues_lets_in_answers_that_take_another_way() {
     let mut net = with_partner(&["a", "b"]);
     continue_with(&mut net.brokers[0], "queue OWN\nqueue PAYROLL");
-    let reply_to = format!("{}@a", request(&mut net, "OWN"));
+    let reply_to = request(&mut net, "OWN");
     send(&mut net.brokers[1], "C", &reply_to, &Draft::new("1")).unwrap();
     net.settle();
     entry(&mut net.brokers[0], "user:link", "queue:$tmp.>", &[Right::Send], &[]);
@@ -208,7 +238,7 @@ fn late_answers_of_a_partner_make_few_dead_letters_and_hold_nothing_up() {
     net.brokers[0].engine.broker.storage.state.settings.user_limits = vec![limits];
     continue_with(&mut net.brokers[0], "queue OPEN");
     entry(&mut net.brokers[0], "user:link", "queue:OPEN", &[Right::Send], &[]);
-    let reply_to = format!("{}@a", request(&mut net, "ASK@b"));
+    let reply_to = request(&mut net, "ASK@b");
     net.brokers[0].cut("asker");
     for to in [reply_to.as_str(); 10].into_iter().chain(["OPEN@a"]) {
         send(&mut net.brokers[1], "C", to, &Draft::new("x")).unwrap();

@@ -210,7 +210,7 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::LoggedIn { link: "l".into(), user: Some("u".into()) });
     records.push(Record::BrokerKnown { id: PEER, name: "B".into(), former: vec!["A".into()], term: 1 });
     records.push(Record::FilterKept { broker: PEER, filter: "#".into(), kept: true });
-    records.push(Record::CompanyUser { user: "u".into(), groups: Some(vec!["g".into()]), at: 5 });
+    records.push(Record::CompanyUser { user: "u".into(), groups: Some(vec!["g".into()]), at: 5, issued: 4 });
     records.push(Record::MayAnswer { key: "t@B\0u".into() });
     records
 }

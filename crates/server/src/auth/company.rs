@@ -6,6 +6,7 @@ use crate::ServeError;
 use postroad_config::{Config, LdapSettings, OauthSettings, Provider};
 use postroad_tls::Trust;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ pub(super) struct Loaded<S> {
     ca: Option<String>,
 }
 
-impl<S: Clone + Hash> Loaded<S> {
+impl<S: Clone> Loaded<S> {
     fn read(
         table: &'static str,
         Provider { settings, secret, ca }: &Provider<S>,
@@ -57,13 +58,13 @@ impl<S: Clone + Hash> Loaded<S> {
     pub(super) fn trust(&self) -> Trust {
         self.ca.as_deref().map_or_else(Trust::of_system, Trust::of_pem)
     }
+}
 
-    /// A number that changes with the settings. A new secret or authority ends no login.
-    pub(super) fn mark(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        self.settings.hash(&mut hasher);
-        hasher.finish()
-    }
+/// A number that changes with these settings.
+pub(super) fn mark_of(settings: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    settings.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// `[ldap]` and `[oauth]` with their secrets and authorities. The members of a cluster have them in common.
@@ -116,10 +117,18 @@ impl Company {
         }
     }
 
+    /// The prefixes of their users, each with the groups that make administrators.
+    pub(super) fn sources(&self) -> BTreeMap<String, Vec<String>> {
+        let ldap =
+            self.directory.iter().map(|it| (super::directory::PREFIX, &it.loaded.settings.admin_groups));
+        let oauth = self.issuer.iter().map(|it| (super::issuer::PREFIX, &it.loaded.settings.admin_groups));
+        ldap.chain(oauth).map(|(prefix, groups)| (prefix.to_owned(), groups.clone())).collect()
+    }
+
     /// Whether the settings with this mark still count.
     pub(super) fn has(&self, mark: u64) -> bool {
-        self.directory.as_ref().is_some_and(|it| it.loaded.mark() == mark)
-            || self.issuer.as_ref().is_some_and(|it| it.loaded.mark() == mark)
+        self.directory.as_ref().is_some_and(|it| it.mark == mark)
+            || self.issuer.as_ref().is_some_and(|it| it.mark == mark)
     }
 }
 
@@ -132,6 +141,8 @@ pub(crate) struct Account {
     pub(super) groups: Vec<String>,
     /// The mark of the settings by which it was found.
     pub(super) mark: u64,
+    /// When its token was issued, in milliseconds since 1970; 0 if that is not known.
+    pub(super) issued: u64,
     /// When the login ends, in milliseconds since 1970.
     pub(super) until: Option<u64>,
 }
@@ -159,7 +170,7 @@ impl Account {
         groups.extend(is_admin.then(|| ADMIN.to_owned()));
         groups.sort_unstable();
         groups.dedup();
-        Ok(Self { user, groups, mark, until: None })
+        Ok(Self { user, groups, mark, issued: 0, until: None })
     }
 }
 

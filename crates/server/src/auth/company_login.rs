@@ -1,7 +1,7 @@
 //! The way of a company login: from the directory or the issuer to the engine, which keeps the user's groups.
 
 use super::company::{Account, Denied};
-use super::directory::{Directory, plain_name};
+use super::directory::{Directory, PREFIX, plain_name};
 use super::issuer::Issuer;
 use super::login::{Caller, LoginError, Logins, Proof, REFUSAL, Via};
 use super::openid::Attempt;
@@ -28,9 +28,12 @@ impl Logins {
         via: Via,
     ) -> Result<Caller, LoginError> {
         let (name, address, mut came) = (plain_name(login), via.peer.ip(), Instant::now());
+        // A name has endless spellings beyond ASCII. Those names share one pause, which no success ends.
+        let is_plain = name.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+        let key = format!("{PREFIX}{}", if is_plain { &name } else { "" });
         let unavailable = |denied| report(login, via, denied, NO_DIRECTORY);
         let mut turn = directory.turn(&name, came).await.map_err(unavailable)?;
-        match self.guesses(|guesses| guesses.begin(Instant::now().into_std(), address, &name)) {
+        match self.guesses(|guesses| guesses.begin(Instant::now().into_std(), address, &key)) {
             Some(Duration::ZERO) => {}
             Some(wait) => {
                 drop(turn);
@@ -47,11 +50,11 @@ impl Logins {
         let began = Instant::now();
         let checked = directory.log_in(&mut turn, (&name, password), came).await;
         match &checked {
-            Ok(_) => self.guesses(|guesses| guesses.succeeded(address, &name)),
+            Ok(_) if is_plain => self.guesses(|guesses| guesses.succeeded(address, &key)),
             Err(Denied::Refused(_)) => {
-                self.guesses(|guesses| guesses.failed(began.into_std(), address, &name));
+                self.guesses(|guesses| guesses.failed(began.into_std(), address, &key));
             }
-            Err(Denied::Unavailable(_)) => {}
+            Ok(_) | Err(Denied::Unavailable(_)) => {}
         }
         drop(turn);
         let error = match checked.map_err(unavailable) {
@@ -79,6 +82,19 @@ impl Logins {
                 Err(error)
             }
         }
+    }
+
+    /// Tells the engine which directory and issuer there are, at a start and after a reload.
+    pub(crate) async fn tell_sources(self) {
+        let Some(engine) = self.engine.as_ref().filter(|_| !self.is_open()) else { return };
+        if let Err(error) = engine.ask(ask::set_company_sources(self.company().sources())).await {
+            tracing::debug!(%error, "the groups of company users are looked at again at the next start");
+        }
+    }
+
+    /// Whether a name with a colon can be meant in a login: that of a local user, or one with the directory's prefix.
+    pub(crate) fn may_be_name(&self, name: &str) -> bool {
+        self.is_local(name) || (name.starts_with(PREFIX) && self.company().directory.is_some())
     }
 
     /// Whether there is an issuer.
@@ -130,12 +146,12 @@ impl Logins {
     /// Has the engine keep the user's groups, before anything is done in the user's name.
     async fn admit(
         &self,
-        Account { user, groups, mark, until }: Account,
+        Account { user, groups, mark, issued, until }: Account,
         via: Via,
     ) -> Result<Caller, LoginError> {
         let kept = async {
             let engine = self.engine.as_ref().ok_or(AdminError::Stopped)?;
-            engine.ask(ask::admit_company_user(user.clone(), groups)).await
+            engine.ask(ask::admit_company_user(user.clone(), groups, issued)).await
         };
         let denied = match timeout(KEPT_WITHIN, kept).await.unwrap_or(Err(AdminError::Busy)) {
             Ok(()) => {
@@ -148,6 +164,9 @@ impl Logins {
             }
             Err(AdminError::Refused(refusal)) if refusal.code == Code::NameTaken => {
                 Denied::Refused("a local user has this user's name")
+            }
+            Err(AdminError::Refused(refusal)) if refusal.code == Code::NotAuthorized => {
+                Denied::Refused("a newer token of this user has other groups")
             }
             Err(error) => Denied::Unavailable(error.to_string()),
         };

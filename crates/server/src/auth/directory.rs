@@ -1,6 +1,6 @@
 //! An LDAP directory: it checks a password by a bind, and names the user's groups (LGN-1). Each login has a connection of its own.
 
-use super::company::{Account, Denied, Loaded};
+use super::company::{Account, Denied, Loaded, mark_of};
 use super::passwords::Code;
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, dn_escape, ldap_escape};
 use postroad_config::LdapSettings;
@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The names of the directory's users begin so at this broker.
-const PREFIX: &str = "ldap:";
+pub(super) const PREFIX: &str = "ldap:";
 /// Bytes of a name or a password at most that the directory is asked about.
 const LONGEST: usize = 1_024;
 /// Results of a bind that are about the user (RFC 4511, appendix A): constraintViolation, noSuchObject, invalidDNSyntax,
@@ -23,6 +23,8 @@ const REFUSALS: [u32; 7] = [19, 32, 34, 48, 49, 50, 53];
 #[derive(Debug)]
 pub(super) struct Directory {
     pub(super) loaded: Loaded<LdapSettings>,
+    /// Changes with the settings that say who somebody is. Those that an operator changes in an outage end no login.
+    pub(super) mark: u64,
     /// The server that is tried first.
     preferred: AtomicUsize,
     /// A name is checked under one of these locks, so guesses come one by one, and connections to the directory are few.
@@ -69,7 +71,19 @@ fn filter(pattern: &str, user: &str, dn: &str) -> String {
 
 impl Directory {
     pub(super) fn new(loaded: Loaded<LdapSettings>) -> Self {
-        Self { loaded, preferred: AtomicUsize::new(0), turns: Default::default(), hasher: RandomState::new() }
+        let mark = mark_of(&LdapSettings {
+            urls: Vec::new(),
+            start_tls: true,
+            timeout: 0,
+            ..loaded.settings.clone()
+        });
+        Self {
+            loaded,
+            mark,
+            preferred: AtomicUsize::new(0),
+            turns: Default::default(),
+            hasher: RandomState::new(),
+        }
     }
 
     /// How long a login may take.
@@ -159,7 +173,13 @@ impl Directory {
             let dn = pattern.replace("{user}", &dn_escape(name));
             bind_user(ldap, &dn, password).await?;
             self.bind_searcher(ldap).await?;
-            self.find_user(ldap, name, &dn).await?
+            let entry = self.find_user(ldap, name, &dn).await?;
+            // A search below `user_base` may find another entry than the one that the pattern means.
+            if settings.user_base.is_some() && entry.dn != dn {
+                bind_user(ldap, &entry.dn, password).await?;
+                self.bind_searcher(ldap).await?;
+            }
+            entry
         } else {
             self.bind_searcher(ldap).await?;
             let entry = self.find_user(ldap, name, "").await?;
@@ -171,6 +191,13 @@ impl Directory {
         let Some(name) = values(&entry, &settings.user_attribute).min() else {
             return Err(Denied::Refused("the user's entry shows no 'user_attribute'"));
         };
+        if let Some(base) = &settings.user_base {
+            // Two entries must not become one user, whatever `user_filter` finds them by.
+            let by_name = format!("({}={})", settings.user_attribute, ldap_escape(name));
+            if search(ldap, (base, Scope::Subtree), &by_name, &settings.user_attribute).await?.len() > 1 {
+                return Err(Denied::Refused("several entries of the directory have this user's name"));
+            }
+        }
         let mut groups = Vec::new();
         if let Some(base) = &settings.group_base {
             let filter = filter(&settings.group_filter, name, &entry.dn);
@@ -178,7 +205,7 @@ impl Directory {
                 groups.extend(values(&group, &settings.group_attribute).cloned());
             }
         }
-        Account::new((PREFIX, &name.to_lowercase()), groups, &settings.admin_groups, self.loaded.mark())
+        Account::new((PREFIX, &name.to_lowercase()), groups, &settings.admin_groups, self.mark)
     }
 
     /// Binds as the account that searches, if there is one.

@@ -1,6 +1,6 @@
 //! An issuer of OAuth 2 tokens: its discovery document, its keys, and the check of a JWT against them (LGN-2).
 
-use super::company::{Account, Denied, Loaded};
+use super::company::{Account, Denied, Loaded, mark_of};
 use super::login::since_1970;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
@@ -16,7 +16,7 @@ use ureq::http::Response;
 use ureq::{Agent, Body};
 
 /// The names of the issuer's users begin so at this broker.
-const PREFIX: &str = "oauth:";
+pub(super) const PREFIX: &str = "oauth:";
 /// The least time between two fetches of the keys. Anybody can send a token with an unknown key.
 const BETWEEN_FETCHES: Duration = Duration::from_secs(1);
 /// How long keys count while the issuer is away.
@@ -28,6 +28,8 @@ const LONGEST_ANSWER: u64 = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Issuer {
     pub(super) loaded: Loaded<OauthSettings>,
+    /// Changes with the settings that say who somebody is. Those that an operator changes in an outage end no login.
+    pub(super) mark: u64,
     agent: Agent,
     published: Mutex<Option<Arc<Published>>>,
     /// When the latest fetch began, and its result. One fetch runs at a time.
@@ -64,14 +66,24 @@ impl Issuer {
         let agent = crate::web::agent(&loaded.trust(), Duration::from_millis(loaded.settings.timeout));
         let agent =
             agent.max_redirects(0).http_status_as_error(false).max_idle_connections(0).build().new_agent();
-        Self { loaded, agent, published: Mutex::default(), fetching: tokio::sync::Mutex::default() }
+        let mark = mark_of(&OauthSettings {
+            scopes: Vec::new(),
+            refresh_keys: 0,
+            timeout: 0,
+            ..loaded.settings.clone()
+        });
+        Self { loaded, mark, agent, published: Mutex::default(), fetching: tokio::sync::Mutex::default() }
     }
 
     /// The user of an access token.
     pub(super) async fn log_in(&self, token: &str) -> Result<Account, Denied> {
         let claims = self.verify(token, &self.loaded.settings.audience).await?;
-        let until = claims["exp"].as_f64().and_then(|exp| Duration::try_from_secs_f64(exp).ok());
-        let until = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
+        // No claim marks every ID token, so `audience` should not be the id of a client.
+        let is_other_kind = ["at_hash", "c_hash", "events"].iter().any(|name| claims.get(name).is_some());
+        if is_other_kind || claims["typ"] == "ID" || claims["token_use"] == "id" {
+            return Err(Denied::Refused("the token is no access token"));
+        }
+        let until = time_of(&claims["exp"]);
         // The library allows for a minute between clocks. That is for `nbf`: this login would end at once.
         if until <= since_1970() {
             return Err(Denied::Refused("the token has expired"));
@@ -93,12 +105,15 @@ impl Issuer {
             }
             Some(Value::String(group)) => vec![group.clone()],
             // OpenID Connect Core 1.0, section 5.6.2. Entries that deny something to those groups would not hold.
-            _ if claims["_claim_names"].get(groups_claim).is_some() => {
+            _ if claims["_claim_names"].get(groups_claim).is_some()
+                || (groups_claim == "groups" && claims.get("hasgroups").is_some()) =>
+            {
                 return Err(Denied::Refused("the token refers to another place for its groups"));
             }
             _ => Vec::new(),
         };
-        Account::new((PREFIX, name), groups, admin_groups, self.loaded.mark())
+        let account = Account::new((PREFIX, name), groups, admin_groups, self.mark)?;
+        Ok(Account { issued: time_of(&claims["iat"]), ..account })
     }
 
     /// The claims of a token that the issuer has signed for this audience, and that is valid now.
@@ -173,8 +188,11 @@ impl Issuer {
             return Err(Denied::Unavailable(format!("{url} names another issuer: '{}'", endpoints.issuer)));
         }
         let set: Value = self.call(&endpoints.jwks_uri, |agent, url| agent.get(url).call()).await?;
+        let keys = set["keys"]
+            .as_array()
+            .ok_or_else(|| Denied::Unavailable(format!("{} holds no keys", endpoints.jwks_uri)))?;
         // Keys of unknown kinds are passed over (RFC 7517, section 5).
-        let keys = set["keys"].as_array().into_iter().flatten().filter_map(|key| Jwk::deserialize(key).ok());
+        let keys = keys.iter().filter_map(|key| Jwk::deserialize(key).ok());
         let keys =
             keys.filter(|key| matches!(key.common.public_key_use, None | Some(PublicKeyUse::Signature)));
         let keys =
@@ -242,4 +260,10 @@ impl Published {
 /// The claim of this name, else the one to which its dots lead, as in `realm_access.roles`.
 pub(super) fn claim<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
     claims.get(name).or_else(|| name.split('.').try_fold(claims, |within, part| within.get(part)))
+}
+
+/// The time in a claim, in milliseconds since 1970; 0 if it has none.
+fn time_of(claim: &Value) -> u64 {
+    let time = claim.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    time.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }

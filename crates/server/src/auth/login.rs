@@ -274,7 +274,7 @@ impl Logins {
     }
 
     /// Whether the file or an operator has made a user of this name.
-    pub(crate) fn is_local(&self, user: &str) -> bool {
+    pub(super) fn is_local(&self, user: &str) -> bool {
         self.users.borrow().known.contains_key(user)
     }
 

@@ -1,7 +1,7 @@
 //! The authorization code flow of OpenID Connect, by which the console logs in (LGN-4).
 
 use super::company::{Account, Denied};
-use super::issuer::{Issuer, claim};
+use super::issuer::{Issuer, claim, is_token};
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -50,6 +50,19 @@ fn hashed(text: &str) -> String {
 struct Tokens {
     id_token: String,
     access_token: String,
+}
+
+/// Adds the claims that an ID token lacks.
+fn complete(claims: &mut Value, more: &Value) -> Result<(), Denied> {
+    if more["sub"] != claims["sub"] {
+        return Err(Denied::Refused("the issuer describes another user than the ID token"));
+    }
+    for (name, value) in more.as_object().into_iter().flatten() {
+        if claims.get(name).is_none() {
+            claims[name] = value.clone();
+        }
+    }
+    Ok(())
 }
 
 fn lacks(endpoint: &str) -> Denied {
@@ -117,22 +130,30 @@ impl Issuer {
         {
             return Err(Denied::Refused("the ID token is for another login"));
         }
-        // Many issuers tell a user's claims only there (OpenID Connect Core 1.0, section 5.4).
-        let is_complete =
-            [&settings.user_claim, &settings.groups_claim].iter().all(|name| claim(&claims, name).is_some());
-        if let Some(endpoint) = published.endpoints.userinfo_endpoint.as_ref().filter(|_| !is_complete) {
+        let is_complete = |claims: &Value| {
+            [&settings.user_claim, &settings.groups_claim].iter().all(|name| claim(claims, name).is_some())
+        };
+        // Some issuers put groups into access tokens only. One that is not for this broker says nothing.
+        if !is_complete(&claims)
+            && is_token(&access_token)
+            && let Ok(more) = self.verify(&access_token, &settings.audience).await
+        {
+            complete(&mut claims, &more)?;
+        }
+        // Others tell a user's claims only there (OpenID Connect Core 1.0, section 5.4).
+        if let Some(endpoint) =
+            published.endpoints.userinfo_endpoint.as_ref().filter(|_| !is_complete(&claims))
+        {
             let bearer = format!("Bearer {access_token}");
-            let more: serde_json::Map<String, Value> = self
-                .call(endpoint, move |agent, url| agent.get(url).header("authorization", bearer).call())
-                .await?;
-            if more.get("sub") != Some(&claims["sub"]) {
-                return Err(Denied::Refused("the issuer describes another user than the ID token"));
-            }
-            for (name, value) in more {
-                if claims.get(&name).is_none() {
-                    claims[name] = value;
-                }
-            }
+            let more =
+                self.call(endpoint, move |agent, url| agent.get(url).header("authorization", bearer).call());
+            complete(&mut claims, &more.await?)?;
+        }
+        if claim(&claims, &settings.groups_claim).is_none() {
+            tracing::warn!(
+                claim = settings.groups_claim,
+                "the issuer names no groups for a login of the console"
+            );
         }
         self.account(&claims)
     }

@@ -69,12 +69,12 @@ fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
     written.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
 }
 
-/// Name and password of HTTP Basic (RFC 7617). The name ends at the first colon, unless a local user's name has one.
+/// Name and password of HTTP Basic (RFC 7617). The name ends at the first colon, unless that is within a user's name.
 fn credentials(logins: &Logins, headers: &HeaderMap) -> Option<(String, String)> {
     let text = String::from_utf8(STANDARD.decode(authorization(headers, "basic")?).ok()?).ok()?;
     let mut readings = text.match_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
     let (name, password) =
-        readings.clone().find(|(name, _)| logins.is_local(name)).or_else(|| readings.next())?;
+        readings.clone().find(|(name, _)| logins.may_be_name(name)).or_else(|| readings.next())?;
     Some((name.to_owned(), password.to_owned()))
 }
 

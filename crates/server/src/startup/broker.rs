@@ -243,6 +243,7 @@ impl Broker {
         self.config.send_replace(applied);
         self.logins.replace(users);
         self.certificates.replace(&certificates);
+        self.logins.clone().tell_sources().await;
         redefine(&self.admin, &config).await.map_err(|error: AdminError| error.to_string())
     }
 
@@ -431,6 +432,7 @@ async fn serve_http(
         info.gate.clone(),
         stop.clone(),
     ));
+    tokio::task::spawn_local(info.logins.clone().tell_sources());
     tokio::task::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let (admin, facts) = (handle.clone(), info.clone());
     let routes = move || crate::http::remote_router(admin, facts);

@@ -239,7 +239,9 @@ pub(crate) fn user_of<'a>(asked: &Asked<'a>) -> &'a str {
 fn queue_of(asked: &Asked<'_>) -> Result<String, Refusal> {
     let command = asked.command;
     let named = command.first("QName").map(|queue| match command.first("QMgrName") {
-        Some(broker) if !broker.trim().is_empty() => format!("{}@{}", queue.trim(), broker.trim()),
+        Some(broker) if !broker.trim().is_empty() => {
+            postroad_model::address::at_broker(queue.trim(), broker.trim())
+        }
         _ => queue.trim().to_owned(),
     });
     let queue =

@@ -126,7 +126,8 @@ impl Asker {
         self.ask(ask::applying(false));
         self.ask(ask::set_broker(BrokerSettings { name: "A".into(), ..BrokerSettings::default() }));
         self.ask(ask::set_users(None));
-        self.ask(ask::admit_company_user("jo@corp".into(), Vec::new()));
+        self.ask(ask::admit_company_user("jo@corp".into(), Vec::new(), 0));
+        self.ask(ask::set_company_sources(std::collections::BTreeMap::new()));
         self.ask(ask::disk_low(false));
         self.ask(ask::configure(Written::new("f", &QueueSettings::default())));
         self.ask(ask::list_configured());
