@@ -71,7 +71,7 @@ impl Bug {
         let Command::Session { ask, .. } = command else { return };
         match (self, &mut **ask) {
             (Self::HastyWill, SessionRequest::Open(open)) => {
-                open.will.iter_mut().for_each(|will| will.delay = 0)
+                open.will.iter_mut().for_each(|will| will.delay = 0);
             }
             (Self::ForgottenSession, SessionRequest::Open(open)) => open.expiry = 0,
             (Self::RetainedForEver, SessionRequest::ForgetRetained { topic, .. }) => topic.push('x'),

@@ -11,7 +11,7 @@ fn damage_checkpoint(broker: Broker, disk: &MemDisk) {
     drop(broker);
     let mut pieces = Vec::new();
     let see = |frame: crate::Frame<'_>| {
-        pieces.extend((frame.used == Use::Checkpoint).then(|| frame.payload.to_vec()))
+        pieces.extend((frame.used == Use::Checkpoint).then(|| frame.payload.to_vec()));
     };
     open::<()>(Arc::new(disk.copy()), setup(u64::MAX, Options::small().segment_size), see).unwrap();
     let piece = pieces.pop().unwrap();

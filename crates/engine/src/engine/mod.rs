@@ -275,7 +275,7 @@ impl Engine {
                 Coordinator::new(self).discharge((conn, link), tag, txn, end);
             }
             Command::MarkRollbackOnly { conn, txn, refusal } => {
-                Coordinator::new(self).spoil(conn, txn, refusal)
+                Coordinator::new(self).spoil(conn, txn, refusal);
             }
             Command::CloseCoordinator { conn, link } => Coordinator::new(self).close(conn, link),
             Command::Written { conn, bytes } => self.broker.written(conn, bytes),
@@ -297,7 +297,7 @@ impl Engine {
             Command::LinkLost { conn, reason } => connect::link_lost(self.storage(), conn, &reason),
             Command::CallFailed { call, reason } => connect::call_failed(self.storage(), &call, &reason),
             Command::OpenFlow { conn, link, request } => {
-                receiver::open_flow(&mut self.broker, conn, link, &request)
+                receiver::open_flow(&mut self.broker, conn, link, &request);
             }
             Command::ForgetFlow { producer } => receiver::forget_flow(&mut self.broker, producer),
             Command::Arrive { producer, messages } => receive::take(self, producer, messages),

@@ -80,7 +80,7 @@ fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Resul
 
 fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option<Response>, Refusal> {
     let broker = &mut engine.broker;
-    let response = match request {
+    Ok(Some(match request {
         Request::PutChannel { name, settings } => {
             stores::put_channel(broker, &name, settings, MadeBy::Operator)?
         }
@@ -148,8 +148,7 @@ fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option
             definitions::list_definitions(engine.state(), noun, after, limit)
         }
         other => return carry_out_for_broker(engine, reply, other),
-    };
-    Ok(Some(response))
+    }))
 }
 
 /// Carries out a request about the broker as a whole, its network and its configuration.

@@ -55,7 +55,7 @@ impl<'a> SessionManager<'a> {
             SessionRequest::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),
             SessionRequest::Complete { id } => self.complete((conn, key), id),
             SessionRequest::ForgetRetained { topic, packet } => {
-                self.forget_retained((conn, key), &topic, packet)
+                self.forget_retained((conn, key), &topic, packet);
             }
             SessionRequest::Leave { expiry, with_will } => self.leave(key, expiry, with_will),
         }

@@ -127,7 +127,7 @@ impl Storage {
             Record::Stored { store, event } => self.apply_stored(store, event, durable),
             Record::Removed { store, ids, why, kept } => self.state.apply_removed(store, &ids, (why, kept)),
             Record::Given { flow, number, event } => {
-                link::apply::apply_given(&mut self.state, flow, number, event, durable)
+                link::apply::apply_given(&mut self.state, flow, number, event, durable);
             }
             Record::Taken { inflow, number } => self.state.links.apply_taken(inflow, number, durable),
             Record::Attempted { place, event, failed, counted } => {
@@ -146,13 +146,13 @@ impl Storage {
             Record::EventPage { store, page } => self.state.apply_event_page(store, &page),
             Record::BrokerCreated { id } => self.state.broker_id = id,
             Record::CompanyUser { user, groups, at, issued } => {
-                self.state.apply_company_user(user, groups, at, issued)
+                self.state.apply_company_user(user, groups, at, issued);
             }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
             Record::Session { session, change } => {
-                session::apply::apply_session(self, session, change, durable)
+                session::apply::apply_session(self, session, change, durable);
             }
             schedule @ (Record::Scheduled { .. }
             | Record::Unscheduled { .. }

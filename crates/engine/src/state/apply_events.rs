@@ -184,10 +184,8 @@ impl State {
     fn remove_one(&mut self, key: StoreKey, id: EventId, (why, kept): (Removal, bool)) -> bool {
         let Some(store) = self.store_mut(key) else { return false };
         let Some(entry) = store.log.remove(id) else { return false };
-        if store.is_hidden {
-            if self.fanout.retained == Some(key) {
-                self.topics.note_removed(&entry.event);
-            }
+        if store.is_hidden && self.fanout.retained == Some(key) {
+            self.topics.note_removed(&entry.event);
         }
         let Some(store) = self.stores.get_mut(key) else { return false };
         let given = if let Hold::Given(flow) = entry.hold { Some(flow) } else { None };

@@ -212,7 +212,7 @@ impl Tracer {
     fn session(&mut self, ask: &SessionRequest) {
         match ask {
             SessionRequest::Publish { producer, tag, message, .. } => {
-                self.came(*producer, *tag, message, false)
+                self.came(*producer, *tag, message, false);
             }
             SessionRequest::Receive { consumer, tag, .. } if !self.is_idle() => {
                 if let Some(&place) = self.handles.get(&Handle::Consumer(*consumer)) {

@@ -49,7 +49,7 @@ impl Distortion {
                 {
                     *words = Bytes::from_static(UNKNOWN);
                 }
-                (Sabotage::NoHearsay, Command::Hear { words, .. })
+                (Sabotage::NoHearsay, Command::ControlReceived { words, .. })
                     if words.starts_with(KEEPING) && words.windows(ROSTER.len()).any(|it| it == ROSTER) =>
                 {
                     *words = Bytes::from_static(UNKNOWN);
