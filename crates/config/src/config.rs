@@ -489,12 +489,9 @@ impl Password {
             Self::Environment(variable) => std::env::var(variable).map_err(|error| {
                 std::io::Error::new(std::io::ErrorKind::NotFound, format!("{variable}: {error}"))
             })?,
-            Self::File(path) => std::fs::read_to_string(path)
+            Self::File(path) => postroad_text::file(path)
+                .and_then(postroad_text::password)
                 .map_err(|error| std::io::Error::new(error.kind(), format!("{}: {error}", path.display())))?,
-        };
-        let text = match self {
-            Self::File(_) => text.trim_end_matches(['\r', '\n']).to_owned(),
-            _ => text,
         };
         if text.is_empty() {
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, "the password is empty"));

@@ -8,12 +8,9 @@ use crate::source::{Source, Span};
 use crate::table::Table;
 use postroad_model::refusal::Code;
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::Path;
 use toml::de::DeTable;
-
-/// The largest file that is read, in bytes.
-const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// Facts that a file does not contain but its meaning depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,10 +46,16 @@ pub fn parse(file: &str, text: &str, options: &Options) -> (Option<Config>, Repo
     let at = Span { start: 0, end: 1 };
     let draft = read::document(Table::new(&sink, root.get_ref(), "the file", at), &options.broker_name);
     if faults.is_empty() {
+        check::literals(root.get_ref(), &sink);
         check::draft(&draft, options, &sink);
         let config = draft.into_config();
         let report = sink.into_report();
         return (Some(config).filter(|_| !report.has_errors()), report);
+    }
+    // TOML that is broken in one place still has tables, whatever its comments say.
+    let has_tables = text.lines().any(|line| line.starts_with("[broker]") || line.starts_with("[["));
+    if let Some(other) = postroad_text::product(text, "Postroad").filter(|_| !has_tables) {
+        return (None, Report { diagnostics: vec![Diagnostic::of_file(Code::Syntax, file, other, "")] });
     }
     (None, without_followers(sink.into_report()))
 }
@@ -72,7 +75,7 @@ fn without_followers(mut report: Report) -> Report {
 #[must_use]
 pub fn load(path: &Path, options: &Options) -> (Option<Config>, Report) {
     let file = path.display().to_string();
-    match read_text(path) {
+    match postroad_text::file(path).and_then(postroad_text::text) {
         Ok(text) => {
             let (mut config, report) = parse(&file, &text, options);
             if let Some(config) = &mut config {
@@ -83,22 +86,14 @@ pub fn load(path: &Path, options: &Options) -> (Option<Config>, Report) {
         }
         Err(error) => {
             let message = format!("the configuration file can't be read: {error}");
-            let advice = "check the path and that the broker's user may read it";
+            let advice = match error.kind() {
+                ErrorKind::InvalidData | ErrorKind::FileTooLarge => "",
+                _ => "check the path and that the broker's user may read it",
+            };
             let found = Diagnostic::of_file(Code::FileUnreadable, &file, message, advice);
             (None, Report { diagnostics: vec![found] })
         }
     }
-}
-
-fn read_text(path: &Path) -> std::io::Result<String> {
-    let mut text = String::new();
-    let mut file = std::fs::File::open(path)?.take(MAX_FILE_BYTES + 1);
-    file.read_to_string(&mut text)?;
-    if text.len() as u64 > MAX_FILE_BYTES {
-        let message = format!("it is larger than {MAX_FILE_BYTES} bytes");
-        return Err(std::io::Error::new(std::io::ErrorKind::FileTooLarge, message));
-    }
-    Ok(text)
 }
 
 /// The name of this machine as far as it can name a broker (`broker.name`), else `postroad`.

@@ -56,7 +56,7 @@ impl Authority {
             return Err(FileError::new(certificate, reason));
         };
         Identity::read(certificate, key)?;
-        let text = std::fs::read_to_string(key).map_err(|error| FileError::new(key, error.to_string()))?;
+        let text = crate::read_pem(key)?;
         let pair = KeyPair::from_pem(&text).map_err(|error| FileError::new(key, error.to_string()))?;
         Ok(Self(Issuer::new(of_authority(&name), pair)))
     }

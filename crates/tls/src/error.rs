@@ -1,9 +1,12 @@
 //! Faults of files, and the reasons of failed handshakes, in words that help.
 
-use rustls::pki_types::pem;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 use std::io;
 use std::path::{Path, PathBuf};
+
+/// The fault of a certificate of version 1, and the remedy.
+pub(crate) const VERSION_1: &str = "certificate is of X.509 version 1, and version 3 is needed: have it signed again with a subjectAltName. \
+                                    'openssl x509 -req' takes that from -extfile";
 
 /// A file that can't be used, and why.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,16 +21,6 @@ pub struct FileError {
 impl FileError {
     pub(crate) fn new(file: &Path, reason: impl Into<String>) -> Self {
         Self { file: file.to_owned(), reason: reason.into() }
-    }
-
-    /// A file in which a `thing` was looked for.
-    pub(crate) fn pem(file: &Path, thing: &str, error: &pem::Error) -> Self {
-        let reason = match error {
-            pem::Error::Io(error) => error.to_string(),
-            pem::Error::NoItemsFound => format!("it holds no {thing} in PEM form"),
-            other => format!("it is no PEM file: {other}"),
-        };
-        Self::new(file, reason)
     }
 }
 
@@ -69,6 +62,11 @@ fn certificate(wrong: &CertificateError) -> String {
             "its certificate is that of an authority: a broker needs one of its own, signed by the authority"
                 .to_owned()
         }
+        other if is_version_1(other) => format!("its {VERSION_1}"),
         other => format!("its certificate is not accepted: {other}"),
     }
+}
+
+pub(crate) fn is_version_1(wrong: &CertificateError) -> bool {
+    format!("{wrong:?}").contains("UnsupportedCertVersion")
 }

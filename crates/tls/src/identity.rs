@@ -1,8 +1,7 @@
 //! The certificate that a broker or a client shows.
 
-use crate::{ClientAuthorities, FileError, certificates, provider};
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
+use crate::error::{VERSION_1, is_version_1};
+use crate::{ClientAuthorities, FileError, certificates, forms, provider};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{Error, ServerConfig};
@@ -20,13 +19,15 @@ impl Identity {
     /// [`FileError`] names the file that can't be read, holds something else, or does not belong to the other.
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, FileError> {
         let chain = certificates(certificate)?;
-        let secret =
-            PrivateKeyDer::from_pem_file(key).map_err(|error| FileError::pem(key, "private key", &error))?;
+        let secret = forms::key(key)?;
         let pair = CertifiedKey::from_der(chain, secret, &provider()).map_err(|error| match error {
             Error::InconsistentKeys(_) => FileError::new(
                 key,
                 format!("it is not the key of the certificate in {}", certificate.display()),
             ),
+            Error::InvalidCertificate(wrong) if is_version_1(&wrong) => {
+                FileError::new(certificate, format!("the {VERSION_1}"))
+            }
             Error::InvalidCertificate(wrong) => {
                 FileError::new(certificate, format!("the certificate is damaged: {wrong}"))
             }

@@ -1,4 +1,4 @@
-//! Certificates: PEM files, read and made into what both ends of a TLS connection need.
+//! Certificates: PEM and DER files, read and made into what both ends of a TLS connection need.
 //!
 //! This crate knows which authorities count, which certificate is shown, and how to say why a connection was refused.
 //! The broker, the client and the command line read the same files with it. It must never know sockets, or the bytes
@@ -7,6 +7,7 @@
 mod authority;
 mod error;
 mod facts;
+mod forms;
 mod identity;
 mod revocation;
 mod trust;
@@ -15,6 +16,7 @@ mod vouching;
 pub use authority::{Authority, IssueError, Issued, Made, SERVER_DAYS, make};
 pub use error::{FileError, reason};
 pub use facts::Facts;
+pub use forms::read_pem;
 pub use identity::Identity;
 pub use revocation::Revocations;
 pub use rustls::crypto::CryptoProvider;
@@ -24,7 +26,6 @@ pub use trust::{ClientAuthorities, Trust};
 pub use vouching::Vouching;
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -35,14 +36,9 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::clone(PROVIDER.get_or_init(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider())))
 }
 
-/// All certificates of a PEM file, at least one.
+/// All certificates of a file, at least one.
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let found = read.map_err(|error| FileError::pem(file, "certificate", &error))?;
-    if found.is_empty() {
-        return Err(FileError::new(file, "it holds no certificate (-----BEGIN CERTIFICATE-----)"));
-    }
-    Ok(found)
+    forms::all(file, "certificate")
 }
 
 #[cfg(test)]

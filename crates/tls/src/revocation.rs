@@ -3,7 +3,6 @@
 
 use crate::FileError;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
@@ -32,12 +31,7 @@ pub(crate) struct Entry {
 /// The entries of all lists in a PEM file. A list that names one of these authorities must have its signature. That of another authority
 /// counts unchecked: only clients show its certificate, and a list can only lock somebody out.
 pub(crate) fn entries(file: &Path, authorities: &[CertificateDer<'_>]) -> Result<Vec<Entry>, FileError> {
-    let read =
-        CertificateRevocationListDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let lists = read.map_err(|error| FileError::pem(file, "revocation list", &error))?;
-    if lists.is_empty() {
-        return Err(FileError::new(file, "it holds no revocation list (-----BEGIN X509 CRL-----)"));
-    }
+    let lists: Vec<CertificateRevocationListDer<'_>> = crate::forms::all(file, "revocation list")?;
     let mut entries = Vec::new();
     for der in &lists {
         let (_, list) = CertificateRevocationList::from_der(der)

@@ -2,11 +2,14 @@
 //! by accident.
 
 mod joins;
+mod literals;
 mod names;
 mod reach;
 mod resolution;
 mod security;
 mod stores;
+
+pub(crate) use literals::literals;
 
 use crate::diagnostic::Sink;
 use crate::load::Options;

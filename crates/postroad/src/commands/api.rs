@@ -6,7 +6,7 @@ use clap::Args;
 use postroad_api::{Items, Problem, Session};
 use postroad_client::{Url, UrlError};
 use postroad_model::percent::percent_encoded;
-use postroad_tls::Trust;
+use postroad_tls::{Trust, read_pem};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::io::{BufRead, BufReader};
@@ -110,15 +110,16 @@ pub(crate) fn amqp_port(target: &Target, tls: bool) -> Outcome<Option<u16>> {
 fn tls(target: &Target) -> Outcome<TlsConfig> {
     let trust = target.trust.clone().unwrap_or_else(Trust::of_system);
     let authorities: Vec<_> = trust.authorities().map(|der| Certificate::from_der(der).to_owned()).collect();
-    let own = target.certificate.as_ref().map(|(certificate, key)| -> Result<_, ureq::Error> {
-        let mut chain = Vec::new();
-        for item in ureq::tls::parse_pem(&std::fs::read(certificate)?) {
-            if let PemItem::Certificate(certificate) = item? {
-                chain.push(certificate.to_owned());
+    let own =
+        target.certificate.as_ref().map(|(certificate, key)| -> Result<_, Box<dyn std::error::Error>> {
+            let mut chain = Vec::new();
+            for item in ureq::tls::parse_pem(read_pem(certificate)?.as_bytes()) {
+                if let PemItem::Certificate(certificate) = item? {
+                    chain.push(certificate.to_owned());
+                }
             }
-        }
-        Ok(ClientCert::new_with_certs(&chain, PrivateKey::from_pem(&std::fs::read(key)?)?))
-    });
+            Ok(ClientCert::new_with_certs(&chain, PrivateKey::from_pem(read_pem(key)?.as_bytes())?))
+        });
     let unusable = |error| Failure::usage(format!("the client certificate can't be used: {error}"));
     Ok(TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&authorities))

@@ -62,15 +62,21 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
         Some((format!("link '{}'", defined.written.name), PathBuf::from(path)))
     });
     for (owner, path) in of_users.chain(of_links) {
-        if let Err(error) = Password::File(path.clone()).read() {
-            let message = format!("the password of {owner} can't be read: {error}");
-            let advice = "write the password into this file, readable for the broker's user alone";
-            found.push(Diagnostic::of_file(
-                Code::FileUnreadable,
-                &path.display().to_string(),
-                message,
-                advice,
-            ));
+        let place = path.display().to_string();
+        match Password::File(path).read().map(|password| postroad_text::password_doubt(&password)) {
+            Ok(None) => {}
+            Ok(Some(doubt)) => {
+                let message = format!("the password of {owner} {doubt}");
+                let advice = "leave nothing but the password in this file";
+                let mut warning = Diagnostic::of_file(Code::BadValue, &place, message, advice);
+                warning.severity = Severity::Warning;
+                found.push(warning);
+            }
+            Err(error) => {
+                let message = format!("the password of {owner} can't be read: {error}");
+                let advice = "write the password into this file, readable for the broker's user alone";
+                found.push(Diagnostic::of_file(Code::FileUnreadable, &place, message, advice));
+            }
         }
     }
     if let Err(error) = postroad_server::check_certificates(&config.tls) {

@@ -96,7 +96,7 @@ fn save(api: &Api, file: Option<&FilePath>, diff: &ConfigDiff) -> Outcome {
     };
     let shown = file.display().to_string();
 
-    let text = std::fs::read_to_string(file).map_err(|error| {
+    let text = postroad_text::file(file).and_then(postroad_text::text).map_err(|error| {
         Failure::failed(format!("{shown} can't be read: {error}"))
             .with_advice("run this where the broker runs, or name a copy of its file")
     })?;

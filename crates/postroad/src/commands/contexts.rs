@@ -103,7 +103,9 @@ impl Contexts {
 
     pub(super) fn read() -> Outcome<Self> {
         let Some(file) = Self::place().filter(|file| file.exists()) else { return Ok(Self::default()) };
-        let read = std::fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        let read = postroad_text::file(&file)
+            .and_then(postroad_text::text)
+            .and_then(|text| Ok(serde_json::from_str(&text)?));
         read.map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
     }
 

@@ -5,11 +5,8 @@ use super::{init, print};
 use clap::{Args, Subcommand};
 use postroad_import::{Account, Fault, Imported, Options};
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-
-/// The largest file that is read, in bytes.
-const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// Make a configuration from that of an ActiveMQ, IBM MQ or Universal Messaging broker
 ///
@@ -75,11 +72,11 @@ impl ImportCommand {
     pub(crate) fn run(self) -> Outcome {
         match self.source {
             Source::Activemq { import, properties } => {
-                let properties = properties.as_deref().map(read).transpose()?;
-                import.run(&pairs(&properties.unwrap_or_default()), postroad_import::activemq)
+                let properties = properties.map(|file| read(&file, postroad_text::properties)).transpose()?;
+                import.run(properties.unwrap_or_default(), "ActiveMQ Classic", postroad_import::activemq)
             }
-            Source::Um { import } => import.run(&BTreeMap::new(), postroad_import::um),
-            Source::Mqsc { import } => import.run(&BTreeMap::new(), postroad_import::mqsc),
+            Source::Um { import } => import.run(BTreeMap::new(), "Universal Messaging", postroad_import::um),
+            Source::Mqsc { import } => import.run(BTreeMap::new(), "script of IBM MQ", postroad_import::mqsc),
         }
     }
 }
@@ -87,26 +84,31 @@ impl ImportCommand {
 impl ImportArgs {
     fn run(
         self,
-        properties: &BTreeMap<String, String>,
+        properties: BTreeMap<String, String>,
+        product: &str,
         import: fn(&str, &Options) -> Result<Imported, Fault>,
     ) -> Outcome {
         if let Some(name) = &self.name {
             postroad_model::name::check_broker_name(name)
                 .map_err(|refusal| Failure::usage(refusal.message))?;
         }
-        let options = Options { broker_name: self.name, properties: properties.clone() };
-        let imported = import(&read(&self.file)?, &options);
-        let Imported { config, account } =
-            imported.map_err(|fault| Failure::failed(format!("{}, {fault}", self.file.display())))?;
+        let options = Options { broker_name: self.name, properties };
+        let text = read(&self.file, postroad_text::text)?;
+        let Imported { config, account } = import(&text, &options).map_err(|fault| {
+            let failure = Failure::failed(format!("{}, {fault}", self.file.display()));
+            postroad_text::product(&text, product).into_iter().fold(failure, Failure::with_advice)
+        })?;
+        drop(text);
         if self.json {
             return print::json(&serde_json::to_value(&account.entries).unwrap_or_default());
         }
         if self.check {
-            return lines(&account).into_iter().try_for_each(|line| print::line(&line));
+            return lines(&account).try_for_each(|line| print::line(&line));
         }
-        for line in lines(&account) {
-            eprintln!("{line}");
-        }
+        let mut errors = BufWriter::new(io::stderr());
+        lines(&account).try_for_each(|line| writeln!(errors, "{line}"))?;
+        errors.flush()?;
+        drop(account);
         match &self.out {
             None => print::line(config.trim_end())?,
             // The file may hold passwords.
@@ -117,9 +119,9 @@ impl ImportArgs {
 }
 
 /// The account as people read it.
-fn lines(account: &Account) -> Vec<String> {
+fn lines(account: &Account) -> impl Iterator<Item = String> {
     let entries = account.entries.iter().map(|entry| print::harmless(&entry.to_string()));
-    entries.chain([account.summary()]).collect()
+    entries.chain([account.summary()])
 }
 
 /// Judges the result as `postroad check` does.
@@ -136,43 +138,7 @@ fn check(config: &str, file: Option<&Path>) -> Outcome {
     Ok(())
 }
 
-/// Reads the lines `NAME=VALUE` of a file of properties.
-fn pairs(text: &str) -> BTreeMap<String, String> {
-    let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
-    let pair = |line: &str| {
-        line.split_once('=').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()))
-    };
-    lines.filter_map(pair).collect()
-}
-
-fn read(file: &Path) -> Outcome<String> {
-    let mut bytes = Vec::new();
-    let result = if file.as_os_str() == "-" {
-        std::io::stdin().lock().take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)
-    } else {
-        std::fs::File::open(file).and_then(|opened| opened.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes))
-    };
-    let file = file.display();
-    result.map_err(|error| Failure::failed(format!("{file} can't be read: {error}")))?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(Failure::failed(format!("{file} is larger than {MAX_FILE_BYTES} bytes")));
-    }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = error.as_bytes().get(..error.utf8_error().valid_up_to()).unwrap_or_default();
-        let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
-        Failure::failed(format!("{file}, line {line}: this is no UTF-8")).with_advice("convert it with iconv")
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::pairs;
-
-    #[test]
-    fn properties_are_lines_with_a_name_and_a_value() {
-        let read = pairs("# a = b\n! c = d\n\nhost = b1\r\nurl=a=b\nnothing\n");
-        let expected =
-            [("host", "b1"), ("url", "a=b")].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        assert_eq!(read.into_iter().collect::<Vec<_>>(), expected);
-    }
+fn read<T>(file: &Path, decode: fn(Vec<u8>) -> io::Result<T>) -> Outcome<T> {
+    let read = postroad_text::input(file).and_then(decode);
+    read.map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
 }

@@ -8,7 +8,6 @@ use clap::{Args, Subcommand};
 use postroad_api::{DefinitionView, Remarks};
 use postroad_model::definition::UserSettings;
 use serde_json::{Map, Value};
-use std::io::Read;
 use std::path::PathBuf;
 
 /// Users: who may log in, and to which groups they belong
@@ -128,16 +127,14 @@ impl Settings {
         body.extend(lists.into_iter().filter_map(|(key, list)| Some((key.to_owned(), Value::from(list?)))));
         body.extend(self.certificate.map(|allowed| ("certificate".to_owned(), allowed.into())));
         if let Some(file) = self.password_file {
-            let read = if file.as_os_str() == "-" {
-                let mut text = String::new();
-                std::io::stdin().read_to_string(&mut text).map(|_| text)
-            } else {
-                std::fs::read_to_string(&file)
-            };
+            let read = postroad_text::input(&file).and_then(postroad_text::password);
             let text = read.map_err(|error| {
                 Failure::usage(format!("the password can't be read from {}: {error}", file.display()))
             })?;
-            body.insert("password".to_owned(), text.trim_end_matches(['\r', '\n']).into());
+            if let Some(doubt) = postroad_text::password_doubt(&text) {
+                eprintln!("warning: the password in {} {doubt}", file.display());
+            }
+            body.insert("password".to_owned(), text.into());
         }
         Ok(body)
     }

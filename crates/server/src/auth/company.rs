@@ -46,7 +46,7 @@ impl<S: Clone> Loaded<S> {
         let secret = secret.map_err(|error| unusable(format!("its secret can't be read: {error}")))?;
         let ca = ca.as_ref().map(|file| {
             Trust::of_file(file).map_err(|error| error.to_string())?;
-            std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+            postroad_tls::read_pem(file).map_err(|error| error.to_string())
         });
         Ok(Self {
             settings: settings.clone(),

@@ -206,11 +206,7 @@ impl SendArgs {
         if !self.lines {
             return Ok(one(input.into()));
         }
-        let lines = input.split(|byte| *byte == b'\n').map(Bytes::copy_from_slice);
-        let mut lines: VecDeque<_> = lines.collect();
-        if lines.back().is_some_and(Bytes::is_empty) {
-            lines.pop_back();
-        }
+        let lines = postroad_text::lines(input)?.into_iter().map(Bytes::from).collect();
         Ok(Bodies { left: 0, body: Bytes::new(), lines })
     }
 

@@ -4,7 +4,6 @@ use super::{Brokers, Verb};
 use crate::commands::api::ApiArgs;
 use crate::commands::failure::{Failure, Outcome};
 use clap::{Args, Parser};
-use std::io::Read;
 
 #[derive(Debug, Args)]
 pub(super) struct Series {
@@ -55,12 +54,8 @@ impl Series {
     }
 
     fn read(&self) -> Outcome<String> {
-        if self.file == "-" {
-            let mut text = String::new();
-            std::io::stdin().read_to_string(&mut text)?;
-            return Ok(text);
-        }
-        std::fs::read_to_string(&self.file)
+        postroad_text::input(self.file.as_ref())
+            .and_then(postroad_text::text)
             .map_err(|error| Failure::failed(format!("'{}' can't be read: {error}", self.file)))
     }
 }

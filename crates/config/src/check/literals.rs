@@ -1,0 +1,52 @@
+//! Paths and passwords that a shell would expand, or that TOML reads otherwise than their writer meant.
+
+use crate::diagnostic::Sink;
+use postroad_model::refusal::Code;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// Keys that take a path, besides those that end with `_file`.
+const PATHS: [&str; 6] = ["data_dir", "certificate", "key", "ca", "client_ca", "client_crl"];
+
+/// Keys that take a secret. Each has a sibling that ends with `_env`.
+const SECRETS: [&str; 3] = ["password", "bind_password", "client_secret"];
+
+/// Warns of such values in a table and all tables in it.
+pub(crate) fn literals(table: &DeTable<'_>, sink: &Sink<'_>) {
+    table.iter().for_each(|(key, written)| value(key.get_ref(), written, sink));
+}
+
+fn value(key: &str, written: &Spanned<DeValue<'_>>, sink: &Sink<'_>) {
+    match written.get_ref() {
+        DeValue::Table(table) => literals(table, sink),
+        DeValue::Array(items) => items.iter().for_each(|item| value(key, item, sink)),
+        DeValue::String(text) => {
+            if let Some((doubt, advice)) = doubt(key, text) {
+                sink.warn(Code::BadValue, written.span().into(), format!("'{key}' {doubt}"), advice);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn doubt(key: &str, text: &str) -> Option<(&'static str, String)> {
+    let has_variable = || text.split_once("${").is_some_and(|(_, rest)| rest.contains('}'));
+    if SECRETS.contains(&key) {
+        let advice = format!("write {key}_env = \"NAME\" or {key}_file = \"FILE\"");
+        let is_encrypted = text.starts_with("ENC(") && text.ends_with(')');
+        return (has_variable() || is_encrypted)
+            .then_some(("counts as it is written: it is neither expanded nor decrypted", advice));
+    } else if !(PATHS.contains(&key) || key.ends_with("_file")) {
+        return None;
+    }
+    let doubt = if text.contains(char::is_control) {
+        "holds a control character: between double quotes a backslash begins an escape"
+    } else if text.starts_with(['~', '$']) || has_variable() {
+        "counts as it is written: ~ and variables are not expanded"
+    } else if text.contains('\\') {
+        "looks like a path of Windows: here a backslash is part of a name"
+    } else {
+        return None;
+    };
+    Some((doubt, "write the whole path, with / between its folders".to_owned()))
+}

@@ -1,0 +1,53 @@
+//! Files of other products, which people hand to the wrong command.
+
+/// Each kind of file: texts of which one stands in it, its name, and what to do with it.
+const PRODUCTS: &[(&[&str], &str, &str)] = &[
+    (
+        &["urn:activemq", "<jaas-security", "urn:jboss:domain:messaging"],
+        "a configuration of ActiveMQ Artemis",
+        "only ActiveMQ Classic can be imported",
+    ),
+    (&["<NirvanaRealm"], "a realm of Universal Messaging", "'postroad import um' reads it"),
+    (
+        &["activemq.apache.org/schema/core", "<broker", "<networkConnectors"],
+        "a configuration of ActiveMQ Classic",
+        "'postroad import activemq' reads it",
+    ),
+    (
+        &["\nAMQ8", "Starting MQSC for queue manager", "\nCSQM4"],
+        "the output of runmqsc",
+        "write the definitions with 'dmpmqcfg -m NAME -a', and give them to 'postroad import mqsc'",
+    ),
+    (
+        &["\nExitPath:", "\nQueueManager:", "\nAllQueueManagers:"],
+        "a qm.ini or mqs.ini of IBM MQ",
+        "write the definitions with 'dmpmqcfg -m NAME -a', and give them to 'postroad import mqsc'",
+    ),
+    (&["\nDEFINE ", "\nALTER QMGR", "\nDEF Q"], "a script of IBM MQ", "'postroad import mqsc' reads it"),
+    (
+        &["\"rabbit_version\"", "\"rabbitmq_version\"", "\nlisteners.tcp"],
+        "a configuration of RabbitMQ",
+        "it can't be imported",
+    ),
+    (
+        &["\nallow_anonymous ", "\npersistence_location "],
+        "a configuration of Mosquitto",
+        "it can't be imported",
+    ),
+    (
+        &["\n[broker]", "\n[[listener]]", "\n[[queue]]"],
+        "a configuration of Postroad",
+        "'postroad check' reads it",
+    ),
+];
+
+/// What a text that could not be read seems to be, and what to do with it. `None` if it is not known, or of the product `expected`,
+/// such as "ActiveMQ Classic", "script of IBM MQ" or "Postroad".
+#[must_use]
+pub fn product(text: &str, expected: &str) -> Option<String> {
+    let head = text[..text.floor_char_boundary(64 << 10)].lines();
+    let head: String = head.flat_map(|line| ["\n", line.trim_start()]).collect::<String>().to_lowercase();
+    let fits = |marks: &[&str]| marks.iter().any(|mark| head.contains(&mark.to_lowercase()));
+    let (_, name, advice) = PRODUCTS.iter().find(|(marks, ..)| fits(marks))?;
+    (!name.ends_with(expected)).then(|| format!("this looks like {name}: {advice}"))
+}
