@@ -94,26 +94,26 @@ pub(crate) struct Subject {
 /// Collects entries. Parts of one subject with the same fate and note become one entry.
 #[derive(Debug, Default)]
 pub(crate) struct Accountant {
-    groups: BTreeMap<(Subject, Fate, String), (usize, Vec<String>)>,
+    groups: BTreeMap<(Subject, Fate, String), (usize, String)>,
 }
 
 impl Accountant {
     /// Notes what became of a part, which is in `line`; an empty `part` is the subject itself.
     pub(crate) fn note(&mut self, subject: &Subject, line: usize, part: &str, fate: Fate, note: &str) {
         let group = self.groups.entry((subject.clone(), fate, note.to_owned()));
-        let (first, parts) = group.or_insert_with(|| (line, Vec::new()));
+        let (first, parts) = group.or_insert_with(|| (line, String::new()));
         *first = line.min(*first);
         if !part.is_empty() {
-            parts.push(shown(part));
+            parts.push_str(if parts.is_empty() { "" } else { " " });
+            parts.push_str(&shown(part));
         }
     }
 
     pub(crate) fn finish(self) -> Account {
-        let entry =
-            |((subject, fate, note), (line, parts)): ((Subject, Fate, String), (usize, Vec<String>))| {
-                let Subject { name, .. } = subject;
-                Entry { line, subject: name, parts: parts.join(" "), fate, note }
-            };
+        let entry = |((subject, fate, note), (line, parts)): ((Subject, Fate, String), (usize, String))| {
+            let Subject { name, .. } = subject;
+            Entry { line, subject: name, parts, fate, note }
+        };
         let mut entries: Vec<Entry> = self.groups.into_iter().map(entry).collect();
         entries.sort_by_key(|entry| entry.line);
         Account { entries }

@@ -138,6 +138,21 @@ impl Document {
         Ok(table)
     }
 
+    /// Adds a listener. One with TLS gets the files of `postroad init`.
+    pub(crate) fn listener(&mut self, protocol: &str, address: &str, tls: bool) -> &mut Table {
+        if tls {
+            self.table(Head::Tls).set("certificate", "tls/broker.pem").set("key", "tls/broker.key");
+        }
+        let table = self.add(Head::Listener).set("protocol", protocol).set("address", address);
+        if tls { table.set("tls", true) } else { table }
+    }
+
+    /// Adds the listener for operators.
+    pub(crate) fn http_listener(&mut self) {
+        self.listener("http", "127.0.0.1:8161", false)
+            .comment("For operators: REST interface, health and metrics.");
+    }
+
     /// Defines an authority entry.
     ///
     /// # Errors
@@ -258,6 +273,23 @@ fn written(value: &Value) -> String {
             format!("{{ {} }}", members.collect::<Vec<_>>().join(", "))
         }
         other => other.to_string().replace('\u{7f}', "\\u007f"),
+    }
+}
+
+/// What is left to do at a listener with TLS.
+pub(crate) const CERTIFICATE: &str =
+    "put the certificate into tls/broker.pem and its key into tls/broker.key";
+
+/// What is left to do at a link with TLS.
+pub(crate) const DISABLED_FOR_TLS: &str =
+    "the link is disabled: name the neighbour's authority in its ca, then write enabled = true";
+
+/// Whether a text is a host name, an IPv4 address, or an IPv6 address in brackets.
+pub(crate) fn is_host(host: &str) -> bool {
+    let name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => (1..=253).contains(&host.len()) && host.chars().all(name),
     }
 }
 

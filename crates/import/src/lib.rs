@@ -8,19 +8,21 @@
 //! ```
 //! use postroad_import::{Fate, Options, mqsc};
 //!
-//! let imported = mqsc("DEFINE QLOCAL(ORDERS) MAXDEPTH(100) PUT(DISABLED)", &Options::default())?;
+//! let imported = mqsc("DEFINE QLOCAL(ORDERS) MAXDEPTH(100) TRIGGER", &Options::default())?;
 //! assert!(imported.config.contains("name = \"ORDERS\"\ncapacity = 100\n"));
 //! let lost: Vec<_> = imported.account.of(Fate::Missing).map(|entry| entry.parts.as_str()).collect();
-//! assert_eq!(lost, ["PUT(DISABLED)"]);
+//! assert_eq!(lost, ["TRIGGER"]);
 //! # Ok::<(), postroad_import::Fault>(())
 //! ```
 //!
 //! **What it must never know.** Files, a running broker, and how the configuration is read: settings come from the model.
+//! Its texts are decoded, and their lines end with LF.
 
 mod account;
 mod activemq;
 mod document;
 mod mqsc;
+mod placeholders;
 mod um;
 mod xml;
 
@@ -73,7 +75,7 @@ pub fn activemq(text: &str, options: &Options) -> Result<Imported, Fault> {
 /// Imports a script of MQSC commands.
 ///
 /// # Errors
-/// The text holds something that is no MQSC command.
+/// The text holds something that is no MQSC command, or no command at all.
 pub fn mqsc(text: &str, options: &Options) -> Result<Imported, Fault> {
     mqsc::import(text, options)
 }

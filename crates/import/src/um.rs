@@ -28,7 +28,7 @@ const INNER: &[xml::Known] = &[(
 
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
-    let wrapped = xml::wrap(text);
+    let wrapped = xml::wrap(text)?;
     let document = xml::parse(&wrapped)?;
     let root = document.root_element();
     let mut importer = Importer { reading: Reading::new(&wrapped, options), out: Document::default() };

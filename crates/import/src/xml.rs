@@ -1,7 +1,7 @@
 //! Elements and attributes, each of which must end up in the account.
 
 use crate::account::{Accountant, Fate, Subject, shown};
-use crate::{Account, Fault, Options};
+use crate::{Account, Fault, Options, placeholders};
 use roxmltree::{Attribute, Document, Error, ParsingOptions};
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -17,21 +17,67 @@ const WRAPPER: &str = "postroad-import";
 /// The beginning of the wrapped text. It declares the prefix that people use for ActiveMQ's elements.
 const BEFORE: &str = "<postroad-import xmlns:amq=\"http://activemq.apache.org/schema/core\">";
 
-/// Elements and attributes at most. A large configuration has some thousands.
-const MAX_NODES: u32 = 1_000_000;
+/// Elements, texts and comments at most. A queue with a policy and rights has about ten.
+const MAX_NODES: u32 = 10_000_000;
+
+/// Elements inside of each other at most. A configuration has about ten.
+const MAX_DEPTH: usize = 100;
+
+/// Stands for the text in an element, beside the places of its attributes.
+const TEXT: usize = usize::MAX;
 
 /// The fate of attributes that have one answer wherever they stand.
 pub(crate) type Known = (&'static [&'static str], Fate, &'static str);
 
 /// Makes any text one that has a single root element, with every line where it was.
-pub(crate) fn wrap(text: &str) -> String {
+pub(crate) fn wrap(text: &str) -> Result<String, Fault> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let start = text.len() - text.trim_start().len();
-    let (blank, rest) = text.split_at(start);
-    let declaration = rest.strip_prefix("<?xml ").and_then(|rest| rest.find("?>")).map_or(0, |end| end + 8);
-    let (declaration, rest) = rest.split_at_checked(declaration).unwrap_or(("", rest));
-    let lines: String = blank.chars().chain(declaration.chars()).filter(|c| *c == '\n').collect();
-    format!("{lines}{BEFORE}{rest}</{WRAPPER}>")
+    let line = |rest: &str| text[..text.len() - rest.len()].matches('\n').count() + 1;
+    let mut rest = text.trim_start();
+    loop {
+        let ends = [("<?", "?>"), ("<!--", "-->"), ("<!DOCTYPE", ">")];
+        let part =
+            ends.iter().find_map(|(start, end)| Some((*start, rest.strip_prefix(start)?.split_once(end)?)));
+        let Some((start, (inner, after))) = part else { break };
+        if start == "<!DOCTYPE" && inner.contains('[') {
+            let message =
+                "entities of a DOCTYPE are not read: write them out with 'xmllint --noent --dropdtd FILE'";
+            return Err(Fault::new(line(rest), message));
+        }
+        rest = after.trim_start();
+    }
+    if let Some(deep) = too_deep(rest) {
+        return Err(Fault::new(
+            line(deep),
+            format!("more than {MAX_DEPTH} elements are inside of each other"),
+        ));
+    }
+    Ok(format!("{}{BEFORE}{rest}</{WRAPPER}>", "\n".repeat(line(rest) - 1)))
+}
+
+/// The text from the first element on that lies too deep. The parser would run out of stack before it tells.
+fn too_deep(mut rest: &str) -> Option<&str> {
+    let mut depth = 0_usize;
+    while depth <= MAX_DEPTH {
+        rest = rest.split_once('<')?.1;
+        let others = [("!--", "-->"), ("![CDATA[", "]]>"), ("?", "?>"), ("/", ">")];
+        if let Some((start, end)) = others.iter().find(|(start, _)| rest.starts_with(start)) {
+            depth = depth.saturating_sub(usize::from(*start == "/"));
+            rest = rest.split_once(end)?.1;
+            continue;
+        }
+        let mut quote = None;
+        let end = rest.find(|c| {
+            match (quote, c) {
+                (None, '"' | '\'') => quote = Some(c),
+                (Some(open), _) if open == c => quote = None,
+                _ => {}
+            }
+            quote.is_none() && c == '>'
+        })?;
+        depth += usize::from(!rest[..end].ends_with('/'));
+    }
+    Some(rest)
 }
 
 /// Parses wrapped text.
@@ -83,13 +129,18 @@ pub(crate) struct Reading<'o> {
     accountant: Accountant,
     /// The parts in the account: an element, and an attribute's place in it or 0 for the element itself.
     seen: BTreeSet<(usize, usize)>,
+    /// The attributes whose values were used.
+    used: BTreeSet<(usize, usize)>,
+    /// Those of them whose real values are not known. Their entries say so, and they are never taken over.
+    unknown: BTreeSet<(usize, usize)>,
 }
 
 impl<'o> Reading<'o> {
     pub(crate) fn new(wrapped: &str, options: &'o Options) -> Self {
         let breaks = wrapped.bytes().enumerate().filter(|(_, byte)| *byte == b'\n').map(|(at, _)| at + 1);
         let lines = std::iter::once(0).chain(breaks).collect();
-        Self { options, lines, accountant: Accountant::default(), seen: BTreeSet::new() }
+        let [seen, used, unknown] = Default::default();
+        Self { options, lines, accountant: Accountant::default(), seen, used, unknown }
     }
 
     fn line_at(&self, position: usize) -> usize {
@@ -109,24 +160,25 @@ impl<'o> Reading<'o> {
     }
 
     /// The value of an attribute, with the values of its placeholders where they are known.
-    pub(crate) fn text(&self, element: Element<'_>, name: &str) -> Option<String> {
-        element.attribute(name).map(|value| self.filled(value))
+    pub(crate) fn peek(&self, element: Element<'_>, name: &str) -> Option<String> {
+        let fill = |value| placeholders::filled(value, &self.options.properties, is_secret(name));
+        element.attribute(name).map(fill)
     }
 
-    fn filled(&self, value: &str) -> String {
-        let mut filled = String::new();
-        let mut rest = value;
-        while let Some((before, (name, after))) =
-            rest.split_once("${").and_then(|(before, inner)| Some((before, inner.split_once('}')?)))
-        {
-            filled.push_str(before);
-            match self.options.properties.get(name) {
-                Some(value) => filled.push_str(value),
-                None => filled.push_str(&format!("${{{name}}}")),
-            }
-            rest = after;
+    /// The same for a value that goes into the result. It is noted if it is not the real one.
+    pub(crate) fn text(&mut self, element: Element<'_>, name: &str) -> Option<String> {
+        let (value, place) = (self.peek(element, name)?, place(element, name)?);
+        if let Some(why) = placeholders::unknown(&value).filter(|_| !self.unknown.contains(&place)) {
+            self.attribute(element, name, Fate::Missing, why);
+            self.unknown.insert(place);
         }
-        filled + rest
+        self.used.insert(place);
+        Some(value)
+    }
+
+    /// Whether an attribute is `true`, if it is there and known.
+    pub(crate) fn is(&self, element: Element<'_>, name: &str) -> Option<bool> {
+        self.peek(element, name).as_deref().and_then(boolean)
     }
 
     /// Notes what became of an element itself.
@@ -141,12 +193,21 @@ impl<'o> Reading<'o> {
         self.seen.insert((element.id().get_usize(), 0));
     }
 
-    /// Notes what became of an element with everything in it that has no entry of its own.
+    /// Notes what became of an element with everything in it that has no entry of its own. Only values that were used are taken over.
     pub(crate) fn whole(&mut self, element: Element<'_>, fate: Fate, note: &str) {
-        self.note(element, fate, note);
+        let id = element.id().get_usize();
+        if fate != Fate::Taken || self.unknown.range((id, 0)..(id, TEXT)).next().is_none() {
+            self.note(element, fate, note);
+        }
         for inner in element.descendants().filter(Element::is_element) {
             let id = inner.id().get_usize();
-            self.seen.extend((0..=inner.attributes().len()).map(|at| (id, at)));
+            if fate != Fate::Taken {
+                self.seen.extend((0..=inner.attributes().len()).chain([TEXT]).map(|at| (id, at)));
+            } else if inner == element || self.used.range((id, 0)..(id, TEXT)).next().is_some() {
+                self.seen.extend(self.used.range((id, 0)..(id, TEXT)));
+                self.seen
+                    .extend(["name", "id"].iter().filter_map(|name| place(inner, name)).chain([(id, 0)]));
+            }
         }
     }
 
@@ -166,9 +227,15 @@ impl<'o> Reading<'o> {
         fate: Fate,
         note: &str,
     ) {
-        let name = attribute.name();
-        let is_secret = name.to_lowercase().contains("password") && !attribute.value().starts_with("${");
-        let value = if is_secret { "..." } else { attribute.value() };
+        if fate == Fate::Taken && self.unknown.contains(&(element.id().get_usize(), at + 1)) {
+            return;
+        }
+        let (name, value) = (attribute.name(), attribute.value());
+        let value = match value.split_once('?') {
+            _ if is_secret(name) && !value.starts_with("${") => "...".to_owned(),
+            Some((address, options)) if is_secret(options) => format!("{address}?..."),
+            _ => value.to_owned(),
+        };
         let (subject, line) = (self.subject(element), self.line_at(attribute.range().start));
         self.accountant.note(&subject, line, &format!("{name}=\"{value}\""), fate, note);
         self.seen.insert((element.id().get_usize(), at + 1));
@@ -176,12 +243,7 @@ impl<'o> Reading<'o> {
 
     /// `true` or `false`; anything else is noted.
     pub(crate) fn flag(&mut self, element: Element<'_>, name: &str) -> Option<bool> {
-        self.parsed(
-            element,
-            name,
-            |text| text.trim().to_lowercase().parse().ok(),
-            "is neither true nor false",
-        )
+        self.parsed(element, name, boolean, "is neither true nor false")
     }
 
     /// A number within a range; anything else is noted.
@@ -212,41 +274,36 @@ impl<'o> Reading<'o> {
         why: &str,
     ) -> Option<T> {
         let text = self.text(element, name)?;
-        let value = read(&text);
+        let value = read(Some(&text).filter(|text| placeholders::is_known(text))?);
         if value.is_none() {
-            let note = if text.contains("${") {
-                "the value of the placeholder is not known: pass it with --properties".to_owned()
-            } else {
-                format!("the value {why}")
-            };
-            self.attribute(element, name, Fate::Missing, &note);
+            self.attribute(element, name, Fate::Missing, &format!("the value {why}"));
         }
         value
     }
 
-    /// Notes attributes that have one answer wherever they stand.
+    /// Notes attributes that have one answer wherever they stand. A feature that is switched off is not missed.
     pub(crate) fn known(&mut self, element: Element<'_>, known: &[Known]) {
         for (names, fate, note) in known {
-            names.iter().for_each(|name| {
-                if !self.has(element, name) {
-                    self.attribute(element, name, *fate, note);
+            for name in *names {
+                if place(element, name).is_some_and(|place| self.seen.contains(&place)) {
+                    continue;
                 }
-            });
+                let is_off = *fate == Fate::Missing && self.is(element, name) == Some(false);
+                let (fate, note) = if is_off { (Fate::Needless, "") } else { (*fate, *note) };
+                self.attribute(element, name, fate, note);
+            }
         }
-    }
-
-    /// Whether an attribute is in the account.
-    fn has(&self, element: Element<'_>, name: &str) -> bool {
-        let at = element.attributes().position(|attribute| attribute.name() == name);
-        at.is_some_and(|at| self.seen.contains(&(element.id().get_usize(), at + 1)))
     }
 
     /// Notes everything that has no entry yet, and closes the account.
     pub(crate) fn finish(mut self, root: Element<'_>) -> Account {
         let note = "the importer does not know it";
         let mut covered = 0;
-        for element in root.descendants().skip(1).filter(Element::is_element) {
+        for element in root.descendants().skip(1) {
             if element.range().start < covered {
+                continue;
+            } else if !element.is_element() {
+                self.stray_text(element);
                 continue;
             }
             let id = element.id().get_usize();
@@ -263,5 +320,34 @@ impl<'o> Reading<'o> {
             }
         }
         self.accountant.finish()
+    }
+
+    fn stray_text(&mut self, node: Element<'_>) {
+        let Some(text) = node.text().filter(|text| node.is_text() && !text.trim().is_empty()) else { return };
+        if node.parent().is_some_and(|parent| !self.seen.contains(&(parent.id().get_usize(), TEXT))) {
+            let blank = &text[..text.len() - text.trim_start().len()];
+            let line = self.line_at(node.range().start + blank.len());
+            let subject = Subject { line, name: "text between elements".to_owned() };
+            self.accountant.note(&subject, line, "", Fate::Missing, "the importer does not read it");
+        }
+    }
+}
+
+/// An attribute by its element and its place there.
+fn place(element: Element<'_>, name: &str) -> Option<(usize, usize)> {
+    let at = element.attributes().position(|attribute| attribute.name() == name)?;
+    Some((element.id().get_usize(), at + 1))
+}
+
+fn is_secret(name: &str) -> bool {
+    name.to_lowercase().contains("password")
+}
+
+/// Spring's words for true and false.
+fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_lowercase().as_str() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
     }
 }

@@ -3,7 +3,7 @@
 use super::Importer;
 use super::uri::Uri;
 use crate::Fate;
-use crate::document::Head;
+use crate::document::{CERTIFICATE, Head, is_host};
 use crate::xml::{Element, Known, children, tag};
 use postroad_model::fields::unit::show_size;
 
@@ -29,42 +29,81 @@ const CONNECTOR: &[Known] = &[
 /// Attributes of store elements that let a broker confirm what is not on disk.
 const SYNCS: [&str; 3] = ["enableJournalDiskSyncs", "journalDiskSyncStrategy", "journalDiskSyncInterval"];
 
-/// The options of connectors that count for the whole broker.
-#[derive(Default)]
-struct Options {
-    connections: Option<u64>,
-    message_size: Option<u64>,
-}
+/// Options of connectors that become limits of the whole broker.
+const CONNECTIONS: &str = "maximumConnections";
+const FRAME_SIZE: &str = "wireFormat.maxFrameSize";
+
+/// Elements of a store by which a standby broker takes over.
+const STANDBY: [&str; 5] =
+    ["replicatedLevelDB", "jdbcPersistenceAdapter", "locker", "shared-file-locker", "lease-database-locker"];
 
 impl Importer<'_> {
-    pub(super) fn transport_connectors(&mut self, block: Element<'_>) {
+    pub(super) fn transport_connectors(&mut self, block: Element<'_>, has_passwords: bool) {
         self.reading.container(block);
-        let mut options = Options::default();
+        let mut served = Vec::new();
         let mut ports = vec![8161];
         for connector in children(block).filter(|child| tag(*child) == "transportConnector") {
             self.reading.container(connector);
-            let uri = self.reading.parsed(connector, "uri", Uri::parse, "is no address");
-            if let Some(uri) = uri {
-                let (fate, note) = self.listener(&uri, &mut ports);
+            if self.reading.flag(connector, "autoStart") == Some(false) {
+                self.reading.whole(
+                    connector,
+                    Fate::Missing,
+                    "it is left out: every listener starts with the broker",
+                );
+                continue;
+            }
+            if let Some(uri) = self.address(connector) {
+                let (fate, note) = self.listener(&uri, &mut ports, has_passwords);
                 self.reading.attribute(connector, "uri", fate, &note);
-                if fate != Fate::Missing {
-                    options.read(&uri);
+                if matches!(fate, Fate::Taken | Fate::Changed) {
                     self.other_options(connector, &uri);
+                    served.push((connector, uri));
                 }
             }
             self.reading.known(connector, CONNECTOR);
         }
         if self.out.count(Head::Listener) > 0 {
-            let http = self.out.add(Head::Listener);
-            http.comment("For operators: REST interface, health and metrics.");
-            http.set("protocol", "http").set("address", "127.0.0.1:8161");
+            self.out.http_listener();
         }
-        if let Some(connections) = options.connections {
-            self.out.table(Head::Limits).set("max_connections", connections.clamp(1, 1_000_000));
+        if let Some(limits) = self.common_limit(&served, CONNECTIONS, "[limits] max_connections") {
+            let all = limits.into_iter().fold(0, u64::saturating_add);
+            self.out.table(Head::Limits).set("max_connections", all.clamp(1, 1_000_000));
         }
-        if let Some(size) = options.message_size {
+        let sizes = self.common_limit(&served, FRAME_SIZE, "[broker] max_message_size");
+        if let Some(size) = sizes.into_iter().flatten().max() {
             self.out.table(Head::Broker).set("max_message_size", show_size(size.clamp(1, 1 << 30)));
         }
+    }
+
+    /// The address of a connector. Its parts may hold placeholders that are not known.
+    pub(super) fn address(&mut self, connector: Element<'_>) -> Option<Uri> {
+        let partly = self.reading.text(connector, "uri").as_deref().and_then(Uri::parse);
+        partly.or_else(|| self.reading.parsed(connector, "uri", Uri::parse, "is no address"))
+    }
+
+    /// The values of a limit, if every connector has it. Otherwise it would bind connectors that had none.
+    fn common_limit(
+        &mut self,
+        served: &[(Element<'_>, Uri)],
+        option: &str,
+        setting: &str,
+    ) -> Option<Vec<u64>> {
+        let limits: Option<Vec<u64>> =
+            served.iter().map(|(_, uri)| uri.option(option)?.parse().ok()).collect();
+        let (fate, why) = match limits.as_deref() {
+            None => (Fate::Missing, "is left as it is, because it holds for all listeners"),
+            Some([]) => return None,
+            Some([_]) => return limits,
+            Some([first, rest @ ..]) if option == FRAME_SIZE && rest.iter().all(|size| size == first) => {
+                return limits;
+            }
+            Some(_) if option == FRAME_SIZE => (Fate::Changed, "is the largest of them, for all listeners"),
+            Some(_) => (Fate::Changed, "is their sum, for all listeners together"),
+        };
+        for (connector, _) in served.iter().filter(|(_, uri)| uri.option(option).is_some()) {
+            self.reading.note(*connector, fate, &format!("option {option}: {setting} {why}"));
+        }
+        limits
     }
 
     /// Accounts for the options of a connector that become no setting.
@@ -72,10 +111,10 @@ impl Importer<'_> {
         let mut notes = Vec::new();
         for (name, value) in &uri.options {
             let why = match name.trim_start_matches("transport.") {
-                "maximumConnections" | "wireFormat.maxFrameSize" => continue,
+                CONNECTIONS | FRAME_SIZE => continue,
                 "needClientAuth" if !value.eq_ignore_ascii_case("false") => {
                     self.has_logins = true;
-                    "name the clients' authority in [tls] client_ca, and define each as a [[user]] with certificate = true"
+                    "a listener does not demand certificates; name the clients' authority in [tls] client_ca, and define each as a [[user]] with certificate = true"
                 }
                 _ => "a listener has no such setting; see [limits] and [tls]",
             };
@@ -87,7 +126,7 @@ impl Importer<'_> {
     }
 
     /// Makes the listener of a connector, and says what became of it.
-    fn listener(&mut self, uri: &Uri, ports: &mut Vec<u16>) -> (Fate, String) {
+    fn listener(&mut self, uri: &Uri, ports: &mut Vec<u16>, has_passwords: bool) -> (Fate, String) {
         let missing = |note: &str| (Fate::Missing, note.to_owned());
         let scheme = uri.scheme.as_str();
         if scheme == "vm" {
@@ -100,23 +139,30 @@ impl Importer<'_> {
             return missing("of ActiveMQ's protocols, this version speaks AMQP, MQTT and STOMP");
         };
         let Some((host, port)) = host_and_port(&uri.rest, port) else {
-            return missing("the address is not HOST:PORT");
+            return missing("it is left out: the address is not HOST:PORT");
         };
         if port != 0 && ports.contains(&port) {
             return missing(&format!("port {port} has another listener"));
         }
         ports.push(port);
-        let table = self.out.add(Head::Listener);
-        table.set("protocol", protocol).set("address", format!("{host}:{port}"));
-        if tls {
-            table.set("tls", true);
-            let certificates = self.out.table(Head::Tls);
-            certificates.set("certificate", "tls/broker.pem").set("key", "tls/broker.key");
-        }
+        let mut notes = Vec::new();
+        let needs_certificate =
+            uri.option("needClientAuth").is_some_and(|value| !value.eq_ignore_ascii_case("false"));
+        let host = if tls && needs_certificate && has_passwords {
+            notes.push(format!(
+                "it listens on 127.0.0.1, not {host}, because a password alone would let a client in"
+            ));
+            "127.0.0.1"
+        } else {
+            host
+        };
+        self.out.listener(protocol, &format!("{host}:{port}"), tls);
         if !matches!(host, "localhost" | "127.0.0.1" | "[::1]") {
             self.is_reachable = true;
         }
-        let mut notes = Vec::new();
+        if scheme.starts_with("auto") {
+            notes.push("it speaks one protocol: add listeners for MQTT and STOMP".to_owned());
+        }
         if !scheme.starts_with(protocol) {
             let to = if tls { "amqps" } else { "amqp" };
             notes.push(format!(
@@ -124,7 +170,7 @@ impl Importer<'_> {
             ));
         }
         if tls {
-            notes.push("put the certificate into tls/broker.pem and its key into tls/broker.key".to_owned());
+            notes.push(CERTIFICATE.to_owned());
         }
         match notes.is_empty() {
             true => (Fate::Taken, "[[listener]]".to_owned()),
@@ -184,25 +230,12 @@ impl Importer<'_> {
                 );
             }
         }
+        if let Some(shared) = block.descendants().find(|element| STANDBY.contains(&tag(*element))) {
+            let note = "no standby broker takes over from a shared store: make a cluster with 'postroad serve --join'";
+            self.reading.note(shared, Fate::Missing, note);
+        }
         let note = "messages do not move: let consumers empty the old broker";
         self.reading.whole(block, Fate::Changed, note);
-    }
-}
-
-impl Options {
-    fn read(&mut self, uri: &Uri) {
-        for (name, value) in &uri.options {
-            let Ok(number) = value.parse::<u64>() else { continue };
-            match name.as_str() {
-                "maximumConnections" => {
-                    self.connections = Some(self.connections.unwrap_or(0).saturating_add(number));
-                }
-                "wireFormat.maxFrameSize" | "transport.wireFormat.maxFrameSize" => {
-                    self.message_size = Some(self.message_size.unwrap_or(0).max(number));
-                }
-                _ => {}
-            }
-        }
     }
 }
 
@@ -234,13 +267,7 @@ pub(super) fn host_and_port(text: &str, default: u16) -> Option<(&str, u16)> {
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
         _ => (text, default),
     };
-    let name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let is_host = match address {
-        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => (1..=253).contains(&host.len()) && host.chars().all(name),
-    };
-    is_host.then_some((host, port))
+    is_host(host).then_some((host, port))
 }
 
 /// Reads `20 mb`, `1gb` or a number of bytes.

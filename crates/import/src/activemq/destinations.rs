@@ -1,11 +1,13 @@
 //! Queues and topics, and the ways from one to another inside of the broker.
 
+use super::patterns::{destinations, is_pattern};
 use super::{DEAD_LETTERS, Importer};
 use crate::Fate;
 use crate::document::Head;
 use crate::xml::{Element, children, tag};
 use postroad_model::address::{Address, Kind};
-use postroad_model::name::{normalise_channel_name, queue_pattern_matches};
+use postroad_model::name::{check_channel_name, normalise_channel_name, queue_pattern_matches};
+use std::collections::BTreeSet;
 
 /// A rule by which the queue `Consumer.NAME.TOPIC` gets what is sent to the topic.
 pub(super) struct VirtualTopic {
@@ -15,12 +17,39 @@ pub(super) struct VirtualTopic {
 }
 
 impl Importer<'_> {
+    /// Collects the topics that the file names anywhere.
+    pub(super) fn named_topics(&mut self, root: Element<'_>) {
+        for element in root.descendants() {
+            let attribute = match tag(element) {
+                "topic" => "physicalName",
+                "compositeTopic" => "name",
+                _ => "topic",
+            };
+            let list = self.reading.peek(element, attribute).unwrap_or_default();
+            let topics = destinations(&list, true)
+                .filter(|(name, is_topic)| *is_topic && check_channel_name(name).is_ok());
+            self.topics.extend(topics.map(|(name, _)| name.to_owned()));
+        }
+    }
+
+    /// The topics of the file that match a pattern.
+    pub(super) fn matching_topics(&self, pattern: &str) -> BTreeSet<String> {
+        if !is_pattern(pattern) {
+            return BTreeSet::new();
+        }
+        let begin = pattern.split(['*', '>']).next().unwrap_or_default().trim_end_matches('.');
+        let near = self.topics.range(begin.to_owned()..).take_while(|topic| topic.starts_with(begin));
+        near.filter(|topic| queue_pattern_matches(pattern, topic)).cloned().collect()
+    }
+
     pub(super) fn destinations(&mut self, block: Element<'_>) {
         self.reading.container(block);
         for destination in children(block) {
             let Some(name) = self.reading.text(destination, "physicalName") else { continue };
             let result = match tag(destination) {
-                "queue" => self.queue(&name),
+                "queue" => destinations(&name, false)
+                    .filter(|(_, is_topic)| !is_topic)
+                    .try_fold(String::new(), |_, (name, _)| self.queue(name)),
                 "topic" => {
                     // As a defined channel it would get nothing from other brokers.
                     self.reading.whole(destination, Fate::Needless, "a topic needs no definition");
@@ -74,9 +103,6 @@ impl Importer<'_> {
 
     /// Reads which topics are virtual; it is those below `VirtualTopic` where nothing is said.
     pub(super) fn virtual_topics(&mut self, broker: Element<'_>) {
-        if broker.attribute("useVirtualTopics") == Some("false") {
-            return;
-        }
         let explicit: Vec<Element<'_>> =
             interceptors(broker).filter(|rule| tag(*rule) == "virtualTopic").collect();
         for rule in &explicit {
@@ -95,7 +121,9 @@ impl Importer<'_> {
             self.reading.attribute(*rule, "selectorAware", fate, note);
             self.virtual_topics.push(VirtualTopic { topics, prefix });
         }
-        if explicit.is_empty() {
+        // Interceptors of the file replace the default one.
+        let has_own = children(broker).any(|block| tag(block) == "destinationInterceptors");
+        if !has_own && self.reading.is(broker, "useVirtualTopics") != Some(false) {
             let note = "a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs 'postroad join create TOPIC QUEUE'";
             self.reading.note(broker, Fate::Changed, note);
             self.virtual_topics
@@ -137,14 +165,24 @@ impl Importer<'_> {
 
     fn composite_topic(&mut self, rule: Element<'_>) {
         let Some(topic) = self.reading.text(rule, "name") else { return };
-        self.reading.note(rule, Fate::Taken, "[[channel]]");
-        self.reading.attribute(rule, "name", Fate::Taken, "[[channel]]");
-        self.reading.attribute(
-            rule,
-            "forwardOnly",
-            Fate::Changed,
-            "subscribers of the topic itself get its messages too",
-        );
+        if let Err(why) = self.topic(&topic) {
+            return self.reading.whole(rule, Fate::Missing, &why);
+        }
+        let note = "a [[channel]]: only what is published at this broker is forwarded";
+        self.reading.note(rule, Fate::Changed, note);
+        self.reading.attribute(rule, "name", Fate::Changed, note);
+        if self.reading.flag(rule, "forwardOnly") == Some(false) {
+            self.reading.attribute(
+                rule,
+                "forwardOnly",
+                Fate::Taken,
+                "a channel has subscribers beside its joins",
+            );
+        } else {
+            let note = "subscribers of the topic itself get its messages too";
+            self.reading.note(rule, Fate::Changed, note);
+            self.reading.attribute(rule, "forwardOnly", Fate::Changed, note);
+        }
         for forward in children(rule).filter(|element| tag(*element) == "forwardTo") {
             self.reading.container(forward);
             for destination in children(forward) {
@@ -163,13 +201,18 @@ impl Importer<'_> {
         let is_queue =
             if is_filtered { destination.has_attribute("queue") } else { tag(destination) == "queue" };
         let kind = if is_queue { "queue" } else { "topic" };
-        let name = self.reading.text(destination, attribute(kind)).ok_or("it names no queue and no topic")?;
-        if is_queue {
-            self.queue(&name)?;
-            return self.join(topic, &address(Kind::Queue, &name), filter);
+        let list = self.reading.text(destination, attribute(kind)).ok_or("it names no queue and no topic")?;
+        for (name, is_topic) in destinations(&list, !is_queue) {
+            let to = if is_topic {
+                self.topic(name)?;
+                address(Kind::Channel, &normalise_channel_name(name))
+            } else {
+                self.queue(name)?;
+                address(Kind::Queue, name)
+            };
+            self.join(topic, &to, filter.clone())?;
         }
-        self.topic(&name)?;
-        self.join(topic, &address(Kind::Channel, &normalise_channel_name(&name)), filter)
+        Ok(())
     }
 }
 

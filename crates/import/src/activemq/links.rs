@@ -2,8 +2,12 @@
 
 use super::Importer;
 use super::connectors::host_and_port;
+use super::patterns::{destinations, is_pattern};
+use super::security::password_advice;
 use super::uri::{Uri, is_list};
-use crate::document::{Head, file_name};
+use crate::account::shown;
+use crate::document::{DISABLED_FOR_TLS, Head, file_name};
+use crate::placeholders::is_known;
 use crate::xml::{Element, Known, children, tag};
 use crate::{Fate, Fault};
 use postroad_model::definition::{
@@ -19,7 +23,6 @@ const CONNECTOR: &[Known] = &[
             "dispatchAsync",
             "alwaysSyncSend",
             "syncDurableSubs",
-            "autoStart",
             "suppressDuplicateQueueSubscriptions",
             "suppressDuplicateTopicSubscriptions",
             "advisoryPrefetchSize",
@@ -32,7 +35,6 @@ const CONNECTOR: &[Known] = &[
             "gcDestinationViews",
             "gcSweepTime",
             "brokerURL",
-            "useVirtualDestSubs",
             "advisoryForFailedForward",
             "consumerPriorityBase",
         ],
@@ -40,7 +42,25 @@ const CONNECTOR: &[Known] = &[
         "",
     ),
     (&["useCompression"], Fate::Missing, "messages cross as they are"),
-    (&["destinationFilter"], Fate::Missing, "write include and exclude instead"),
+    (&["useVirtualDestSubs"], Fate::Missing, "the queues of a virtual topic cross, not the topic"),
+];
+
+/// Attributes of `networkConnector` that keep destinations from crossing, in a form that is not read.
+const FILTERS: [&str; 3] = ["destinationFilter", "excludedDestinations", "dynamicallyIncludedDestinations"];
+
+/// The entry of a link that would let more cross than before.
+const DISABLED_FOR_FILTER: &str =
+    "the link is disabled: complete its include and exclude, then write enabled = true";
+
+/// Options of an address that [`backoff`] reads, or that a link does not need.
+const OPTIONS: [&str; 7] = [
+    "initialReconnectDelay",
+    "maxReconnectDelay",
+    "minConnectTime",
+    "maxReconnectAttempts",
+    "useExponentialBackOff",
+    "backOffMultiplier",
+    "randomize",
 ];
 
 /// One link as the source describes it.
@@ -62,7 +82,17 @@ impl Importer<'_> {
                 let note = "one way: define a link of this name with direction = \"in\" at the neighbour, or messages come back";
                 self.reading.note(connector, Fate::Changed, note);
             }
-            let uri = connector.attribute("uri").and_then(Uri::parse);
+            if settings.direction == Direction::Both {
+                let note = "include and exclude hold both ways; for the TTLs, static and balance of the way back, \
+                            define a link of this name with initiate = \"never\" at the neighbour";
+                self.reading.note(connector, Fate::Changed, note);
+            }
+            let uri = self
+                .reading
+                .peek(connector, "uri")
+                .filter(|uri| is_known(uri))
+                .as_deref()
+                .and_then(Uri::parse);
             if uri.is_some_and(|uri| uri.scheme == "masterslave" && uri.parts().len() < 2) {
                 let message =
                     "masterslave: needs at least two addresses: write static: for one broker".to_owned();
@@ -84,8 +114,7 @@ impl Importer<'_> {
             consumer_ttl: 1,
             balance: Balance::PerBroker,
             credit_mode: CreditMode::Store,
-            // So it is unless the file says otherwise.
-            hop_priority: false,
+            hop_priority: true,
             ..LinkSettings::default()
         };
         if let Some(duplex) = reading.flag(connector, "duplex") {
@@ -108,6 +137,17 @@ impl Importer<'_> {
         if let Some(on) = reading.flag(connector, "decreaseNetworkConsumerPriority") {
             link.hop_priority = on;
             reading.attribute(connector, "decreaseNetworkConsumerPriority", Fate::Taken, "hop_priority");
+        } else {
+            let note = "near consumers come first, as since ActiveMQ 5.18; for an older one write hop_priority = false";
+            reading.note(connector, Fate::Changed, note);
+        }
+        if let Some(starts) = reading.flag(connector, "autoStart") {
+            link.enabled = starts;
+            reading.attribute(connector, "autoStart", Fate::Taken, "enabled");
+        }
+        if reading.is(connector, "bridgeTempDestinations") == Some(false) {
+            let note = "replies find their way to temporary queues over every link";
+            reading.attribute(connector, "bridgeTempDestinations", Fate::Missing, note);
         }
         if let Some(on) = reading.flag(connector, "conduitSubscriptions") {
             link.balance = if on { Balance::PerBroker } else { Balance::PerConsumer };
@@ -117,73 +157,95 @@ impl Importer<'_> {
             link.prefetch = prefetch;
             reading.attribute(connector, "prefetchSize", Fate::Taken, "prefetch");
         }
+        self.filters(connector, &mut link);
+        link.auth = self.login(connector);
+        link
+    }
+
+    /// What crosses. A link whose filters are not all known is disabled.
+    fn filters(&mut self, connector: Element<'_>, link: &mut LinkSettings) {
+        // No client can make a queue of this name, so nothing crosses on demand.
+        let nothing = || vec![DestinationPattern::queue("$none")];
         for list in children(connector) {
-            let (target, note) = match tag(list) {
+            let (target, setting) = match tag(list) {
                 "dynamicallyIncludedDestinations" => (&mut link.include, "include"),
                 "staticallyIncludedDestinations" => (&mut link.r#static, "static"),
                 "excludedDestinations" => (&mut link.exclude, "exclude"),
                 _ => continue,
             };
-            *target = self.patterns(list, note);
-        }
-        if let Some(only) = self.reading.flag(connector, "staticBridge") {
-            if only {
-                // No client can make a queue of this name, so nothing crosses on demand.
-                link.include = vec![DestinationPattern::queue("$none")];
+            self.reading.container(list);
+            for destination in children(list) {
+                match self.patterns(destination, setting) {
+                    Some(patterns) => target.extend(patterns),
+                    None if setting == "exclude" => {
+                        link.enabled = false;
+                        self.reading.whole(destination, Fate::Missing, DISABLED_FOR_FILTER);
+                    }
+                    None => {}
+                }
             }
+            if setting == "include" && target.is_empty() && children(list).next().is_some() {
+                *target = nothing();
+            }
+        }
+        for name in FILTERS.into_iter().filter(|name| connector.has_attribute(*name)) {
+            link.enabled = false;
+            self.reading.attribute(connector, name, Fate::Missing, DISABLED_FOR_FILTER);
+        }
+        let only_static = self.reading.flag(connector, "staticBridge");
+        if only_static.unwrap_or(connector.has_attribute("staticBridge")) {
+            link.include = nothing();
+        }
+        if only_static.is_some() {
             self.reading.attribute(connector, "staticBridge", Fate::Taken, "include, which matches nothing");
         }
-        link.auth = self.login(connector);
-        link
     }
 
-    fn patterns(&mut self, list: Element<'_>, setting: &str) -> Vec<DestinationPattern> {
-        self.reading.container(list);
-        let mut patterns = Vec::new();
-        for destination in children(list) {
-            let Some(name) = self.reading.text(destination, "physicalName") else { continue };
-            let (name, options) = name.split_once('?').unwrap_or((&name, ""));
-            let is_topic = match tag(destination) {
-                "queue" => false,
-                "topic" => true,
-                "tempQueue" | "tempTopic" => {
-                    self.reading.whole(
-                        destination,
-                        Fate::Needless,
-                        "replies find their way to temporary queues",
-                    );
-                    continue;
-                }
-                _ => continue,
-            };
-            if is_topic && name.starts_with("ActiveMQ.Advisory") {
-                self.reading.whole(destination, Fate::Needless, "there are no advisories");
-                continue;
-            }
-            let is_wild = is_topic && name != ">" && name.split('.').any(|level| matches!(level, "*" | ">"));
-            let pattern = |name: &str| match (is_topic, is_wild) {
-                (false, _) => DestinationPattern::queue(name),
-                (true, true) => {
-                    DestinationPattern::topic(&name.replace('.', "/").replace('*', "+").replace('>', "#"))
-                }
-                (true, false) => DestinationPattern::topic(if name == ">" { "#" } else { name }),
-            };
-            patterns.extend(name.split(',').map(|name| pattern(name.trim())));
-            let (fate, note) = if is_wild {
-                (
-                    Fate::Changed,
-                    format!(
-                        "{setting}, for topics whose levels are split by '/': name the others one by one"
-                    ),
-                )
-            } else if options.is_empty() {
-                (Fate::Taken, setting.to_owned())
-            } else {
-                (Fate::Changed, format!("{setting}, without the option"))
-            };
-            self.reading.whole(destination, fate, &note);
+    /// The patterns for one element of a list; `None` if it is not known what the element names.
+    fn patterns(&mut self, destination: Element<'_>, setting: &str) -> Option<Vec<DestinationPattern>> {
+        if matches!(tag(destination), "tempQueue" | "tempTopic") {
+            let fate = if setting == "exclude" { Fate::Missing } else { Fate::Needless };
+            self.reading.whole(destination, fate, "replies find their way to temporary queues");
+            return Some(Vec::new());
+        } else if !matches!(tag(destination), "queue" | "topic") {
+            return None;
         }
-        patterns
+        self.reading.container(destination);
+        let list = self.reading.text(destination, "physicalName").filter(|list| is_known(list))?;
+        let (list, options) = list.split_once('?').unwrap_or((&list, ""));
+        let (mut fate, mut note) = match options {
+            "" => (Fate::Taken, setting.to_owned()),
+            _ => (Fate::Changed, format!("{setting}, without the option")),
+        };
+        let mut patterns = Vec::new();
+        for (name, is_topic) in destinations(list, tag(destination) == "topic") {
+            match name {
+                _ if !is_topic => patterns.push(DestinationPattern::queue(name)),
+                _ if name.starts_with("ActiveMQ.Advisory") => {}
+                ">" => patterns.push(DestinationPattern::topic("#")),
+                _ if !is_pattern(name) => patterns.push(DestinationPattern::topic(name)),
+                _ if setting == "exclude" => {
+                    patterns.extend([name, "#"].map(DestinationPattern::topic));
+                    let why =
+                        "a pattern does not split topics at dots, so \"#\" keeps all topics from crossing";
+                    (fate, note) = (Fate::Changed, format!("exclude; {why}: replace both by the names"));
+                }
+                _ => {
+                    // MQTT writes slashes for the dots. '+' alone would match every name with dots.
+                    let slashed = name.replace('.', "/").replace('*', "+").replace('>', "#");
+                    let topics =
+                        self.matching_topics(name).into_iter().chain(Some(slashed).filter(|it| it != "+"));
+                    patterns.extend(topics.map(|topic| DestinationPattern::topic(&topic)));
+                    let which = "for the topics of this file, and those whose levels are split by '/'";
+                    (fate, note) = (Fate::Changed, format!("{setting}, {which}: name the others one by one"));
+                }
+            }
+        }
+        if patterns.is_empty() && fate == Fate::Taken {
+            (fate, note) = (Fate::Needless, "there are no advisories".to_owned());
+        }
+        self.reading.whole(destination, fate, &note);
+        Some(patterns)
     }
 
     /// How the link logs in. Its definition holds no password.
@@ -191,19 +253,15 @@ impl Importer<'_> {
         let is_remote = connector.has_attribute("remoteUserName");
         let (user_key, password_key) =
             if is_remote { ("remoteUserName", "remotePassword") } else { ("userName", "password") };
-        let known = |text: &str| (!text.contains("${") && !text.is_empty()).then(|| text.to_owned());
+        let known = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let Some(user) = self.reading.parsed(connector, user_key, known, "is no user") else {
             self.reading.attribute(connector, password_key, Fate::Missing, "it counts with a user only");
             return None;
         };
         let file = format!("secrets/{}", file_name(&user));
         self.reading.attribute(connector, user_key, Fate::Taken, "auth");
-        self.reading.attribute(
-            connector,
-            password_key,
-            Fate::Changed,
-            &format!("write the password into {file}"),
-        );
+        let note = password_advice(self.reading.peek(connector, password_key).as_deref(), &file);
+        self.reading.attribute(connector, password_key, Fate::Changed, &note);
         if is_remote {
             let note = "a link logs in at the neighbour only";
             self.reading.known(connector, &[(&["userName", "password"], Fate::Needless, note)]);
@@ -214,33 +272,46 @@ impl Importer<'_> {
 
     /// One link for each neighbour in the address.
     fn ends(&mut self, connector: Element<'_>, settings: &LinkSettings) -> Vec<Link> {
-        let given = self.reading.text(connector, "name");
-        let name = given.clone().unwrap_or_else(|| format!("NC.{}", self.links.len() + 1));
+        let given = self.reading.text(connector, "name").filter(|name| is_known(name));
+        let name = given.unwrap_or_else(|| format!("NC.{}", self.links.len() + 1));
         self.reading.attribute(connector, "name", Fate::Taken, "name");
         if !connector.has_attribute("uri") {
             self.reading.note(connector, Fate::Missing, "it has no address");
         }
-        let Some(uri) = self.reading.parsed(connector, "uri", Uri::parse, "is no address") else {
-            return Vec::new();
-        };
-        let neighbours: Vec<Uri> = match uri.scheme.as_str() {
-            "static" | "fixed" | "simple" => uri.parts().into_iter().filter_map(Uri::parse).collect(),
-            "masterslave" | "failover" | "tcp" | "nio" | "ssl" | "auto" => vec![uri.clone()],
+        let Some(uri) = self.address(connector) else { return Vec::new() };
+        let is_static = matches!(uri.scheme.as_str(), "static" | "fixed" | "simple");
+        let neighbours: Vec<Option<Uri>> = match uri.scheme.as_str() {
+            _ if is_static => uri.parts().into_iter().map(Uri::parse).collect(),
+            "masterslave" | "failover" | "tcp" | "nio" | "ssl" | "auto" => vec![Some(uri.clone())],
             _ => Vec::new(),
         };
+        if neighbours.is_empty() {
+            let note = "name the neighbours as static:(tcp://HOST:PORT): there is no discovery";
+            self.reading.attribute(connector, "uri", Fate::Missing, note);
+        }
         let mut links = Vec::new();
-        for neighbour in neighbours {
-            let Some((address, is_tls)) = addresses(&neighbour) else { continue };
+        for (at, neighbour) in neighbours.iter().enumerate() {
+            let Some((neighbour, (address, is_tls))) =
+                neighbour.as_ref().and_then(|it| Some((it, addresses(it)?)))
+            else {
+                let note = format!("neighbour {} is left out: its address is not tcp://HOST:PORT", at + 1);
+                self.reading.attribute(connector, "uri", Fate::Missing, &note);
+                continue;
+            };
             let number = links.len() + 1;
             let name = if number == 1 { name.clone() } else { format!("{name}.{number}") };
             let mut settings = LinkSettings { address, ..settings.clone() };
-            settings.enabled = !is_tls;
-            [&uri, &neighbour].into_iter().for_each(|uri| backoff(&mut settings.backoff, uri));
+            settings.enabled &= !is_tls;
+            // When an inner failover: gives up, static: calls it again.
+            backoff(&mut settings.backoff, neighbour);
+            settings.backoff.max_attempts = 0;
+            backoff(&mut settings.backoff, &uri);
+            let options = uri.options.iter().chain(&neighbour.options).map(|(name, _)| name.as_str());
+            for option in options.filter(|option| !OPTIONS.contains(option)) {
+                let note = format!("option {}: a link has no such setting", shown(option));
+                self.reading.note(connector, Fate::Missing, &note);
+            }
             links.push(Link { name, settings, is_tls });
-        }
-        if links.is_empty() {
-            let note = "name the neighbours as static:(tcp://HOST:PORT): there is no discovery";
-            self.reading.attribute(connector, "uri", Fate::Missing, note);
         }
         links
     }
@@ -260,8 +331,7 @@ impl Importer<'_> {
         }
         match self.out.define(Head::Link, &name, &settings, &LinkSettings::default()) {
             Ok(_) if is_tls => {
-                let note = "the link is disabled until you write an amqps:// address";
-                self.reading.attribute(connector, "uri", Fate::Missing, note);
+                self.reading.attribute(connector, "uri", Fate::Changed, DISABLED_FOR_TLS);
             }
             Ok(_) => {
                 let note =
@@ -282,7 +352,7 @@ impl Importer<'_> {
 fn addresses(neighbour: &Uri) -> Option<(Vec<String>, bool)> {
     let inner: Vec<Uri>;
     let ends = if is_list(&neighbour.scheme) {
-        inner = neighbour.parts().into_iter().filter_map(Uri::parse).collect();
+        inner = neighbour.parts().into_iter().map(Uri::parse).collect::<Option<_>>()?;
         inner.as_slice()
     } else {
         std::slice::from_ref(neighbour)
@@ -290,8 +360,9 @@ fn addresses(neighbour: &Uri) -> Option<(Vec<String>, bool)> {
     let mut addresses = Vec::new();
     let mut is_tls = false;
     for end in ends {
-        let tls = end.scheme.contains("ssl");
-        let (host, port) = host_and_port(&end.rest, if tls { 61617 } else { 61616 })?;
+        let tls = end.scheme.contains("ssl") || matches!(end.scheme.as_str(), "https" | "wss");
+        let (host, port) =
+            host_and_port(&end.rest, if tls { 61617 } else { 61616 }).filter(|_| end.scheme != "vm")?;
         addresses.push(format!("{}://{host}:{port}", if tls { "amqps" } else { "amqp" }));
         is_tls |= tls;
     }

@@ -3,7 +3,9 @@
 mod connectors;
 mod destinations;
 mod links;
+mod patterns;
 mod policy;
+mod redelivery;
 mod security;
 mod uri;
 
@@ -12,7 +14,7 @@ use crate::xml::{self, Element, Known, Reading, children, tag};
 use crate::{Fate, Fault, Imported, Options};
 use postroad_model::definition::LinkSettings;
 use postroad_model::name::check_broker_name;
-use postroad_model::settings::{ChannelSettings, QueueSettings, Retention, StoreType};
+use postroad_model::settings::{ChannelSettings, QueueSettings, RedeliverySettings, Retention, StoreType};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The dead-letter queue of a broker that names no other.
@@ -55,11 +57,7 @@ const BROKER: &[Known] = &[
         Fate::Changed,
         "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY; repeated deliveries are refused",
     ),
-    (
-        &["schedulePeriodForDestinationPurge"],
-        Fate::Missing,
-        "queues that were made by first use stay until somebody deletes them",
-    ),
+    (&["schedulePeriodForDestinationPurge"], Fate::Needless, "it counts with gcInactiveDestinations only"),
     (
         &["populateJMSXUserID", "useAuthenticatedPrincipalForJMSXUserID"],
         Fate::Missing,
@@ -75,7 +73,7 @@ const BROKER: &[Known] = &[
 
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
-    let wrapped = xml::wrap(text);
+    let wrapped = xml::wrap(text)?;
     let document = xml::parse(&wrapped)?;
     let root = document.root_element();
     let mut importer = Importer::new(Reading::new(&wrapped, options));
@@ -95,7 +93,12 @@ struct Importer<'o> {
     queue_base: QueueSettings,
     /// `[defaults.channel]`.
     channel_base: ChannelSettings,
-    policies: Vec<policy::Policy>,
+    policies: patterns::Patterns<QueueSettings>,
+    redeliveries: patterns::Patterns<RedeliverySettings>,
+    /// The time after which an unused queue goes, in milliseconds. 0: never.
+    delete_after: u64,
+    /// The topics that the file names.
+    topics: BTreeSet<String>,
     virtual_topics: Vec<destinations::VirtualTopic>,
     queues: BTreeSet<String>,
     channels: BTreeSet<String>,
@@ -112,15 +115,22 @@ struct Importer<'o> {
 
 impl<'o> Importer<'o> {
     fn new(reading: Reading<'o>) -> Self {
-        let original =
-            QueueSettings { expiry_queue: Some(DEAD_LETTERS.to_owned()), ..QueueSettings::default() };
+        let mut original = QueueSettings {
+            expiry_queue: Some(DEAD_LETTERS.to_owned()),
+            max_priority: 0,
+            ..QueueSettings::default()
+        };
+        original.redelivery.max_delivery_attempts = redelivery::ATTEMPTS;
         Self {
             reading,
             out: Document::default(),
             queue_base: original.clone(),
             original,
             channel_base: ChannelSettings { retention: Retention::Interest, ..ChannelSettings::default() },
-            policies: Vec::new(),
+            policies: patterns::Patterns::default(),
+            redeliveries: patterns::Patterns::default(),
+            delete_after: 0,
+            topics: BTreeSet::new(),
             virtual_topics: Vec::new(),
             queues: BTreeSet::new(),
             channels: BTreeSet::new(),
@@ -133,6 +143,7 @@ impl<'o> Importer<'o> {
     }
 
     fn document(&mut self, root: Element<'_>, options: &Options) -> Result<(), Fault> {
+        self.named_topics(root);
         let mut broker = None;
         let mut connectors = Vec::new();
         for block in children(root) {
@@ -144,6 +155,11 @@ impl<'o> Importer<'o> {
             let blocks = if is_list { children(block).collect() } else { vec![block] };
             for block in blocks {
                 match tag(block) {
+                    "broker" if children(block).any(|child| tag(child) == "server") => {
+                        let message =
+                            "this is the bootstrap.xml of ActiveMQ Artemis, not of ActiveMQ Classic";
+                        return Err(Fault::new(self.reading.line(block), message));
+                    }
                     "broker" => {
                         if let Some(first) = broker.replace(block) {
                             let first = self.reading.line(first);
@@ -210,11 +226,14 @@ impl<'o> Importer<'o> {
         self.policies(broker);
         self.virtual_topics(broker);
         self.write_defaults();
+        let note = "unlike in ActiveMQ by default, messages that are not persistent become dead letters too, also when they expire; \
+                    the broker counts failed deliveries, and repeats them at once unless there is a redelivery_delay";
+        self.reading.note(broker, Fate::Changed, note);
         for block in children(broker) {
             match tag(block) {
                 "destinations" => self.destinations(block),
                 "destinationInterceptors" => self.composites(block),
-                "transportConnectors" => self.transport_connectors(block),
+                "transportConnectors" => self.transport_connectors(block, security::has_passwords(broker)),
                 "networkConnectors" => self.network_connectors(block)?,
                 "systemUsage" => self.system_usage(block),
                 "persistenceAdapter" | "persistenceFactory" => self.store(block),
@@ -271,6 +290,7 @@ impl<'o> Importer<'o> {
     fn write_defaults(&mut self) {
         let made = self.out.table(Head::AutoCreate);
         made.comment("ActiveMQ makes queues and topics when they are first used.").set("enabled", true);
+        made.set("delete_after", format!("{}s", self.delete_after.div_ceil(1_000)));
         let queues = self.out.table(Head::DefaultQueue);
         queues.comment("What every queue starts from, also one that is made by first use.");
         crate::document::differences(queues, &self.queue_base, &QueueSettings::default());

@@ -1,16 +1,16 @@
-//! Policies for destinations, redelivery and dead letters: `[defaults.queue]`, and settings of single queues.
+//! Policies for destinations, and dead letters: `[defaults.queue]`, and settings of single queues.
 
+use super::patterns::{destinations, is_pattern};
 use super::{DEAD_LETTERS, Importer};
 use crate::Fate;
 use crate::xml::{Element, Known, children, tag};
-use postroad_model::name::queue_pattern_matches;
-use postroad_model::settings::{QueueSettings, RedeliverySettings};
+use postroad_model::name::check_queue_name;
+use postroad_model::settings::QueueSettings;
+use std::collections::BTreeSet;
 
-/// Settings for the queues that match a pattern.
-pub(super) struct Policy {
-    pattern: String,
-    settings: QueueSettings,
-}
+/// The entry of a pattern that is not that of all queues.
+pub(super) const FOR_NAMED_QUEUES: &str =
+    "the settings of the matching queues in this file; others have [defaults.queue]";
 
 /// Attributes of `policyEntry` that become nothing.
 const ENTRY: &[Known] = &[
@@ -36,12 +36,10 @@ const ENTRY: &[Known] = &[
             "maxAuditDepth",
             "maxProducersToAudit",
             "optimizeMessageStoreInFlightLimit",
-            "strictOrderDispatch",
             "advancedNetworkStatisticsEnabled",
             "advancedMessageStatisticsEnabled",
             "tempQueue",
             "tempTopic",
-            "prioritizedMessages",
             "persistJMSRedelivered",
             "allConsumersExclusiveByDefault",
             "doOptimzeMessageStorage",
@@ -51,6 +49,8 @@ const ENTRY: &[Known] = &[
         Fate::Needless,
         "",
     ),
+    (&["prioritizedMessages"], Fate::Missing, "subscribers get messages in the order of publication"),
+    (&["strictOrderDispatch"], Fate::Missing, "consumers take turns, unless the queue is exclusive"),
     (
         &["queuePrefetch"],
         Fate::Missing,
@@ -64,7 +64,7 @@ const ENTRY: &[Known] = &[
             "gcWithNetworkConsumers",
         ],
         Fate::Missing,
-        "queues that were made by first use stay until somebody deletes them",
+        "[auto_create] delete_after is one time for all queues that were made by first use",
     ),
     (
         &[
@@ -87,6 +87,10 @@ const ENTRY: &[Known] = &[
     ),
 ];
 
+/// Dispatch policies that neither prefer nor skip a consumer.
+const PLAIN_DISPATCH: [&str; 3] =
+    ["roundRobinDispatchPolicy", "simpleDispatchPolicy", "strictOrderDispatchPolicy"];
+
 /// Attributes of dead-letter strategies that become nothing.
 const STRATEGY: &[Known] = &[
     (
@@ -95,7 +99,7 @@ const STRATEGY: &[Known] = &[
         "dead letters are in queues",
     ),
     (&["enableAudit", "maxAuditDepth", "maxProducersToAudit"], Fate::Needless, ""),
-    (&["processNonPersistent"], Fate::Changed, "messages that are not persistent become dead letters too"),
+    (&["processNonPersistent"], Fate::Changed, "messages that are not persistent always become dead letters"),
     (&["expiration"], Fate::Missing, "dead letters do not expire"),
 ];
 
@@ -113,37 +117,64 @@ impl Importer<'_> {
                 }
             }
         }
-        let is_default = |entry: &Element<'_>| {
-            entry.attribute("queue") == Some(">") || tag_of_parent(*entry) == "defaultEntry"
-        };
-        let (first, others): (Vec<_>, Vec<_>) = entries.into_iter().partition(is_default);
+        let is_for_all = |entry: &Element<'_>| self.reading.peek(*entry, "queue").as_deref() == Some(">");
+        let is_fallback = |entry: &Element<'_>| tag_of_parent(*entry) == "defaultEntry";
+        let (mut first, others): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(|entry| is_for_all(entry) || is_fallback(entry));
+        first.sort_by_key(is_fallback);
         self.queue_base = self.original.clone();
-        if let Some(entry) = first.first() {
+        if let Some((entry, rest)) = first.split_first() {
+            self.idle_queues(broker, *entry);
             self.queue_base = self.policy(*entry, true);
+            let note = format!("the entry in line {} counts for all queues", self.reading.line(*entry));
+            rest.iter().for_each(|other| self.reading.whole(*other, Fate::Missing, &note));
         }
-        for entry in first.iter().skip(1).chain(&others) {
-            let settings = self.policy(*entry, false);
-            if let Some(pattern) = self.reading.text(*entry, "queue") {
-                self.policies.push(Policy { pattern, settings });
+        for entry in others {
+            let settings = self.policy(entry, false);
+            let list = self.reading.text(entry, "queue");
+            for (pattern, _) in list.iter().flat_map(|list| destinations(list, false)) {
+                self.policies.0.insert(pattern.to_owned(), settings.clone());
             }
         }
         self.redelivery(broker);
+    }
+
+    /// The deletion of idle queues, from the policy for all queues. ActiveMQ does it only where the broker has a period for it.
+    fn idle_queues(&mut self, broker: Element<'_>, entry: Element<'_>) {
+        if self.reading.flag(entry, "gcInactiveDestinations") != Some(true) {
+            return;
+        }
+        let times = ["inactiveTimoutBeforeGC", "inactiveTimeoutBeforeGC"];
+        let period = self.reading.number(broker, "schedulePeriodForDestinationPurge", 0..=u32::MAX);
+        let (fate, note) = if period.unwrap_or(0) > 0 {
+            let time =
+                times.iter().find_map(|name| self.reading.number(entry, name, 1..=u64::from(u32::MAX)));
+            self.delete_after = time.unwrap_or(60_000);
+            (Fate::Changed, "[auto_create] delete_after, for all queues that were made by first use")
+        } else {
+            (Fate::Needless, "it counts with schedulePeriodForDestinationPurge only")
+        };
+        for name in times.into_iter().chain(["gcInactiveDestinations"]) {
+            self.reading.attribute(entry, name, fate, note);
+        }
     }
 
     fn policy(&mut self, entry: Element<'_>, is_default: bool) -> QueueSettings {
         let mut settings = self.original.clone();
         let is_queue = entry.has_attribute("queue") || tag_of_parent(entry) == "defaultEntry";
         self.reading.container(entry);
-        let is_exact = entry.attribute("queue").is_some_and(|name| !name.contains(['*', '>']));
+        let is_exact = self.reading.text(entry, "queue").is_some_and(|name| !is_pattern(&name));
         let (fate, note) = match (is_default, is_exact) {
             (true, _) => (Fate::Taken, "[defaults.queue]"),
             (false, true) => (Fate::Taken, "[[queue]]"),
-            _ => (
-                Fate::Changed,
-                "the settings of the matching queues in this file; others have [defaults.queue]",
-            ),
+            _ => (Fate::Changed, FOR_NAMED_QUEUES),
         };
-        self.reading.attribute(entry, "queue", fate, note);
+        let names = self.reading.peek(entry, "queue").filter(|_| is_exact && !is_default);
+        let mut names = names.iter().flat_map(|list| destinations(list, false));
+        match names.find_map(|(name, _)| check_queue_name(name).err()) {
+            Some(refusal) => self.reading.attribute(entry, "queue", Fate::Missing, &refusal.message),
+            None => self.reading.attribute(entry, "queue", fate, note),
+        }
         self.reading.attribute(entry, "topic", Fate::Needless, "topics have no settings by pattern");
         if is_queue {
             self.queue_flags(entry, &mut settings);
@@ -157,6 +188,13 @@ impl Importer<'_> {
                         child,
                         Fate::Changed,
                         "dead letters of subscriptions go to the broker's dead-letter queue",
+                    );
+                }
+                "dispatchPolicy" if children(child).any(|policy| !PLAIN_DISPATCH.contains(&tag(policy))) => {
+                    self.reading.whole(
+                        child,
+                        Fate::Missing,
+                        "every matching consumer gets its turn or its copy",
                     );
                 }
                 "pendingQueuePolicy"
@@ -211,7 +249,7 @@ impl Importer<'_> {
                     self.reading.note(
                         strategy,
                         Fate::Changed,
-                        "dead_letter_per_source: the dead letters of queue X are in ActiveMQ.DLQ.X",
+                        "dead_letter_per_source: the dead letters of queue X are in ActiveMQ.DLQ.X, its expired messages in ActiveMQ.DLQ",
                     );
                     let as_ours = strategy.attribute("queuePrefix") == Some("ActiveMQ.DLQ.");
                     let fate = if as_ours { Fate::Taken } else { Fate::Changed };
@@ -250,6 +288,9 @@ impl Importer<'_> {
                 };
                 self.reading.attribute(strategy, "processExpired", fate, note);
             }
+            if self.reading.is(strategy, "processNonPersistent") == Some(true) {
+                self.reading.attribute(strategy, "processNonPersistent", Fate::Taken, "as by default");
+            }
             self.reading.known(strategy, STRATEGY);
         }
     }
@@ -258,19 +299,26 @@ impl Importer<'_> {
         self.reading.note(strategy, Fate::Taken, "dead_letter_queue");
         for holder in children(strategy).filter(|holder| tag(*holder) == "deadLetterQueue") {
             let named = children(holder).find_map(|queue| self.reading.text(queue, "physicalName"));
-            let Some(name) = named.filter(|name| name != DEAD_LETTERS) else { continue };
-            settings.redelivery.dead_letter_queue = Some(name.clone());
-            settings.expiry_queue = Some(name);
+            let Some(name) = named else { continue };
+            if let Err(refusal) = check_queue_name(&name) {
+                self.reading.whole(holder, Fate::Missing, &refusal.message);
+                continue;
+            } else if name != DEAD_LETTERS {
+                settings.redelivery.dead_letter_queue = Some(name.clone());
+                settings.expiry_queue = Some(name);
+            }
             self.reading.whole(holder, Fate::Taken, "dead_letter_queue and expiry_queue");
         }
     }
 
     /// The settings of a queue: of the most specific policy that matches.
     pub(super) fn settings_of(&self, queue: &str) -> QueueSettings {
-        let matching = self.policies.iter().filter(|policy| queue_pattern_matches(&policy.pattern, queue));
-        let literal = |policy: &&Policy| specificity(&policy.pattern);
-        let mut settings =
-            matching.max_by_key(literal).map_or(&self.queue_base, |policy| &policy.settings).clone();
+        let mut settings = self.policies.of(queue).unwrap_or(&self.queue_base).clone();
+        self.redeliver(queue, &mut settings.redelivery);
+        // A setting that is not written comes from [defaults.queue].
+        if self.queue_base.redelivery.dead_letter_queue.is_some() {
+            settings.redelivery.dead_letter_queue.get_or_insert_with(|| DEAD_LETTERS.to_owned());
+        }
         for own in [&mut settings.expiry_queue, &mut settings.redelivery.dead_letter_queue] {
             // A queue can't take its own dead letters. The broker's takes them.
             if own.as_deref() == Some(queue) {
@@ -280,96 +328,17 @@ impl Importer<'_> {
         settings
     }
 
-    /// Queues with a policy of their own are defined, so that they have it.
+    /// Queues with a policy of their own are defined, so that they have it. So are those that take dead letters.
     pub(super) fn policies_for_named_queues(&mut self) {
-        let names = self.policies.iter().map(|policy| policy.pattern.clone());
-        let names: Vec<String> = names.filter(|name| !name.contains(['*', '>'])).collect();
+        let all = self.policies.0.values().chain([&self.queue_base]);
+        let letters = all.filter_map(|settings| settings.redelivery.dead_letter_queue.as_ref());
+        let names = self.policies.0.keys().chain(self.redeliveries.0.keys()).chain(letters);
+        let names: BTreeSet<String> = names.filter(|name| !is_pattern(name)).cloned().collect();
         for name in names {
-            // A name that can't be a queue's never had messages here.
+            // A name that is refused has its entry already.
             self.queue(&name).ok();
         }
     }
-
-    /// Reads the plugin that delivers again at the broker.
-    fn redelivery(&mut self, broker: Element<'_>) {
-        let plugins = children(broker).filter(|block| tag(*block) == "plugins").flat_map(children);
-        for plugin in plugins.filter(|plugin| tag(*plugin) == "redeliveryPlugin") {
-            self.reading.note(plugin, Fate::Taken, "redelivery settings of queues");
-            let note = "messages that fail too often become dead letters";
-            for name in ["fallbackToDeadLetter", "sendToDlqIfMaxRetriesExceeded"] {
-                self.reading.attribute(plugin, name, Fate::Needless, note);
-            }
-            let mut entries: Vec<_> = plugin.descendants().skip(1).filter(Element::is_element).collect();
-            entries.iter().for_each(|element| self.reading.container(*element));
-            entries.retain(|element| tag(*element) == "redeliveryPolicy" && !element.has_attribute("topic"));
-            // The most specific one comes last, and wins.
-            entries.sort_by_key(|entry| entry.attribute("queue").map(specificity));
-            entries.into_iter().for_each(|entry| self.redelivery_policy(entry));
-        }
-    }
-
-    fn redelivery_policy(&mut self, entry: Element<'_>) {
-        let queue = self.reading.text(entry, "queue").filter(|queue| queue != ">");
-        let mut settings =
-            queue.as_deref().map_or_else(|| self.queue_base.clone(), |queue| self.settings_of(queue));
-        let redelivery = &mut settings.redelivery;
-        // A policy inherits nothing from a wider one.
-        copy_attempts(&self.original.redelivery, redelivery);
-        let reading = &mut self.reading;
-        if let Some(count) = reading.number(entry, "maximumRedeliveries", -1..=i32::MAX - 1) {
-            redelivery.max_delivery_attempts = if count < 0 { -1 } else { count + 1 };
-            reading.attribute(
-                entry,
-                "maximumRedeliveries",
-                Fate::Taken,
-                "max_delivery_attempts, the first one included",
-            );
-        }
-        for name in ["initialRedeliveryDelay", "redeliveryDelay"] {
-            if let Some(delay) = reading.number(entry, name, 0..=u64::from(u32::MAX)) {
-                redelivery.redelivery_delay = delay;
-                reading.attribute(entry, name, Fate::Taken, "redelivery_delay");
-            }
-        }
-        if let Some(delay) = reading.number(entry, "maximumRedeliveryDelay", 0..=u64::from(u32::MAX)) {
-            redelivery.max_redelivery_delay = Some(delay);
-            reading.attribute(entry, "maximumRedeliveryDelay", Fate::Taken, "max_redelivery_delay");
-        }
-        let grows = reading.flag(entry, "useExponentialBackOff") == Some(true);
-        if let Some(factor) = reading.number(entry, "backOffMultiplier", 0.0..=1_000.0) {
-            redelivery.redelivery_multiplier = if grows { factor } else { 1.0 };
-            reading.attribute(entry, "backOffMultiplier", Fate::Taken, "redelivery_multiplier");
-        } else if grows {
-            redelivery.redelivery_multiplier = 5.0;
-        }
-        reading.attribute(entry, "useExponentialBackOff", Fate::Taken, "redelivery_multiplier");
-        reading.attribute(entry, "queue", Fate::Taken, "the queue's settings");
-        for policy in &mut self.policies {
-            if queue.as_ref().is_none_or(|pattern| queue_pattern_matches(pattern, &policy.pattern)) {
-                copy_attempts(redelivery, &mut policy.settings.redelivery);
-            }
-        }
-        match queue {
-            Some(pattern) => {
-                self.policies.retain(|policy| policy.pattern != pattern);
-                self.policies.push(Policy { pattern, settings });
-            }
-            None => self.queue_base = settings,
-        }
-    }
-}
-
-fn specificity(pattern: &str) -> (bool, usize) {
-    let wild = pattern.find(['*', '>']);
-    (wild.is_none(), wild.unwrap_or(pattern.len()))
-}
-
-/// Copies the settings that a `redeliveryPolicy` decides.
-const fn copy_attempts(from: &RedeliverySettings, to: &mut RedeliverySettings) {
-    to.max_delivery_attempts = from.max_delivery_attempts;
-    to.redelivery_delay = from.redelivery_delay;
-    to.max_redelivery_delay = from.max_redelivery_delay;
-    to.redelivery_multiplier = from.redelivery_multiplier;
 }
 
 fn tag_of_parent(element: Element<'_>) -> &str {

@@ -1,8 +1,10 @@
 //! Users, and the plugins of a broker.
 
 use super::Importer;
+use super::patterns::{destinations, is_pattern};
 use crate::Fate;
 use crate::document::{Head, file_name, group_name};
+use crate::placeholders::{is_known, unknown};
 use crate::xml::{Element, Known, children, tag};
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right, TopicSettings};
 use postroad_model::name::{check_object_name, normalise_channel_name};
@@ -38,23 +40,66 @@ const PLUGINS: &[Known] = &[
     ),
 ];
 
+/// Plugins that keep nobody out. Any other one may.
+const HARMLESS: [&str; 14] = [
+    "statisticsBrokerPlugin",
+    "loggingBrokerPlugin",
+    "runtimeConfigurationPlugin",
+    "discardingDLQBrokerPlugin",
+    "timeStampingBrokerPlugin",
+    "redeliveryPlugin",
+    "destinationsPlugin",
+    "destinationDotFilePlugin",
+    "connectionDotFilePlugin",
+    "traceBrokerPathPlugin",
+    "udpTraceBrokerPlugin",
+    "multicastTraceBrokerPlugin",
+    "forcePersistencyModeBrokerPlugin",
+    "virtualSelectorCacheBrokerPlugin",
+];
+
+/// The plugins of a broker.
+pub(super) fn plugins(broker: Element<'_>) -> impl Iterator<Item = Element<'_>> {
+    children(broker).filter(|block| tag(*block) == "plugins").flat_map(children)
+}
+
+/// Whether the file has users with passwords.
+pub(super) fn has_passwords(broker: Element<'_>) -> bool {
+    plugins(broker).any(|plugin| tag(plugin) == "simpleAuthenticationPlugin")
+}
+
+/// What to do about a password that is not written into the result.
+pub(super) fn password_advice(password: Option<&str>, file: &str) -> String {
+    let why = password.filter(|password| password.trim().starts_with("ENC(")).and_then(unknown);
+    format!("{}write the password into {file}", why.map(|why| format!("{why}: ")).unwrap_or_default())
+}
+
 impl Importer<'_> {
     pub(super) fn plugins(&mut self, broker: Element<'_>) {
-        for block in children(broker).filter(|block| tag(*block) == "plugins") {
-            self.reading.container(block);
-            for plugin in children(block) {
-                // A Java object may be anything, also a login.
-                self.has_logins |= tag(plugin).contains("Authentication")
-                    || matches!(tag(plugin), "shiroPlugin" | "bean" | "ref");
-                if tag(plugin) == "simpleAuthenticationPlugin" {
-                    self.users(plugin, children(block).any(|other| tag(other) == "authorizationPlugin"));
-                } else if tag(plugin) == "authorizationPlugin" {
-                    self.rights(plugin);
-                }
-                if let Some((_, fate, note)) = PLUGINS.iter().find(|(names, ..)| names.contains(&tag(plugin)))
-                {
-                    self.reading.whole(plugin, *fate, note);
-                }
+        children(broker)
+            .filter(|block| tag(*block) == "plugins")
+            .for_each(|block| self.reading.container(block));
+        let is_property =
+            |child: Element<'_>| tag(child) == "property" && child.attribute("name") == Some("plugins");
+        self.has_logins |= broker.has_attribute("plugins") || children(broker).any(is_property);
+        let note =
+            "plugins that are defined elsewhere are not read; they may be logins, so everybody has to log in";
+        self.reading.attribute(broker, "plugins", Fate::Missing, note);
+        let has_rights = plugins(broker).any(|plugin| {
+            let class = plugin.attribute("class").or(plugin.attribute("bean")).unwrap_or(tag(plugin));
+            class.to_lowercase().contains("authorization") || tag(plugin) == "shiroPlugin"
+        });
+        let mut names = BTreeSet::new();
+        for plugin in plugins(broker) {
+            self.has_logins |= !HARMLESS.contains(&tag(plugin));
+            if tag(plugin) == "simpleAuthenticationPlugin" {
+                self.users(plugin, has_rights, &mut names);
+            } else if tag(plugin) == "authorizationPlugin" {
+                self.rights(plugin);
+            } else if let Some((_, fate, note)) =
+                PLUGINS.iter().find(|(names, ..)| names.contains(&tag(plugin)))
+            {
+                self.reading.whole(plugin, *fate, note);
             }
         }
         for block in children(broker).filter(|block| tag(*block) == "sslContext") {
@@ -66,16 +111,17 @@ impl Importer<'_> {
         }
     }
 
-    fn users(&mut self, plugin: Element<'_>, has_rights: bool) {
+    fn users(&mut self, plugin: Element<'_>, has_rights: bool, names: &mut BTreeSet<String>) {
         self.reading.container(plugin);
-        self.reading.attribute(plugin, "anonymousAccessAllowed", Fate::Missing, "everybody has to log in");
-        let mut names = BTreeSet::new();
+        self.reading
+            .known(plugin, &[(&["anonymousAccessAllowed"], Fate::Missing, "everybody has to log in")]);
         for list in children(plugin) {
             self.reading.container(list);
             for user in children(list).filter(|user| tag(*user) == "authenticationUser") {
                 self.reading.container(user);
                 let valid = |text: &str| check_object_name(text).is_ok().then(|| text.to_owned());
                 let Some(name) = self.reading.parsed(user, "username", valid, "can't be a login name") else {
+                    self.reading.whole(user, Fate::Missing, "the user is left out");
                     continue;
                 };
                 if !names.insert(name.clone()) {
@@ -89,15 +135,14 @@ impl Importer<'_> {
 
     fn user(&mut self, user: Element<'_>, name: &str, has_rights: bool) {
         let is_link = self.link_users.contains(name);
-        let password =
-            self.reading.text(user, "password").filter(|text| !text.is_empty() && !text.contains("${"));
+        let password = self.reading.text(user, "password");
         let table = self.out.add(Head::User);
         table.set("name", name);
         if has_rights {
             table.set("groups", groups(&self.reading.text(user, "groups").unwrap_or_default()));
         }
         let file = format!("secrets/{}", file_name(name));
-        let (fate, note) = match password {
+        let (fate, note) = match password.as_deref().filter(|text| !text.is_empty() && is_known(text)) {
             Some(password) => {
                 table.set("password", password);
                 (Fate::Taken, "password".to_owned())
@@ -142,6 +187,15 @@ impl Importer<'_> {
             }
             "authorizationEntry" => match self.entry(element) {
                 Ok(()) => {
+                    if self
+                        .reading
+                        .peek(element, "topic")
+                        .is_some_and(|list| list.trim() != ">" && is_pattern(&list))
+                    {
+                        let note = "a pattern does not split topics at dots: the rights hold for the topics of this file, and for \
+                                    NAME and NAME/... of a pattern NAME.>; write a [[topic]] and an [[authority]] for each other one";
+                        self.reading.attribute(element, "topic", Fate::Changed, note);
+                    }
                     let note =
                         "first use needs no right of its own; allow 'manage' to those who delete or purge";
                     self.reading.attribute(element, "admin", Fate::Changed, note);
@@ -170,35 +224,56 @@ impl Importer<'_> {
     }
 
     fn entry(&mut self, entry: Element<'_>) -> Result<(), String> {
-        let [queue, topic, read, write] = ["queue", "topic", "read", "write"]
-            .map(|name| self.reading.text(entry, name).unwrap_or_default());
-        let topic = match topic.as_str() {
-            "" if queue.is_empty() || queue.contains(',') => {
-                return Err("write one queue or topic in each entry".to_owned());
-            }
-            "" => topic,
-            ">" => BASE_TOPIC.to_owned(),
-            pattern if pattern.contains(['*', '>', ',']) => {
-                return Err("levels of topics are split by '/' here: write a [[topic]] and an [[authority]] for each topic"
-                    .to_owned());
-            }
-            name => self.topic_object(name)?,
-        };
+        let [queues, topics, read, write] =
+            ["queue", "topic", "read", "write"].map(|name| self.reading.text(entry, name));
         let mut allowed: BTreeMap<&str, Vec<Right>> = BTreeMap::new();
         for (list, rights) in [(&write, &[Right::Send][..]), (&read, &[Right::Receive, Right::Browse])] {
-            groups(list).into_iter().for_each(|group| allowed.entry(group).or_default().extend(rights));
+            for group in groups(list.as_deref().unwrap_or_default()) {
+                allowed.entry(group).or_default().extend(rights);
+            }
         }
-        allowed.into_iter().try_for_each(|(group, allow)| {
-            let who = if group == "*" { "anyone".to_owned() } else { format!("group:{group}") };
+        let lists = queues.iter().map(|list| (list, false)).chain(topics.iter().map(|list| (list, true)));
+        let mut places = Vec::new();
+        for (name, is_topic) in lists.flat_map(|(list, is_topic)| destinations(list, is_topic)) {
+            if name.is_empty() || !is_known(name) {
+                return Err("the name of its destination is not known".to_owned());
+            } else if !is_topic {
+                if is_pattern(name.strip_suffix('>').unwrap_or(name)) {
+                    return Err("a pattern of queues is NAME.> or >".to_owned());
+                }
+                places.push((name.to_owned(), String::new()));
+            } else if name == ">" {
+                places.push((String::new(), BASE_TOPIC.to_owned()));
+            } else {
+                let branch =
+                    Some(name.strip_suffix(".>").unwrap_or(name)).filter(|branch| !is_pattern(branch));
+                let mut topics = self.matching_topics(name);
+                topics.extend(branch.map(str::to_owned));
+                for topic in topics {
+                    places.push((String::new(), self.topic_object(&topic)?));
+                }
+            }
+        }
+        if places.is_empty() {
+            return Err(
+                "it matches no topic of this file: write a [[topic]] and an [[authority]] for each topic"
+                    .to_owned(),
+            );
+        }
+        for ((queue, topic), (group, allow)) in
+            places.iter().flat_map(|place| allowed.iter().map(move |it| (place, it)))
+        {
+            let who = if *group == "*" { "anyone".to_owned() } else { format!("group:{group}") };
+            let (queue, topic, allow) = (queue.clone(), topic.clone(), allow.clone());
             self.out.authority(&AuthoritySettings {
-                topic: topic.clone(),
-                queue: queue.clone(),
+                topic,
+                queue,
                 who,
                 allow,
-                deny: Vec::new(),
-                own: false,
-            })
-        })
+                ..AuthoritySettings::default()
+            })?;
+        }
+        Ok(())
     }
 
     /// Lets everybody in where ActiveMQ did, and nowhere else.
@@ -217,5 +292,9 @@ impl Importer<'_> {
 }
 
 fn groups(list: &str) -> Vec<&str> {
-    list.split(',').map(str::trim).filter(|group| !group.is_empty()).map(group_name).collect()
+    list.split(',')
+        .map(str::trim)
+        .filter(|group| !group.is_empty() && is_known(group))
+        .map(group_name)
+        .collect()
 }

@@ -31,6 +31,13 @@ impl Uri {
         Some(Self { scheme: scheme.to_lowercase(), rest: rest.trim_end_matches('/').to_owned(), options })
     }
 
+    /// The value of an option, which may be written with `transport.` before it.
+    pub(super) fn option(&self, name: &str) -> Option<&str> {
+        let found =
+            self.options.iter().rfind(|(written, _)| written.trim_start_matches("transport.") == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
     /// The addresses in a list.
     pub(super) fn parts(&self) -> Vec<&str> {
         let (mut parts, mut depth, mut start) = (Vec::new(), 0_u32, 0);

@@ -4,7 +4,7 @@ use super::manager::{PASSWORD_FILE, USER};
 use super::objects::Object;
 use super::{Importer, keywords};
 use crate::Fate;
-use crate::document::Head;
+use crate::document::{CERTIFICATE, DISABLED_FOR_TLS, Head};
 use postroad_model::definition::{DestinationPattern, Direction, Initiate, LinkAuth, LinkSettings};
 
 impl Importer {
@@ -12,36 +12,76 @@ impl Importer {
         let is_called = object.text("CONNAME").trim().is_empty();
         match object.text("CHLTYPE") {
             "SVRCONN" => {
-                self.is_reachable = true;
-                let note = "write tls = true at the listener, and its certificates in [tls]";
-                self.value(&mut object, "SSLCIPH", Fate::Missing, note);
-                let note = "clients connect to the [[listener]] and log in as a [[user]]";
-                self.whole(object, Fate::Changed, note);
+                self.called(&mut object);
+                self.lost(&mut object, keywords::CLIENTS);
+                self.whole(
+                    object,
+                    Fate::Changed,
+                    "clients connect to the [[listener]] and log in as a [[user]]",
+                );
             }
             "CLNTCONN" => self.whole(object, Fate::Needless, "programs have the address of the broker"),
-            "AMQP" => self.amqp(object),
+            "AMQP" => self.own_port(object, "amqp", 5672),
+            "MQTT" => self.own_port(object, "mqtt", 1883),
             "SDR" | "SVR" if !is_called => self.link(object, Direction::Out, Initiate::Always),
             "RQSTR" if !is_called => self.link(object, Direction::In, Initiate::Always),
             "SVR" => self.link(object, Direction::Out, Initiate::Never),
             "RCVR" | "RQSTR" => self.link(object, Direction::In, Initiate::Never),
-            "CLUSSDR" | "CLUSRCVR" => {
-                let note = "linked brokers share queues of one name: define a [[link]] to each neighbour";
-                self.whole(object, Fate::Missing, note);
+            "CLUSSDR" => {
+                let note =
+                    "a link to this member, for both directions; messages for other members go on from there";
+                self.value(&mut object, "CLUSTER", Fate::Changed, note);
+                self.value(&mut object, "CLUSNL", Fate::Changed, note);
+                self.link(object, Direction::Both, Initiate::Always);
+            }
+            "CLUSRCVR" => {
+                let first = addresses(object.text("CONNAME"), "").into_iter().next();
+                self.cluster_port = self.cluster_port.or_else(|| first?.rsplit_once(':')?.1.parse().ok());
+                self.takes_messages = true;
+                self.called(&mut object);
+                self.lost(&mut object, keywords::CLIENTS);
+                self.whole(
+                    object,
+                    Fate::Changed,
+                    "other members call the [[listener]], and each gets a link",
+                );
             }
             "" => self.whole(object, Fate::Missing, "it has no CHLTYPE"),
             _ => self.whole(object, Fate::Missing, "the importer does not know this type of channel"),
         }
     }
 
-    /// A channel for AMQP clients is a listener.
-    fn amqp(&mut self, mut object: Object) {
-        let port = self.number(&mut object, "PORT", 1..=u16::MAX, "the port").unwrap_or(5672);
-        if !self.ports.insert(port) {
-            return self.whole(object, Fate::Missing, "the port has another listener");
-        }
+    /// A channel that is called at the listeners of the queue manager.
+    fn called(&mut self, object: &mut Object) {
         self.is_reachable = true;
-        self.out.add(Head::Listener).set("protocol", "amqp").set("address", format!("0.0.0.0:{port}"));
-        self.whole(object, Fate::Taken, "[[listener]]");
+        let note = "the listener has TLS only if all channels that are called have SSLCIPH; else add one with tls = true";
+        let tls = self.tls(object, note);
+        self.called_with_tls.insert(tls);
+    }
+
+    /// Whether a channel has TLS.
+    fn tls(&mut self, object: &mut Object, note: &str) -> bool {
+        let tls = self.value(object, "SSLCIPH", Fate::Changed, note).is_some();
+        // Without SSLCAUTH, IBM MQ demands a certificate.
+        if tls && object.text("SSLCAUTH") != "OPTIONAL" {
+            let note = "a listener does not demand certificates: name their authority in [tls] client_ca, and give users no password";
+            self.subject(object, Fate::Missing, note);
+            self.value(object, "SSLCAUTH", Fate::Missing, note);
+        }
+        self.value(object, "SSLCAUTH", Fate::Needless, "");
+        tls
+    }
+
+    /// A channel for AMQP or MQTT clients is a listener.
+    fn own_port(&mut self, mut object: Object, protocol: &str, usual: u16) {
+        let Some(address) = self.address(&mut object, "LOCLADDR", usual) else {
+            return self.whole(object, Fate::Missing, "the port has another listener");
+        };
+        let tls = self.tls(&mut object, &format!("tls = true, with the ciphers of Postroad: {CERTIFICATE}"));
+        let description = self.description(&mut object);
+        self.out.listener(protocol, &address, tls).comment(&description);
+        self.lost(&mut object, keywords::CLIENTS);
+        self.whole(object, Fate::Changed, "a [[listener]]; clients log in as a [[user]]");
     }
 
     fn link(&mut self, mut object: Object, direction: Direction, initiate: Initiate) {
@@ -52,7 +92,7 @@ impl Importer {
         let mut link = LinkSettings {
             direction,
             initiate,
-            enabled: !is_tls,
+            enabled: !is_tls && self.started.get(&("CHANNEL", object.name.clone())) != Some(&false),
             // In IBM MQ only messages that name another queue manager cross.
             exclude: vec![DestinationPattern::queue(">"), DestinationPattern::topic("#")],
             ..LinkSettings::default()
@@ -82,10 +122,17 @@ impl Importer {
         {
             link.message_retry_interval = interval;
         }
-        if is_tls {
-            let note = "the link is disabled until you write enabled = true and an amqps:// address";
-            self.value(&mut object, "SSLCIPH", Fate::Missing, note);
+        if initiate == Initiate::Never {
+            if is_tls {
+                self.subject(
+                    &object,
+                    Fate::Changed,
+                    "the link is disabled: write enabled = true when its listener has TLS",
+                );
+            }
+            self.called(&mut object);
         }
+        self.value(&mut object, "SSLCIPH", Fate::Changed, DISABLED_FOR_TLS);
         for keyword in ["USERID", "PASSWORD"] {
             self.value(&mut object, keyword, Fate::Changed, "auth");
         }

@@ -9,8 +9,8 @@ pub(super) type Known = (&'static [&'static str], &'static [&'static str], Fate,
 /// The fate of an attribute that has no setting.
 pub(super) fn fate(known: &[Known], keyword: &str, attribute: &Attribute) -> (Fate, &'static str) {
     match find(known, keyword) {
-        _ if attribute.is_blank => (Fate::Needless, ""),
-        Some((_, plain, ..)) if plain.contains(&attribute.value.as_str()) => (Fate::Needless, ""),
+        _ if attribute.is_blank() => (Fate::Needless, ""),
+        Some((_, plain, ..)) if plain.contains(&attribute.value()) => (Fate::Needless, ""),
         Some((_, _, fate, note)) => (*fate, *note),
         None => (Fate::Missing, "the importer does not know it"),
     }
@@ -43,21 +43,27 @@ const EVERYWHERE: &[Known] = &[
     (
         &["CLUSTER", "CLUSNL"],
         &[],
-        Fate::Missing,
-        "linked brokers share queues of one name: define a [[link]] to each neighbour",
+        Fate::Changed,
+        "other members reach it as NAME@BROKER, or by a [[remote]] that you define there; to share the messages of queues \
+         of one name, take them out of exclude at the links",
     ),
+    (&["CLCHNAME", "DEFBIND"], &[], Fate::Needless, "it counts in clusters only"),
     (
-        &["CLWLPRTY", "CLWLRANK", "CLWLUSEQ", "CLWLWGHT", "CLCHNAME", "DEFBIND"],
-        &[],
-        Fate::Needless,
-        "it counts in clusters only",
+        &["CLWLPRTY", "CLWLRANK", "CLWLUSEQ", "CLWLWGHT"],
+        &["0", "50", "QMGR", "LOCAL"],
+        Fate::Missing,
+        "a message goes to the broker that its address names",
     ),
 ];
 
 /// Those of queues.
 pub(super) const QUEUE: &[Known] = &[
-    (&["GET"], &["ENABLED"], Fate::Missing, "this version can't stop consumers of a queue"),
-    (&["PUT"], &["ENABLED"], Fate::Missing, "this version can't stop producers of a queue"),
+    (
+        &["GET", "PUT"],
+        &["ENABLED"],
+        Fate::Missing,
+        "only a local or remote queue can be stopped, by an [[authority]]",
+    ),
     (
         &["DEFPSIST", "DEFPRTY"],
         &["NO", "0"],
@@ -170,18 +176,77 @@ pub(super) const CHANNEL: &[Known] = &[
     (&["LOCLADDR"], &[], Fate::Missing, "the system chooses the local address"),
 ];
 
+/// Those of channels for clients that keep somebody out, or give rights.
+pub(super) const CLIENTS: &[Known] = &[
+    (&["MCAUSER"], &[], Fate::Missing, "a connection has the rights of the user who logs in"),
+    (
+        &["SSLPEER"],
+        &[],
+        Fate::Missing,
+        "the common name of a certificate names a [[user]] with certificate = true",
+    ),
+    (&["SCYEXIT", "SENDEXIT", "RCVEXIT"], &[], Fate::Missing, "there are no exits"),
+    (
+        &["MAXINST", "MAXINSTC"],
+        &["999999999"],
+        Fate::Missing,
+        "see [limits] max_connections and [[user_limits]]",
+    ),
+    (&["TPROOT"], &["SYSTEM.BASE.TOPIC"], Fate::Missing, "clients write whole topic strings"),
+];
+
+/// Those of topic objects.
+pub(super) const TOPIC: &[Known] = &[
+    (
+        &["CLUSTER"],
+        &[],
+        Fate::Missing,
+        "a channel keeps its events: join it to the channels of other brokers",
+    ),
+    (&["DURSUB"], &["YES", "ASPARENT"], Fate::Missing, "every subscription may be durable"),
+    (
+        &["WILDCARD"],
+        &["PASSTHRU"],
+        Fate::Missing,
+        "wildcards match all topics that the subscriber has the right to",
+    ),
+    (&["CAPEXPRY"], &["ASPARENT", "NOLIMIT"], Fate::Missing, "write max_expiry at a [[topic]]"),
+];
+
+/// Those of subscriptions.
+pub(super) const SUBSCRIPTION: &[Known] = &[
+    (
+        &["DURABLE", "SUBID", "SUBTYPE", "SELTYPE", "DISTYPE", "VARUSER", "DESTCLAS", "PUBACCT", "PUBAPPID"],
+        &[],
+        Fate::Needless,
+        "",
+    ),
+    (&["REQONLY"], &["NO"], Fate::Missing, "the queue gets every publication, without asking for it"),
+    (&["EXPIRY"], &["UNLIMITED"], Fate::Missing, "it stays until somebody deletes it"),
+    (&["PUBPRTY"], &["ASPUB"], Fate::Missing, "messages keep the priority of their publisher"),
+    (&["SUBSCOPE"], &["ALL"], Fate::Missing, "a subscription has no scope: write scope at a [[topic]]"),
+    (&["SUBLEVEL"], &["1"], Fate::Missing, "no subscriber gets a publication before the others"),
+    (&["PSPROP"], &["MSGPROP", "NONE"], Fate::Missing, "write form at a [[subscription]]"),
+    (&["SUBUSER"], &["mqm"], Fate::Missing, "what the file defines needs no rights"),
+    (
+        &["DESTCORL", "USERDATA"],
+        &["000000000000000000000000000000000000000000000000"],
+        Fate::Missing,
+        "messages keep the correlation id and the properties of their publisher",
+    ),
+];
+
 /// Those of the queue manager.
 pub(super) const MANAGER: &[Known] = &[
     (
         &[
             "CCSID", "ADOPTCHK", "ADOPTMCA", "IPADDRV", "STRSTPEV", "MAXHANDS", "MAXUMSGS", "MAXPROPL",
             "MARKINT", "SYNCPT", "PLATFORM", "CMDLEVEL", "VERSION", "COMMANDQ", "SCHINIT", "SCMDSERV",
-            "TRIGINT", "EXPRYINT", "ACTCHL", "DISTL", "MAXPRTY", "PARENT", "TREELIFE", "IMGINTVL",
-            "IMGLOGLN", "IMGRCOVO", "IMGRCOVQ", "IMGSCHED", "ACCTINT", "STATINT", "ACCTMQI", "STATMQI",
-            "ACCTCONO", "ACTVCONO", "ACTVTRC", "ACTIVREC", "ROUTEREC", "STATACLS", "MONACLS", "SPLCAP",
-            "ADVCAP", "AMQPCAP", "XRCAP", "SUITEB", "INITKEY", "QMNAME", "PSMODE", "PSNPMSG", "PSNPRES",
-            "PSRTYCNT", "PSSYNCPT", "PSCLUS", "DEFCLXQ", "CLWLDATA", "CLWLEXIT", "CLWLLEN", "CLWLMRUC",
-            "CLWLUSEQ",
+            "TRIGINT", "EXPRYINT", "ACTCHL", "DISTL", "MAXPRTY", "TREELIFE", "IMGINTVL", "IMGLOGLN",
+            "IMGRCOVO", "IMGRCOVQ", "IMGSCHED", "ACCTINT", "STATINT", "ACCTMQI", "STATMQI", "ACCTCONO",
+            "ACTVCONO", "ACTVTRC", "ACTIVREC", "ROUTEREC", "STATACLS", "MONACLS", "SPLCAP", "ADVCAP",
+            "AMQPCAP", "XRCAP", "SUITEB", "INITKEY", "QMNAME", "PSNPMSG", "PSNPRES", "PSRTYCNT", "PSSYNCPT",
+            "PSCLUS", "DEFCLXQ", "CLWLDATA", "CLWLLEN", "CLWLMRUC", "CLWLUSEQ",
         ],
         &[],
         Fate::Needless,
@@ -196,12 +261,15 @@ pub(super) const MANAGER: &[Known] = &[
         Fate::Missing,
         "there are no event messages: read the log and the metrics",
     ),
+    (&["REPOS", "REPOSNL"], &[], Fate::Needless, "linked brokers learn the network from each other"),
+    (&["PSMODE"], &["ENABLED", "COMPAT"], Fate::Missing, "topics are always there"),
     (
-        &["REPOS", "REPOSNL"],
+        &["PARENT"],
         &[],
         Fate::Missing,
-        "linked brokers share queues of one name: define a [[link]] to each neighbour",
+        "there is no hierarchy: take topics out of exclude at the link to that broker",
     ),
+    (&["CLWLEXIT"], &[], Fate::Missing, "there are no exits"),
     (
         &["CHLAUTH", "CONNAUTH", "CHAD", "CHADEXIT"],
         OFF,

@@ -3,7 +3,7 @@
 use super::objects::Object;
 use super::{Importer, keywords};
 use crate::Fate;
-use crate::document::Head;
+use crate::document::{CERTIFICATE, Head, is_host};
 use postroad_model::fields::unit::show_size;
 use postroad_model::name::{check_broker_name, check_queue_name};
 
@@ -31,7 +31,7 @@ impl Importer {
         self.out.table(Head::Broker).comment(&description);
         for (keyword, key) in [("DEADQ", "dead_letter_queue"), ("DEFXMITQ", "default_xmitq")] {
             let Some(attribute) = object.take(keyword) else { continue };
-            let queue = attribute.value.as_str();
+            let queue = attribute.value();
             let is_local = self.queues.get(queue).is_none_or(|kind| *kind == "QLOCAL");
             if queue.is_empty() {
                 let note = if keyword == "DEADQ" { "the dead-letter queue is 'DLQ'" } else { "" };
@@ -55,21 +55,35 @@ impl Importer {
         if !matches!(transport, "" | "TCP") {
             return self.whole(object, Fate::Missing, "listeners speak TCP");
         }
-        let port = self.number(&mut object, "PORT", 1..=u16::MAX, "the port, for AMQP").unwrap_or(1414);
-        let address = self.value(&mut object, "IPADDR", Fate::Taken, "address").unwrap_or_default();
-        let host = match address.parse::<std::net::IpAddr>() {
-            Ok(std::net::IpAddr::V6(address)) => format!("[{address}]"),
-            Ok(std::net::IpAddr::V4(address)) => address.to_string(),
-            Err(_) => "0.0.0.0".to_owned(),
+        let Some(address) = self.address(&mut object, "IPADDR", 1414) else {
+            let fate = if object.has_defaults() { Fate::Needless } else { Fate::Missing };
+            return self.whole(object, fate, "the port has another listener");
         };
-        if !self.ports.insert(port) {
-            return self.whole(object, Fate::Missing, "the port has another listener");
-        }
         let description = self.description(&mut object);
-        let listener = self.out.add(Head::Listener);
-        listener.comment(&description).set("protocol", "amqp").set("address", format!("{host}:{port}"));
-        self.is_reachable = true;
+        self.listeners.push((address, description));
         self.whole(object, Fate::Changed, "a [[listener]] for AMQP 1.0: JMS programs change to Qpid JMS");
+    }
+
+    /// The address of a listener, from `PORT` and the keyword with its host. `None` if the port is taken.
+    pub(super) fn address(&mut self, object: &mut Object, keyword: &str, usual: u16) -> Option<String> {
+        let written = object.text("PORT").parse().ok().filter(|port| *port > 0);
+        let port = written.unwrap_or(usual);
+        if !self.ports.insert(port) {
+            return None;
+        }
+        self.is_reachable = true;
+        self.number(object, "PORT", 0..=u16::MAX, "the port");
+        let host = match object.text(keyword).trim().to_lowercase() {
+            host if matches!(host.as_str(), "" | "*") => "0.0.0.0".to_owned(),
+            host if host.contains(':') => format!("[{host}]"),
+            host => host,
+        };
+        if is_host(&host) {
+            self.value(object, keyword, Fate::Taken, "address");
+            return Some(format!("{host}:{port}"));
+        }
+        self.value(object, keyword, Fate::Missing, "it is no host: the listener is on 127.0.0.1");
+        Some(format!("127.0.0.1:{port}"))
     }
 
     /// Settings that every broker with neighbours or clients elsewhere needs.
@@ -77,14 +91,24 @@ impl Importer {
         if !self.is_reachable {
             return;
         }
-        if self.out.count(Head::Listener) == 0 {
-            let listener = self.out.add(Head::Listener);
-            listener.comment("The script defines no listener. This is the usual port of a queue manager.");
-            listener.set("protocol", "amqp").set("address", "0.0.0.0:1414");
+        let port = self.cluster_port.unwrap_or(1414);
+        let is_needed = self.out.count(Head::Listener) == 0 || !self.called_with_tls.is_empty();
+        if self.listeners.is_empty() && is_needed && self.ports.insert(port) {
+            let comment = match self.cluster_port {
+                Some(_) => "The script defines no listener. This is the port of its cluster receiver.",
+                None => "The script defines no listener. This is the usual port of a queue manager.",
+            };
+            self.listeners.push((format!("0.0.0.0:{port}"), comment.to_owned()));
         }
-        let http = self.out.add(Head::Listener);
-        http.comment("For operators: REST interface, health and metrics.");
-        http.set("protocol", "http").set("address", "127.0.0.1:8161");
+        // IBM MQ has TLS for each channel, Postroad for each listener.
+        let tls = self.called_with_tls.first() == Some(&true);
+        for (address, comment) in &self.listeners {
+            let listener = self.out.listener("amqp", address, tls).comment(comment);
+            if tls {
+                listener.comment(&format!("All channels that are called have SSLCIPH: {CERTIFICATE}."));
+            }
+        }
+        self.out.http_listener();
         let user = self.out.add(Head::User);
         user.comment(
             "The user of the links of all imported brokers. It names no groups, so it is an administrator.",

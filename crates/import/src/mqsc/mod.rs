@@ -9,11 +9,12 @@ mod rights;
 mod script;
 mod topics;
 
-use crate::account::Accountant;
+use crate::account::{Accountant, Subject};
 use crate::document::{Document, Head};
 use crate::{Fate, Fault, Imported, Options};
 use keywords::Known;
 use objects::{Attribute, Object, Objects, note};
+use postroad_model::definition::BASE_TOPIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -22,15 +23,23 @@ use std::str::FromStr;
 /// Commands that define nothing, with what to do instead.
 const OTHERS: &[(&str, Fate, &str)] = &[
     (
-        "SET",
+        "SET CHLAUTH",
         Fate::Missing,
         "everybody logs in as a user, by password or certificate; filter addresses with a firewall",
     ),
+    (
+        "SET POLICY",
+        Fate::Missing,
+        "messages are neither signed nor encrypted: programs must do that themselves",
+    ),
+    ("SET LOG", Fate::Needless, "the journal needs no archive"),
+    ("SET", Fate::Missing, "the importer does not know it"),
+    ("SUSPEND", Fate::Missing, "a broker takes messages as long as its links run"),
     ("START", Fate::Needless, "links and listeners start with the broker"),
     (
         "STOP",
-        Fate::Missing,
-        "links and listeners start with the broker: remove a listener, or write enabled = false at a link",
+        Fate::Changed,
+        "a stopped channel is a link with enabled = false; every listener starts with the broker",
     ),
     ("DISPLAY", Fate::Needless, "see 'postroad queue list', 'postroad link list' and so on"),
     ("CLEAR", Fate::Needless, "the new broker has no messages; 'postroad queue purge' removes some"),
@@ -42,11 +51,34 @@ const STREAMS: &str = "SYSTEM.QPUBSUB.QUEUE.NAMELIST";
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let script = script::read(text)?;
+    if script.commands.is_empty() {
+        return Err(Fault::new(1, "there is no MQSC command here: see whether dmpmqcfg has failed"));
+    }
     let mut accountant = Accountant::default();
-    let mut objects = Objects::default();
-    for command in script.commands.iter().filter(|command| !rights::is_record(command)) {
-        if !objects.apply(command, &mut accountant) {
-            let other = OTHERS.iter().find(|(verb, ..)| *verb == command.verb);
+    if let Some(line) = script.unread {
+        let note = "runmqsc stops at END, and so does the importer: remove END to import the rest";
+        accountant.note(
+            &Subject { line, name: "the text behind END".to_owned() },
+            line,
+            "",
+            Fate::Missing,
+            note,
+        );
+    }
+    let (mut objects, mut records, mut started) = (Objects::default(), Vec::new(), BTreeMap::new());
+    for command in script.commands {
+        if matches!(
+            (command.verb, command.kind()),
+            ("START" | "STOP", "CHANNEL" | "CHL" | "LISTENER" | "LSTR")
+        ) {
+            let kind = if command.kind().starts_with('C') { "CHANNEL" } else { "LISTENER" };
+            started.insert((kind, command.value(command.kind()).to_owned()), command.verb == "START");
+        }
+        if rights::is_record(&command) {
+            records.push(command);
+        } else if !objects.apply(&command, &mut accountant) {
+            let words = format!("{} {}", command.verb, command.kind());
+            let other = OTHERS.iter().find(|(verb, ..)| *verb == words || *verb == command.verb);
             let (_, fate, note) = other.copied().unwrap_or(("", Fate::Needless, "it defines nothing"));
             let is_unknown = matches!(command.verb, "DEFINE" | "ALTER" | "DELETE");
             let (fate, note) = if is_unknown {
@@ -54,13 +86,13 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
             } else {
                 (fate, note)
             };
-            objects::whole(&mut accountant, command, fate, note);
+            objects::whole(&mut accountant, &command, fate, note);
         }
     }
     let name = options.broker_name.clone().or(script.queue_manager);
-    let mut importer = Importer { accountant, ..Importer::default() };
+    let mut importer = Importer { accountant, started, ..Importer::default() };
     importer.objects(objects.finish(), name.as_deref());
-    importer.rights(&script.commands);
+    importer.rights(&records);
     let account = importer.accountant.finish();
     Ok(Imported { config: importer.out.text("a script of IBM MQ", &account), account })
 }
@@ -77,6 +109,8 @@ struct Importer {
     channels: BTreeSet<String>,
     /// The channel or stream that each topic object became.
     topic_places: BTreeMap<String, String>,
+    /// The topic strings at which an object stands.
+    taken_topics: BTreeSet<String>,
     /// Names and topic strings of the streams.
     streams: BTreeMap<String, String>,
     /// The largest message that the broker takes, in bytes.
@@ -84,6 +118,14 @@ struct Importer {
     own_name: Option<String>,
     /// Ports that have a listener.
     ports: BTreeSet<u16>,
+    /// Address and description of each listener of the queue manager.
+    listeners: Vec<(String, String)>,
+    /// The port under which other members of a cluster know the queue manager.
+    cluster_port: Option<u16>,
+    /// For each channel that is called at those listeners, whether it has TLS.
+    called_with_tls: BTreeSet<bool>,
+    /// The channels and listeners that the script starts (true) or stops.
+    started: BTreeMap<(&'static str, String), bool>,
     /// Messages come from other brokers.
     takes_messages: bool,
     /// Clients or brokers connect from elsewhere.
@@ -93,10 +135,15 @@ struct Importer {
 impl Importer {
     fn objects(&mut self, objects: Vec<Object>, name: Option<&str>) {
         // IBM MQ makes its own objects in each queue manager.
-        let (own, mut objects): (Vec<_>, Vec<_>) = objects
-            .into_iter()
-            .partition(|object| object.name.starts_with("SYSTEM.") && object.name != STREAMS);
-        own.into_iter().for_each(|object| self.whole(object, Fate::Needless, "an object of IBM MQ itself"));
+        let (own, mut objects): (Vec<_>, Vec<_>) =
+            objects.into_iter().partition(|object| self.is_unused(object));
+        for object in own {
+            let note = match object.has_defaults() {
+                true => "an object of IBM MQ itself; the objects that are defined after it have its settings",
+                false => "an object of IBM MQ itself",
+            };
+            self.whole(object, Fate::Needless, note);
+        }
         self.name(name);
         self.own_name = name.map(str::to_owned);
         for object in &objects {
@@ -104,14 +151,14 @@ impl Importer {
                 "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => {
                     self.queues.insert(object.name.clone(), object.kind);
                 }
-                "TOPIC" => {
+                "TOPIC" if object.name != BASE_TOPIC => {
                     self.topics.insert(object.name.clone(), object.text("TOPICSTR").to_owned());
                 }
                 _ => {}
             }
         }
         // The broker's limits bound those of its queues, and streams replace queues.
-        objects.sort_by_key(|object| (object.kind != "QMGR", object.name != STREAMS));
+        objects.sort_by_key(|object| (object.kind != "QMGR", object.name != STREAMS, object.has_defaults()));
         self.max_message_size = 100 << 20;
         // That of operators.
         self.ports.insert(8161);
@@ -128,6 +175,7 @@ impl Importer {
                 "QMODEL" => self.model(object),
                 "CHANNEL" => self.channel(object),
                 "LISTENER" => self.listener(object),
+                "TOPIC" if object.name == BASE_TOPIC => self.base_topic(object),
                 "TOPIC" => self.topic(object),
                 "SUB" => self.subscription(object),
                 "PROCESS" | "SERVICE" => self.whole(object, Fate::Missing, "the broker starts no programs"),
@@ -142,6 +190,29 @@ impl Importer {
         }
         self.connections();
         self.renames();
+    }
+
+    /// Whether an object is one of IBM MQ itself that does no work for the user.
+    fn is_unused(&self, object: &Object) -> bool {
+        let is_started = || self.started.get(&(object.kind, object.name.clone())) == Some(&true);
+        let is_used = match object.kind {
+            _ if !object.name.starts_with("SYSTEM.") || object.name == STREAMS => true,
+            // crtmqm makes SYSTEM.LISTENER.TCP.1 for the port that it is given.
+            "LISTENER" if !object.name.starts_with("SYSTEM.DEFAULT.") => true,
+            "LISTENER" => {
+                !matches!(object.text("PORT"), "" | "0")
+                    || matches!(object.text("CONTROL"), "QMGR" | "STARTONLY")
+                    || is_started()
+            }
+            "CHANNEL" => {
+                matches!(object.text("CHLTYPE"), "SVRCONN" | "AMQP") && (object.is_altered || is_started())
+            }
+            "TOPIC" => {
+                object.name == BASE_TOPIC && [object.text("PUB"), object.text("SUB")].contains(&"DISABLED")
+            }
+            _ => false,
+        };
+        !is_used
     }
 
     /// Notes one fate for an object with everything that is left of it.
@@ -162,9 +233,9 @@ impl Importer {
     /// Notes an attribute, and returns its value unless that is blank.
     fn value(&mut self, object: &mut Object, keyword: &str, fate: Fate, text: &str) -> Option<String> {
         let attribute = object.take(keyword)?;
-        let is_blank = attribute.value.trim().is_empty();
+        let is_blank = attribute.value().trim().is_empty();
         self.note(&attribute, if is_blank { Fate::Needless } else { fate }, if is_blank { "" } else { text });
-        (!is_blank).then_some(attribute.value)
+        (!is_blank).then(|| attribute.value().to_owned())
     }
 
     /// A number within a range; anything else is noted.
@@ -179,7 +250,7 @@ impl Importer {
         T: FromStr + PartialOrd + Display,
     {
         let attribute = object.take(keyword)?;
-        let number = attribute.value.parse().ok().filter(|number| range.contains(number));
+        let number = attribute.value().parse().ok().filter(|number| range.contains(number));
         if number.is_some() {
             self.note(&attribute, Fate::Taken, text);
         } else {
@@ -198,6 +269,15 @@ impl Importer {
     fn rest(&mut self, mut object: Object, known: &[Known]) {
         for (keyword, attribute) in object.take_all() {
             let (fate, text) = keywords::fate(known, &keyword, &attribute);
+            self.note(&attribute, fate, text);
+        }
+    }
+
+    /// Notes those attributes of an object that have no counterpart, so that one entry can cover the others.
+    fn lost(&mut self, object: &mut Object, known: &[Known]) {
+        for keyword in known.iter().flat_map(|known| known.0) {
+            let Some(attribute) = object.take(keyword) else { continue };
+            let (fate, text) = keywords::fate(known, keyword, &attribute);
             self.note(&attribute, fate, text);
         }
     }

@@ -2,7 +2,9 @@
 
 use super::script::{Command, Parameter};
 use crate::account::{Accountant, Fate, Subject};
+use compact_str::CompactString;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// Keywords that say how a command works, not what it defines.
 const MODES: [&str; 10] = [
@@ -38,21 +40,42 @@ const KINDS: &[(&str, &str, &str)] = &[
     ("CFSTRUCT", "CFSTRUCT", ""),
 ];
 
-/// An attribute of an object.
+/// Types of channels, each with the object that gives it its defaults.
+const CHANNELS: [(&str, &str); 9] = [
+    ("SDR", "SYSTEM.DEF.SENDER"),
+    ("SVR", "SYSTEM.DEF.SERVER"),
+    ("RCVR", "SYSTEM.DEF.RECEIVER"),
+    ("RQSTR", "SYSTEM.DEF.REQUESTER"),
+    ("SVRCONN", "SYSTEM.DEF.SVRCONN"),
+    ("CLNTCONN", "SYSTEM.DEF.CLNTCONN"),
+    ("CLUSSDR", "SYSTEM.DEF.CLUSSDR"),
+    ("CLUSRCVR", "SYSTEM.DEF.CLUSRCVR"),
+    ("AMQP", "SYSTEM.DEF.AMQP"),
+];
+
+/// An attribute of an object. A dump has millions, so it is small.
 #[derive(Clone, Debug)]
 pub(super) struct Attribute {
-    /// Empty if it is a keyword without a value.
-    pub(super) value: String,
-    /// True if it has a value, and that is blank.
-    pub(super) is_blank: bool,
-    /// As it is written, without a password.
-    shown: String,
-    line: usize,
-    /// The command that says it.
-    subject: Subject,
-    /// True if it comes from another object, whose own entry tells its fate.
+    parameter: Parameter,
+    /// The command that says it, or that copies it.
+    subject: Rc<Subject>,
+    /// True if it comes from another object, whose own entry tells what was taken over.
     is_copy: bool,
 }
+
+impl Attribute {
+    /// Empty if it is a keyword without a value.
+    pub(super) fn value(&self) -> &str {
+        self.parameter.value.as_deref().unwrap_or_default()
+    }
+
+    /// True if it has a value, and that is blank.
+    pub(super) fn is_blank(&self) -> bool {
+        self.parameter.value.as_ref().is_some_and(|value| value.trim().is_empty())
+    }
+}
+
+type Attributes = BTreeMap<CompactString, Attribute>;
 
 /// An object that exists at the end of the script.
 #[derive(Clone, Debug)]
@@ -60,14 +83,21 @@ pub(super) struct Object {
     pub(super) kind: &'static str,
     pub(super) name: String,
     /// The command that defines it.
-    pub(super) subject: Subject,
-    attributes: BTreeMap<String, Attribute>,
+    pub(super) subject: Rc<Subject>,
+    /// True if a command alters it.
+    pub(super) is_altered: bool,
+    attributes: Attributes,
 }
 
 impl Object {
     /// The value of an attribute.
     pub(super) fn text(&self, keyword: &str) -> &str {
-        self.attributes.get(keyword).map_or("", |attribute| attribute.value.as_str())
+        self.attributes.get(keyword).map_or("", Attribute::value)
+    }
+
+    /// Whether other objects get their defaults from it.
+    pub(super) fn has_defaults(&self) -> bool {
+        KINDS.iter().map(|kind| kind.2).chain(CHANNELS.map(|kind| kind.1)).any(|name| name == self.name)
     }
 
     /// Removes an attribute, for an entry of its own.
@@ -76,15 +106,21 @@ impl Object {
     }
 
     /// Removes all attributes that are left.
-    pub(super) fn take_all(&mut self) -> BTreeMap<String, Attribute> {
+    pub(super) fn take_all(&mut self) -> Attributes {
         std::mem::take(&mut self.attributes)
     }
 }
 
 /// Notes what became of an attribute.
 pub(super) fn note(accountant: &mut Accountant, attribute: &Attribute, fate: Fate, note: &str) {
-    if !attribute.is_copy {
-        accountant.note(&attribute.subject, attribute.line, &attribute.shown, fate, note);
+    if !attribute.is_copy || matches!(fate, Fate::Changed | Fate::Missing) {
+        accountant.note(
+            &attribute.subject,
+            attribute.parameter.line,
+            &shown(&attribute.parameter),
+            fate,
+            note,
+        );
     }
 }
 
@@ -103,16 +139,19 @@ impl Objects {
         if !matches!(command.verb, "DEFINE" | "ALTER" | "DELETE") {
             return false;
         }
-        let name = first.value.clone().unwrap_or_default();
-        let subject = subject(command);
-        let key = (space(kind, rest), name.clone());
+        let name = String::from(first.value.clone().unwrap_or_default());
+        let subject = Rc::new(subject(command));
+        let channel = CHANNELS.iter().find(|(of, _)| *kind == "CHANNEL" && command.value("CHLTYPE") == *of);
+        let default = channel.map_or(*default, |(_, default)| default);
+        let key = (space(kind, command), name.clone());
         let earlier = self.objects.get(&key).map(|object| object.subject.line);
         let has = |keyword: &str| rest.iter().any(|parameter| parameter.keyword == keyword);
         let why = match (command.verb, earlier) {
             ("DEFINE", Some(line)) if !has("REPLACE") => {
                 Some(format!("without REPLACE the definition in line {line} counts"))
             }
-            ("ALTER" | "DELETE", None) if *kind != "QMGR" && name != super::STREAMS => {
+            // Every queue manager has the objects of IBM MQ itself.
+            ("ALTER" | "DELETE", None) if *kind != "QMGR" && !name.starts_with("SYSTEM.") => {
                 Some("the script defines no such object".to_owned())
             }
             _ => None,
@@ -126,24 +165,27 @@ impl Objects {
             whole(accountant, command, Fate::Taken, "the object is left out");
         }
         if command.verb != "ALTER" {
-            let replaced = self.objects.remove(&key).map(Object::take_all_owned).unwrap_or_default();
+            let replaced = self.objects.remove(&key).map(|object| object.attributes).unwrap_or_default();
             let fate = format!("line {} replaces or deletes it", command.line);
             replaced.values().for_each(|attribute| note(accountant, attribute, Fate::Needless, &fate));
         }
         if command.verb == "DELETE" {
             return true;
         }
+        let default = if command.verb == "DEFINE" { default } else { "" };
         let attributes = self.inherited(key.0, &name, default, rest, &subject, accountant);
-        let object = Object { kind, name, subject: subject.clone(), attributes };
+        let object = Object { kind, name, subject: Rc::clone(&subject), is_altered: false, attributes };
         let object = self.objects.entry(key).or_insert(object);
+        object.is_altered |= command.verb == "ALTER";
         // How a command works has its effect here, and needs no entry.
         let is_mode = |parameter: &&Parameter| MODES.contains(&parameter.keyword.as_str());
         for parameter in rest.iter().filter(|parameter| !is_mode(parameter)) {
-            let attribute = attribute(parameter, &subject);
+            let attribute =
+                Attribute { parameter: parameter.clone(), subject: Rc::clone(&subject), is_copy: false };
             // SHARE and NOSHARE are one attribute.
             let keyword = &parameter.keyword;
             let opposite = keyword.strip_prefix("NO").map_or_else(|| format!("NO{keyword}"), str::to_owned);
-            let opposite = object.attributes.remove(&opposite);
+            let opposite = object.attributes.remove(opposite.as_str());
             if let Some(old) = object.attributes.insert(synonym(keyword), attribute).or(opposite) {
                 note(accountant, &old, Fate::Needless, &format!("line {} changes it", parameter.line));
             }
@@ -158,12 +200,13 @@ impl Objects {
         name: &str,
         default: &str,
         parameters: &[Parameter],
-        subject: &Subject,
+        subject: &Rc<Subject>,
         accountant: &mut Accountant,
-    ) -> BTreeMap<String, Attribute> {
+    ) -> Attributes {
         let like = parameters.iter().find(|parameter| parameter.keyword == "LIKE");
         let model = like.and_then(|like| like.value.as_deref()).unwrap_or(default);
-        let found = self.objects.get(&(space, model.to_owned())).filter(|_| model != name);
+        let found =
+            self.objects.get(&(space, model.to_owned())).filter(|_| model != name && !model.is_empty());
         if let Some(like) = like {
             let (fate, why) = match found {
                 Some(_) => (Fate::Taken, "its settings are written out"),
@@ -173,7 +216,10 @@ impl Objects {
             accountant.note(subject, like.line, &shown(like), fate, why);
         }
         let mut attributes = found.map(|object| object.attributes.clone()).unwrap_or_default();
-        attributes.values_mut().for_each(|attribute| attribute.is_copy = true);
+        for attribute in attributes.values_mut() {
+            (attribute.is_copy, attribute.parameter.line) = (true, subject.line);
+            attribute.subject = Rc::clone(subject);
+        }
         attributes
     }
 
@@ -185,55 +231,34 @@ impl Objects {
     }
 }
 
-impl Object {
-    fn take_all_owned(mut self) -> BTreeMap<String, Attribute> {
-        self.take_all()
-    }
-}
-
 /// All kinds of queues share their names. A channel of clients may be named as one of the queue manager.
-fn space(kind: &'static str, parameters: &[Parameter]) -> &'static str {
-    let is = |value: &str| {
-        parameters.iter().any(|one| one.keyword == "CHLTYPE" && one.value.as_deref() == Some(value))
-    };
+fn space(kind: &'static str, command: &Command) -> &'static str {
     match kind {
         "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => "QUEUE",
-        "CHANNEL" if is("CLNTCONN") => "CLNTCONN",
+        "CHANNEL" if command.value("CHLTYPE") == "CLNTCONN" => "CLNTCONN",
         other => other,
     }
 }
 
 /// Keywords with two names.
-fn synonym(keyword: &str) -> String {
+fn synonym(keyword: &str) -> CompactString {
     match keyword {
         "TARGQ" => "TARGET",
         "DESCRIPTION" => "DESCR",
         other => other,
     }
-    .to_owned()
-}
-
-fn attribute(parameter: &Parameter, subject: &Subject) -> Attribute {
-    let value = parameter.value.clone().unwrap_or_default();
-    let is_blank = parameter.value.is_some() && value.trim().is_empty();
-    Attribute {
-        value,
-        is_blank,
-        shown: shown(parameter),
-        line: parameter.line,
-        subject: subject.clone(),
-        is_copy: false,
-    }
+    .into()
 }
 
 /// A parameter as it is written, without a password.
 fn shown(parameter: &Parameter) -> String {
     let Parameter { keyword, value, .. } = parameter;
-    let is_secret = ["PASSWORD", "LDAPPWD", "SSLCRYP"].contains(&keyword.as_str());
+    let is_secret = ["PASSWORD", "LDAPPWD", "SSLCRYP", "KEYRPWD", "SSLKEYRPWD", "SSLKEYP", "INITKEY"]
+        .contains(&keyword.as_str());
     match value {
         Some(_) if is_secret => format!("{keyword}(...)"),
         Some(value) => format!("{keyword}({value})"),
-        None => keyword.clone(),
+        None => keyword.to_string(),
     }
 }
 

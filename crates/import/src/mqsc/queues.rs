@@ -5,11 +5,16 @@ use super::{Importer, keywords};
 use crate::Fate;
 use crate::document::Head;
 use postroad_model::definition::{
-    AliasSettings, BrokerAliasSettings, DestinationKind, RemoteSettings, TemplateSettings,
+    AliasSettings, AuthoritySettings, BrokerAliasSettings, DestinationKind, RemoteSettings, Right,
+    TemplateSettings,
 };
 use postroad_model::fields::Settings;
 use postroad_model::name::normalise_channel_name;
 use postroad_model::settings::{QueueSettings, StoreType};
+
+/// The defaults of IBM MQ for `MAXDEPTH` and `MAXMSGL`.
+const DEPTH: u32 = 5_000;
+const MESSAGE_SIZE: u64 = 4 << 20;
 
 impl Importer {
     /// Defines an object, or notes why that is not possible; false in that case.
@@ -50,12 +55,31 @@ impl Importer {
         let (queue, description) = self.queue(&mut object);
         if self.define(Head::Queue, &object, &queue, &description) {
             self.subject(&object, Fate::Taken, "[[queue]]");
+            if !queue.transmission {
+                self.switches(&mut object);
+            }
         }
         if queue.transmission {
             let known: Vec<_> = keywords::TRANSMISSION.iter().chain(keywords::QUEUE).copied().collect();
             self.rest(object, &known);
         } else {
             self.rest(object, keywords::QUEUE);
+        }
+    }
+
+    /// A queue on which `PUT` or `GET` is disabled stays closed.
+    fn switches(&mut self, object: &mut Object) {
+        for (keyword, deny) in [("PUT", vec![Right::Send]), ("GET", vec![Right::Receive, Right::Browse])] {
+            if object.text(keyword) != "DISABLED" {
+                continue;
+            }
+            let (who, queue) = ("anyone".to_owned(), object.name.clone());
+            let note = "an [[authority]] that denies it; that binds no administrator, and nobody where there are no logins";
+            match self.out.authority(&AuthoritySettings { who, queue, deny, ..AuthoritySettings::default() })
+            {
+                Ok(()) => self.value(object, keyword, Fate::Changed, note),
+                Err(why) => self.value(object, keyword, Fate::Missing, &why),
+            };
         }
     }
 
@@ -66,13 +90,11 @@ impl Importer {
         let description = self.description(object);
         let usage = if queue.transmission { "transmission" } else { "" };
         self.value(object, "USAGE", Fate::Taken, usage);
-        if let Some(depth) = self.number(object, "MAXDEPTH", 1..=999_999_999, "capacity") {
-            queue.capacity = depth;
-        }
-        if let Some(size) = self.number(object, "MAXMSGL", 0..=1_u64 << 30, "max_message_size") {
-            // A queue has the broker's limit unless its own is lower.
-            queue.max_message_size = if size < self.max_message_size { size } else { 0 };
-        }
+        queue.capacity = self.number(object, "MAXDEPTH", 1..=999_999_999, "capacity").unwrap_or(DEPTH);
+        let size =
+            self.number(object, "MAXMSGL", 1..=1_u64 << 30, "max_message_size").unwrap_or(MESSAGE_SIZE);
+        // A queue has the broker's limit unless its own is lower.
+        queue.max_message_size = if size < self.max_message_size { size } else { 0 };
         if object.text("DEFPSIST") == "YES" {
             queue.store_type = StoreType::Persistent;
             let note = "type = \"persistent\": every message is on disk, whatever its sender says";
@@ -92,7 +114,7 @@ impl Importer {
             custom.strip_prefix("CAPEXPRY(").and_then(|rest| rest.strip_suffix(')')).map(str::to_owned);
         let keyword = if custom.is_some() { "CUSTOM" } else { "CAPEXPRY" };
         let text = custom.unwrap_or_else(|| object.text("CAPEXPRY").to_owned());
-        let Some(attribute) = object.take(keyword).filter(|_| !text.is_empty()) else { return };
+        let Some(attribute) = (!text.is_empty()).then(|| object.take(keyword)).flatten() else { return };
         match text.parse::<u32>() {
             Ok(tenths) => {
                 queue.expiry_max = u64::from(tenths) * 100;
@@ -106,10 +128,9 @@ impl Importer {
     /// How messages are delivered, and what becomes of those that fail.
     fn deliveries(&mut self, object: &mut Object, queue: &mut QueueSettings) {
         let attempts = "max_delivery_attempts";
-        if let Some(threshold) = self.number(object, "BOTHRESH", 0..=999_999_999, attempts) {
-            // Zero means that messages are never set aside.
-            queue.redelivery.max_delivery_attempts = if threshold == 0 { -1 } else { threshold };
-        }
+        // Zero, the default, means that messages are never set aside.
+        let threshold = self.number(object, "BOTHRESH", 0..=999_999_999, attempts);
+        queue.redelivery.max_delivery_attempts = threshold.filter(|threshold| *threshold > 0).unwrap_or(-1);
         let own = object.name.clone();
         if let Some(letters) = self.value(object, "BOQNAME", Fate::Taken, "dead_letter_queue") {
             queue.redelivery.dead_letter_queue = Some(letters).filter(|letters| *letters != own);
@@ -146,6 +167,7 @@ impl Importer {
         };
         if is_defined {
             self.subject(&object, Fate::Taken, note);
+            self.switches(&mut object);
         }
         self.rest(object, keywords::QUEUE);
     }

@@ -37,13 +37,7 @@ struct Profile<'s> {
 type Records<'s> = BTreeMap<Profile<'s>, (BTreeSet<&'s str>, &'s Command)>;
 
 pub(super) fn is_record(command: &Command) -> bool {
-    matches!(command.verb, "SET" | "DELETE")
-        && command.parameters.first().is_some_and(|first| first.keyword == "AUTHREC")
-}
-
-fn value<'s>(command: &'s Command, keyword: &str) -> &'s str {
-    let found = command.parameters.iter().find(|parameter| parameter.keyword == keyword);
-    found.and_then(|parameter| parameter.value.as_deref()).unwrap_or_default()
+    matches!(command.verb, "SET" | "DELETE") && command.kind() == "AUTHREC"
 }
 
 /// The items of a list in brackets.
@@ -102,15 +96,18 @@ fn covers(profile: &str, name: &str) -> bool {
     matches(profile.split('.'), &name.split('.').collect::<Vec<_>>(), "**", qualifier)
 }
 
-/// Whether an entry on `pattern` counts for `place` too.
-fn is_above(pattern: &str, place: &str) -> bool {
-    pattern.strip_suffix('>').is_some_and(|begin| place.starts_with(begin))
+/// The entries whose names begin so.
+fn beginning_with<'m, T>(
+    map: &'m BTreeMap<String, T>,
+    begin: &str,
+) -> impl Iterator<Item = (&'m String, &'m T)> {
+    map.range(begin.to_owned()..).take_while(move |(name, _)| name.starts_with(begin))
 }
 
 impl Importer {
     pub(super) fn rights(&mut self, commands: &[Command]) {
         let mut records = Records::new();
-        for command in commands.iter().filter(|command| is_record(command)) {
+        for command in commands {
             let (fate, note) = self.record(command, &mut records);
             whole(&mut self.accountant, command, fate, note);
         }
@@ -120,15 +117,20 @@ impl Importer {
             let rights: Vec<Right> = given.map(|(right, _)| *right).collect();
             let places = people.entry((who, is_topic)).or_default();
             for place in self.places(name, is_topic) {
-                places.retain(|earlier, _| !is_above(&place, earlier));
+                if let Some(begin) = place.strip_suffix('>') {
+                    let below: Vec<String> =
+                        beginning_with(places, begin).map(|(place, _)| place.clone()).collect();
+                    below.iter().for_each(|earlier| drop(places.remove(earlier)));
+                }
                 places.insert(place, (rights.clone(), command));
             }
         }
         for ((who, is_topic), places) in people {
             for (place, (allow, command)) in &places {
-                let inherits = |right: &Right| {
-                    places.iter().any(|(other, (rights, _))| is_above(other, place) && rights.contains(right))
-                };
+                let ends = place.match_indices('.').map(|(at, _)| at + 1).chain([0]);
+                let above: Vec<_> =
+                    ends.filter_map(|end| places.get(&format!("{}>", &place[..end]))).collect();
+                let inherits = |right: &Right| above.iter().any(|(rights, _)| rights.contains(right));
                 let deny: Vec<Right> =
                     Right::ALL.into_iter().filter(|right| !allow.contains(right)).filter(inherits).collect();
                 if allow.is_empty() && deny.is_empty() {
@@ -153,8 +155,8 @@ impl Importer {
 
     /// Applies one command, and gives its fate.
     fn record<'s>(&self, command: &'s Command, records: &mut Records<'s>) -> (Fate, &'static str) {
-        let (name, kind) = (value(command, "PROFILE"), value(command, "OBJTYPE"));
-        let who = match (value(command, "PRINCIPAL"), value(command, "GROUP")) {
+        let (name, kind) = (command.value("PROFILE"), command.value("OBJTYPE"));
+        let who = match (command.value("PRINCIPAL"), command.value("GROUP")) {
             ("mqm", _) | (_, "mqm") => return (Fate::Needless, "administrators are the group 'admin'"),
             ("", "") => return (Fate::Missing, "it names neither PRINCIPAL nor GROUP"),
             ("", group) => format!("group:{}", group_name(group)),
@@ -179,10 +181,10 @@ impl Importer {
             return (Fate::Taken, "the profile is left out");
         }
         let (held, _) = records.entry(profile).or_insert((BTreeSet::new(), command));
-        for removed in authorities(value(command, "AUTHRMV"), is_topic) {
+        for removed in authorities(command.value("AUTHRMV"), is_topic) {
             held.remove(removed);
         }
-        held.extend(authorities(value(command, "AUTHADD"), is_topic));
+        held.extend(authorities(command.value("AUTHADD"), is_topic));
         if name.contains(['*', '?']) && (is_topic || below(name).is_none()) {
             return (
                 Fate::Changed,
@@ -194,23 +196,23 @@ impl Importer {
 
     /// The places of the entries for a profile.
     fn places(&self, profile: &str, is_topic: bool) -> Vec<String> {
+        let begin = profile.split(['*', '?']).next().unwrap_or_default().trim_end_matches('.');
         if is_topic {
-            let objects = self.topic_places.iter().map(|(name, place)| (name.as_str(), place.as_str()));
+            let objects = beginning_with(&self.topic_places, begin)
+                .map(|(name, place)| (name.as_str(), place.as_str()));
             let covered = objects.chain([(BASE_TOPIC, BASE_TOPIC)]).filter(|(name, _)| covers(profile, name));
             return covered.map(|(_, place)| place.to_owned()).collect();
         }
         if !profile.is_empty() && !profile.contains(['*', '?']) {
             return vec![profile.to_owned()];
         }
-        let pattern = below(profile);
-        let is_left = |name: &&String| pattern.as_ref().is_none_or(|pattern| !is_above(pattern, name));
-        self.queues
-            .keys()
-            .filter(is_left)
-            .filter(|name| covers(profile, name))
-            .chain(&pattern)
-            .cloned()
-            .collect()
+        if let Some(pattern) = below(profile) {
+            // `A.**` covers `A` too, and `A.>` does not.
+            let own = self.queues.contains_key(begin).then(|| begin.to_owned());
+            return own.into_iter().chain([pattern]).collect();
+        }
+        let names = beginning_with(&self.queues, begin).map(|(name, _)| name);
+        names.filter(|name| covers(profile, name)).cloned().collect()
     }
 }
 

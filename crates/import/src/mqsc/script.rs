@@ -2,14 +2,15 @@
 
 use crate::Fault;
 use crate::account::shown;
+use compact_str::CompactString;
 
 /// A parameter: `MAXDEPTH(100)` or `REPLACE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Parameter {
     /// In capitals.
-    pub(super) keyword: String,
+    pub(super) keyword: CompactString,
     /// Without its quotes. What was not quoted is in capitals, as in IBM MQ.
-    pub(super) value: Option<String>,
+    pub(super) value: Option<CompactString>,
     /// Its line.
     pub(super) line: usize,
 }
@@ -25,12 +26,27 @@ pub(super) struct Command {
     pub(super) parameters: Vec<Parameter>,
 }
 
+impl Command {
+    /// The value of a parameter; empty if there is none.
+    pub(super) fn value(&self, keyword: &str) -> &str {
+        let found = self.parameters.iter().find(|parameter| parameter.keyword == keyword);
+        found.and_then(|parameter| parameter.value.as_deref()).unwrap_or_default()
+    }
+
+    /// The keyword behind the verb, such as `QLOCAL`.
+    pub(super) fn kind(&self) -> &str {
+        self.parameters.first().map_or("", |first| &first.keyword)
+    }
+}
+
 /// A whole script.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Script {
     pub(super) commands: Vec<Command>,
     /// From the comment that `dmpmqcfg` writes.
     pub(super) queue_manager: Option<String>,
+    /// The first line with text behind `END`.
+    pub(super) unread: Option<usize>,
 }
 
 /// Commands, each with its short form.
@@ -85,7 +101,8 @@ pub(super) fn read(source: &str) -> Result<Script, Fault> {
     let mut text = Text::default();
     // How the last line went on: at the next one's first character, or at its first one that is not blank.
     let mut continued: Option<char> = None;
-    for (at, line) in source.trim_start_matches('\u{feff}').lines().enumerate() {
+    let mut lines = source.trim_start_matches('\u{feff}').lines().enumerate();
+    while let Some((at, line)) = lines.next() {
         let number = at + 1;
         if line.starts_with('*') || (continued.is_none() && line.trim_start().starts_with('*')) {
             let name = line.split_once("Queue manager name:").map(|(_, name)| name.trim().trim_matches('\''));
@@ -99,16 +116,23 @@ pub(super) fn read(source: &str) -> Result<Script, Fault> {
             number,
             if continued.is_some() { line.get(..line.len() - 1).unwrap_or_default() } else { line },
         );
-        if continued.is_none() && !commands(&std::mem::take(&mut text), &mut script.commands)? {
+        if continued.is_none() && !commands(&std::mem::take(&mut text), &mut script)? {
+            let is_text = |line: &str| !line.starts_with('*') && !line.is_empty() && !is_end(line);
+            script.unread =
+                script.unread.or_else(|| Some(lines.find(|(_, line)| is_text(line.trim()))?.0 + 1));
             return Ok(script);
         }
     }
-    commands(&text, &mut script.commands)?;
+    commands(&text, &mut script)?;
     Ok(script)
 }
 
+fn is_end(line: &str) -> bool {
+    ["END", "QUIT", "EXIT"].iter().any(|word| line.eq_ignore_ascii_case(word))
+}
+
 /// Reads the commands of one text, which semicolons divide; false after `END`.
-fn commands(text: &Text, commands: &mut Vec<Command>) -> Result<bool, Fault> {
+fn commands(text: &Text, script: &mut Script) -> Result<bool, Fault> {
     let mut reader = Reader { text, at: 0 };
     loop {
         reader.skip(|c| c.is_whitespace() || matches!(c, ',' | ';'));
@@ -123,6 +147,8 @@ fn commands(text: &Text, commands: &mut Vec<Command>) -> Result<bool, Fault> {
             return Err(Fault::new(line, format!("'{found}' is no MQSC command")));
         };
         if verb == "END" {
+            reader.skip(|c| c.is_whitespace() || c == ';');
+            script.unread = reader.peek().map(|_| line);
             return Ok(false);
         }
         let mut parameters = Vec::new();
@@ -133,7 +159,8 @@ fn commands(text: &Text, commands: &mut Vec<Command>) -> Result<bool, Fault> {
             }
             parameters.push(reader.parameter()?);
         }
-        commands.push(Command { line, verb, parameters });
+        parameters.shrink_to_fit();
+        script.commands.push(Command { line, verb, parameters });
     }
 }
 
@@ -183,8 +210,8 @@ impl<'t> Reader<'t> {
             return Err(self.fault(start, format!("a parameter begins with {found:?}: write KEYWORD(VALUE)")));
         }
         self.skip(char::is_whitespace);
-        let value = if self.peek() == Some('(') { Some(self.value(&keyword)?) } else { None };
-        Ok(Parameter { keyword, value, line })
+        let value = if self.peek() == Some('(') { Some(self.value(&keyword)?.into()) } else { None };
+        Ok(Parameter { keyword: keyword.into(), value, line })
     }
 
     /// The text in the parentheses. Several values are joined by commas.
@@ -235,7 +262,7 @@ mod tests {
     fn parameters(text: &str) -> Vec<(String, String, usize)> {
         let script = read(text).unwrap();
         let all = script.commands.into_iter().flat_map(|command| command.parameters);
-        all.map(|one| (one.keyword, one.value.unwrap_or_default(), one.line)).collect()
+        all.map(|one| (one.keyword.into(), one.value.unwrap_or_default().into(), one.line)).collect()
     }
 
     fn parameter(keyword: &str, value: &str, line: usize) -> (String, String, usize) {

@@ -1,7 +1,7 @@
 //! Topics and subscriptions that a script defines: `[[channel]]`, `[[join]]`, `[[topic]]`, `[[subscription]]`, `[[stream]]`.
 
-use super::Importer;
 use super::objects::Object;
+use super::{Importer, keywords};
 use crate::Fate;
 use crate::document::Head;
 use postroad_model::address::Address;
@@ -13,15 +13,16 @@ use postroad_selector::Selector;
 impl Importer {
     pub(super) fn topic(&mut self, mut object: Object) {
         let description = self.description(&mut object);
-        let Some(topic) = object.take("TOPICSTR").filter(|topic| !topic.value.is_empty()) else {
+        let Some(topic) = object.take("TOPICSTR").filter(|topic| !topic.value().is_empty()) else {
             return self.whole(object, Fate::Missing, "it has no topic string");
         };
         // Scripts often write 'dev/' for the topics below 'dev'.
-        let branch = topic.value.trim_end_matches('/');
-        match self.define_topic(&topic.value, &description).and_then(|()| self.define_topic(branch, "")) {
+        let branch = topic.value().trim_end_matches('/');
+        match self.define_topic(topic.value(), &description).and_then(|()| self.define_topic(branch, "")) {
             Ok(()) => {
                 self.note(&topic, Fate::Taken, "[[channel]]");
                 self.topic_settings(&mut object, normalise_channel_name(branch));
+                self.lost(&mut object, keywords::TOPIC);
                 self.whole(object, Fate::Changed, "a [[channel]]; topics below it are channels of their own");
             }
             Err(why) => {
@@ -29,6 +30,12 @@ impl Importer {
                 self.whole(object, Fate::Missing, &why);
             }
         }
+    }
+
+    /// The root of all topics, where it forbids something.
+    pub(super) fn base_topic(&mut self, mut object: Object) {
+        self.topic_settings(&mut object, String::new());
+        self.whole(object, Fate::Needless, "an object of IBM MQ itself");
     }
 
     /// Settings that hold below a topic, too, need a topic object.
@@ -40,9 +47,10 @@ impl Importer {
         };
         let scope =
             [object.text("PUBSCOPE"), object.text("SUBSCOPE")].contains(&"QMGR").then_some(Reach::Broker);
-        let is_free =
-            self.topic_places.values().chain(self.streams.values()).all(|other| *other != topic_string);
-        self.topic_places.insert(object.name.clone(), topic_string.clone());
+        let is_free = self.taken_topics.insert(topic_string.clone());
+        if !topic_string.is_empty() {
+            self.topic_places.insert(object.name.clone(), topic_string.clone());
+        }
         let base = TopicSettings::default();
         let settings =
             TopicSettings { publish: switch("PUB"), subscribe: switch("SUB"), scope, ..base.clone() };
@@ -89,6 +97,7 @@ impl Importer {
             .define(Head::Stream, name, &settings, &StreamSettings::default())
             .map_err(|refusal| refusal.message)?;
         self.topic_places.insert(name.to_owned(), name.to_owned());
+        self.taken_topics.insert(settings.topic_string.clone());
         self.streams.insert(name.to_owned(), settings.topic_string);
         Ok(())
     }
@@ -113,16 +122,22 @@ impl Importer {
     }
 
     /// A subscription that puts messages into a queue is a join, if its topic can be the name of a channel.
-    pub(super) fn subscription(&mut self, object: Object) {
+    pub(super) fn subscription(&mut self, mut object: Object) {
         match self.join(&object) {
-            Ok(note) => self.whole(object, Fate::Taken, note),
+            Ok(note) => {
+                self.subject(&object, Fate::Taken, note);
+                for keyword in ["TOPICSTR", "TOPICOBJ", "DEST", "DESTQMGR", "SELECTOR", "WSCHEMA"] {
+                    self.value(&mut object, keyword, Fate::Taken, note);
+                }
+                self.rest(object, keywords::SUBSCRIPTION);
+            }
             Err(why) => self.whole(object, Fate::Missing, &why),
         }
     }
 
     fn join(&mut self, object: &Object) -> Result<&'static str, String> {
         let parent = match object.text("TOPICOBJ") {
-            "" => "",
+            "" | postroad_model::definition::BASE_TOPIC => "",
             name => {
                 self.topics.get(name).map(String::as_str).ok_or("the script does not define its topic")?
             }

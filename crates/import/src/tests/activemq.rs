@@ -52,7 +52,7 @@ fn every_setting_of_a_connector_has_its_counterpart() {
 backoff = { factor = 1.0, first = 5, max = 30000, max_attempts = 0, min_uptime = 5000 }
 consumer_ttl = -1
 credit_mode = \"store\"
-ENABLEDexclude = [{ kind = \"queue\", match = \"x.>\" }, { kind = \"topic\", match = \"t/+\" }]
+ENABLEDexclude = [{ kind = \"queue\", match = \"x.>\" }, { kind = \"topic\", match = \"t.*\" }, { kind = \"topic\", match = \"#\" }]
 hop_priority = false
 include = [{ kind = \"queue\", match = \"a\" }, { kind = \"queue\", match = \"b\" }]
 message_ttl = 5
@@ -145,13 +145,14 @@ password = "secret"
 
 [limits]
 memory = "1GiB"
-max_connections = 50
 
 [auto_create]
 enabled = true
+delete_after = "0s"
 
 [defaults.queue]
 expiry_queue = "ActiveMQ.DLQ"
+max_delivery_attempts = 7
 max_priority = 0
 
 [defaults.channel]
@@ -161,7 +162,6 @@ retention = "interest"
 name = "orders.eu"
 dead_letter_per_source = true
 exclusive = true
-max_priority = 9
 
 [[queue]]
 name = "Consumer.audit.VirtualTopic.orders"
@@ -183,6 +183,7 @@ fn a_broker_is_imported_with_everything_in_it() {
         "line 3: broker '${name}' colour=\"red\": no counterpart: the importer does not know it",
         "line 8: queue 'not a name?': no counterpart: 'not a name?' can't be used as a name: the character ' ' is not allowed in this kind of name",
         "line 21: ourPlugin: no counterpart: the importer does not know it",
+        "line 24: transportConnector 'openwire': no counterpart: option maximumConnections: [limits] max_connections is left as it is, because it holds for all listeners",
         "line 28: transportConnector 'ws' uri=\"ws://0.0.0.0:61614\": no counterpart: browsers reach MQTT over WebSocket at the listener for HTTP, path /mqtt",
     ];
     assert_eq!(entries(&imported, Fate::Missing), missing);
@@ -234,10 +235,9 @@ fn redelivery_of_the_broker_counts_the_first_delivery() {
         <defaultEntry><redeliveryPolicy maximumRedeliveries='3' useExponentialBackOff='true' backOffMultiplier='2'/></defaultEntry>
         </redeliveryPolicyMap></redeliveryPolicyMap></redeliveryPlugin></plugins></broker>";
     let written = tables(&activemq(text, &options()).unwrap());
-    let base = "[defaults.queue]\nexpiry_queue = \"ActiveMQ.DLQ\"\nmax_delivery_attempts = 4\nredelivery_multiplier = 2.0";
+    let base = "[defaults.queue]\nexpiry_queue = \"ActiveMQ.DLQ\"\nmax_delivery_attempts = 4\nmax_priority = 0\nmax_redelivery_delay = \"30d\"\nredelivery_delay = \"1s\"\nredelivery_multiplier = 2.0";
     assert!(written.contains(base), "{written}");
-    let slow =
-        "name = \"slow\"\nmax_delivery_attempts = -1\nredelivery_delay = \"5s\"\nredelivery_multiplier = 1.0";
+    let slow = "name = \"slow\"\nmax_delivery_attempts = -1\nmax_redelivery_delay = \"5s\"\nredelivery_delay = \"5s\"\nredelivery_multiplier = 1.0";
     assert!(written.contains(slow), "{written}");
 }
 

@@ -32,6 +32,13 @@ const VALUES: &[&str] = &[
     "RCVR",
     "SVRCONN",
     "AMQP",
+    "MQTT",
+    "CLUSSDR",
+    "CLUSRCVR",
+    "SYSTEM.BASE.TOPIC",
+    "SYSTEM.DEFAULT.LISTENER.TCP",
+    "a,topic://b",
+    "ENC(a)",
     "host(1414)",
     "host(x)",
     "a''b",
@@ -67,7 +74,7 @@ const KEYWORDS: &[&str] = &[
     "MAXDEPTH", "MAXMSGL", "BOTHRESH", "BOQNAME", "USAGE", "DESCR", "RNAME", "RQMNAME", "XMITQ", "TARGET",
     "TARGTYPE", "CHLTYPE", "CONNAME", "TOPICSTR", "TOPICOBJ", "DEST", "DESTQMGR", "SELECTOR", "PORT",
     "IPADDR", "TRPTYPE", "DEADQ", "DEFXMITQ", "PUT", "DEFPRTY", "DEFPSIST", "LIKE", "CUSTOM", "CAPEXPRY",
-    "MSGDLVSQ", "MRRTY", "MRTMR", "SSLCIPH", "NOSHARE", "REPLACE",
+    "MSGDLVSQ", "MRRTY", "MRTMR", "SSLCIPH", "NOSHARE", "REPLACE", "LOCLADDR", "GET", "PUB",
 ];
 
 const OBJECTS: &[&str] = &[
@@ -107,6 +114,8 @@ const ELEMENTS: &[&str] = &[
     "filteredDestination",
     "virtualTopic",
     "kahaDB",
+    "authorizationPlugin",
+    "authorizationEntry",
 ];
 
 const ATTRIBUTES: &[&str] = &[
@@ -136,6 +145,8 @@ const ATTRIBUTES: &[&str] = &[
     "queuePrefix",
     "brokerName",
     "persistent",
+    "initialRedeliveryDelay",
+    "read",
 ];
 
 /// Where elements may stand, so that many of them are looked at.
@@ -188,7 +199,7 @@ fn a_subscription_to_a_queue_with_a_bad_name_is_left_out() {
 
 proptest! {
     #[test]
-    fn any_script_gives_a_configuration_that_a_broker_takes(commands in prop::collection::vec(command(), 0..12)) {
+    fn any_script_gives_a_configuration_that_a_broker_takes(commands in prop::collection::vec(command(), 1..12)) {
         let text = commands.concat();
         let imported = mqsc(&text, &options()).unwrap();
         checked(&imported);

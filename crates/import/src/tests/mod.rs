@@ -2,6 +2,7 @@
 
 mod activemq;
 mod arbitrary;
+mod meaning;
 mod mqsc;
 mod um;
 

@@ -116,9 +116,12 @@ type = "persistent"
 
 [[queue]]
 name = "Jobs.failed"
+capacity = 5000
+max_delivery_attempts = -1
 
 [[queue]]
 name = "QM2"
+capacity = 5000
 transmission = true
 
 [[channel]]
@@ -160,7 +163,13 @@ auth = { password_file = "secrets/postroad", user = "postroad" }
 direction = "out"
 enabled = false
 exclude = [{ kind = "queue", match = ">" }, { kind = "topic", match = "#" }]
-xmitq = ["QM3"]"##;
+xmitq = ["QM3"]
+
+[[authority]]
+name = "imported-1"
+deny = ["send"]
+queue = "Jobs"
+who = "anyone""##;
 
 #[test]
 fn a_queue_manager_is_imported_with_everything_in_it() {
@@ -169,8 +178,6 @@ fn a_queue_manager_is_imported_with_everything_in_it() {
     assert_eq!(tables(&imported), CONFIG);
     let missing = [
         "line 1: ALTER QMGR CHLAUTH(ENABLED): no counterpart: users are defined as [[user]]; any broker that logs in may connect",
-        "line 4: QLOCAL(Jobs) PUT(DISABLED): no counterpart: this version can't stop producers of a queue",
-        "line 9: CHANNEL(QM1.QM3) SSLCIPH(ANY_TLS12): no counterpart: the link is disabled until you write enabled = true and an amqps:// address",
         "line 13: SUB(ALL) DEST(Jobs) TOPICSTR(orders/*): no counterpart: wildcards stand for whole levels: define a [[subscription]] with + and #",
     ];
     assert_eq!(entries(&imported, Fate::Missing), missing);
@@ -192,8 +199,8 @@ DELETE QLOCAL(C)
 ALTER QLOCAL(D) MAXDEPTH(5)
 ";
     let imported = mqsc(text, &options()).unwrap();
-    let a = "[[queue]]\nname = \"A\"\ncapacity = 10";
-    let b = "[[queue]]\nname = \"B\"\ncapacity = 3\nmax_delivery_attempts = 4";
+    let a = "[[queue]]\nname = \"A\"\ncapacity = 10\nmax_delivery_attempts = -1\nmax_message_size = \"4MiB\"";
+    let b = "[[queue]]\nname = \"B\"\ncapacity = 3\nmax_delivery_attempts = 4\nmax_message_size = \"4MiB\"";
     assert!(tables(&imported).ends_with(&format!("{b}\n\n{a}")), "{}", tables(&imported));
     let account: Vec<String> = imported.account.entries.iter().map(ToString::to_string).collect();
     for entry in [

@@ -76,11 +76,13 @@ fn the_account_says_what_became_of_each_line() {
     let expected = "line 1: broker '${host}' brokerName=\"${host}\": taken over: [broker] name\n\
                     line 1: broker '${host}': changed: a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs \
                     'postroad join create TOPIC QUEUE'\n\
+                    line 1: broker '${host}': changed: unlike in ActiveMQ by default, messages that are not persistent become dead letters too, \
+                    also when they expire; the broker counts failed deliveries, and repeats them at once unless there is a redelivery_delay\n\
                     line 2: sslContext: no counterpart: write what is in its key store into tls/broker.pem and tls/broker.key\n\
-                    1 taken over, 1 changed, 1 no counterpart, 0 not needed\n";
+                    1 taken over, 2 changed, 1 no counterpart, 0 not needed\n";
     assert_eq!(account, expected);
     let json: serde_json::Value = serde_json::from_slice(&import(&["--check", "--json"]).stdout).unwrap();
-    assert_eq!((json[2]["line"].as_u64(), json[2]["fate"].as_str()), (Some(2), Some("missing")));
+    assert_eq!((json[3]["line"].as_u64(), json[3]["fate"].as_str()), (Some(2), Some("missing")));
 
     assert_eq!(import(&["--out", &config]).status.code(), Some(0));
     let again = import(&["--out", &config]);
@@ -90,4 +92,28 @@ fn the_account_says_what_became_of_each_line() {
     let broken = import(&["--out", &config, "--force"]);
     let expected = format!("error: {source}, line 2: element 'sslContext' is closed by </broker>\n");
     assert_eq!((broken.status.code(), text(&broken.stderr)), (Some(1), expected));
+}
+
+#[test]
+fn files_of_windows_are_read_and_those_of_other_products_are_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = path(&folder, "input");
+    let with = |content: &str, arguments: &[&str]| {
+        let wide = format!("\u{feff}{content}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+        std::fs::write(&file, wide).unwrap();
+        let output = run(arguments, &[]);
+        text(&output.stdout) + &text(&output.stderr)
+    };
+    for (source, content, expected) in [
+        ("mqsc", "* Süd\rDEFINE QLOCAL(ORDERS)\r", "name = \"ORDERS\""),
+        ("mqsc", "     1 : DISPLAY QLOCAL(A)\r\nAMQ8409I: Display Queue details.", "dmpmqcfg"),
+        ("activemq", "<configuration xmlns='urn:activemq'/>", "Artemis"),
+    ] {
+        let said = with(content, &["import", source, &file]);
+        assert!(said.contains(expected), "{said}");
+    }
+    let config = path(&folder, "postroad.toml");
+    std::fs::write(&config, "[[user]]\nname = 'ops'\npassword_file = 'input'").unwrap();
+    let said = with("secret \r\n", &["check", &config]);
+    assert!(said.contains("ends with a blank") && said.contains("0 errors, 1 warning"), "{said}");
 }

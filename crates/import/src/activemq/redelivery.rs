@@ -1,0 +1,130 @@
+//! The plugin that delivers again at the broker: attempts and delays of queues.
+
+use super::Importer;
+use super::patterns::{destinations, is_pattern};
+use super::policy::FOR_NAMED_QUEUES;
+use super::security::plugins;
+use crate::Fate;
+use crate::xml::{Element, tag};
+use postroad_model::settings::RedeliverySettings;
+
+/// ActiveMQ's default: the first delivery, and six more.
+pub(super) const ATTEMPTS: i32 = 7;
+
+/// ActiveMQ's default for both delays, in milliseconds.
+const DELAY: u64 = 1_000;
+
+/// Stands for a delay that grows without a limit: 30 days. Postroad's own default is ten times the first delay.
+const NO_LIMIT: u64 = 30 * 86_400_000;
+
+impl Importer<'_> {
+    pub(super) fn redelivery(&mut self, broker: Element<'_>) {
+        let mut fallback = None;
+        for plugin in plugins(broker).filter(|plugin| tag(*plugin) == "redeliveryPlugin") {
+            self.reading.note(plugin, Fate::Taken, "redelivery settings of queues");
+            for name in ["fallbackToDeadLetter", "sendToDlqIfMaxRetriesExceeded"] {
+                let fate =
+                    if self.reading.is(plugin, name) == Some(true) { Fate::Needless } else { Fate::Missing };
+                self.reading.attribute(
+                    plugin,
+                    name,
+                    fate,
+                    "messages that fail too often become dead letters",
+                );
+            }
+            for entry in plugin.descendants().skip(1).filter(Element::is_element) {
+                self.reading.container(entry);
+                if tag(entry) != "redeliveryPolicy" || entry.has_attribute("topic") {
+                    continue;
+                }
+                let settings = self.redelivery_policy(entry);
+                let Some(list) = self.reading.text(entry, "queue") else {
+                    fallback = Some(settings);
+                    continue;
+                };
+                let is_exact = list == ">" || !is_pattern(&list);
+                let (fate, note) = if is_exact {
+                    (Fate::Taken, "the queue's settings")
+                } else {
+                    (Fate::Changed, FOR_NAMED_QUEUES)
+                };
+                self.reading.attribute(entry, "queue", fate, note);
+                let patterns =
+                    destinations(&list, false).map(|(pattern, _)| (pattern.to_owned(), settings.clone()));
+                self.redeliveries.0.extend(patterns);
+            }
+        }
+        if let Some(all) = self.redeliveries.0.remove(">").or(fallback) {
+            copy_attempts(&all, &mut self.queue_base.redelivery);
+        }
+    }
+
+    /// Gives a queue its attempts and delays.
+    pub(super) fn redeliver(&self, queue: &str, settings: &mut RedeliverySettings) {
+        let base = &self.queue_base.redelivery;
+        copy_attempts(self.redeliveries.of(queue).unwrap_or(base), settings);
+        // A setting that is not written comes from [defaults.queue].
+        if base.max_redelivery_delay.is_some() {
+            settings.max_redelivery_delay.get_or_insert(settings.redelivery_delay);
+        }
+    }
+
+    /// A policy inherits nothing from a wider one.
+    fn redelivery_policy(&mut self, entry: Element<'_>) -> RedeliverySettings {
+        let mut settings = self.original.redelivery.clone();
+        let reading = &mut self.reading;
+        if let Some(count) = reading.number(entry, "maximumRedeliveries", -1..=i32::MAX - 1) {
+            settings.max_delivery_attempts = if count < 0 { -1 } else { count + 1 };
+            let note = "max_delivery_attempts, the first one included";
+            reading.attribute(entry, "maximumRedeliveries", Fate::Taken, note);
+        }
+        let delays = ["initialRedeliveryDelay", "redeliveryDelay"];
+        let [first, later] = delays.map(|name| reading.number(entry, name, 0..=NO_LIMIT));
+        let factor = reading.number(entry, "backOffMultiplier", 0.0..=1_000.0);
+        let limit = reading.number(entry, "maximumRedeliveryDelay", -1..=i64::MAX);
+        let switch = reading.flag(entry, "useExponentialBackOff");
+        let grows = switch == Some(true) && factor.is_none_or(|factor| factor > 1.0);
+        // ActiveMQ waits the initial delay first. Then it multiplies that, or waits the other delay.
+        let (start, rest) = (first.unwrap_or(DELAY), later.unwrap_or(DELAY));
+        let is_exact = start == rest || (grows && start > 0);
+        settings.redelivery_delay = match grows {
+            true if start > 0 => start,
+            true => rest,
+            false => later.unwrap_or(start),
+        };
+        if grows {
+            settings.redelivery_multiplier = factor.unwrap_or(5.0);
+            let limit = limit.and_then(|limit| u64::try_from(limit).ok()).unwrap_or(NO_LIMIT);
+            settings.max_redelivery_delay = Some(limit.clamp(settings.redelivery_delay, NO_LIMIT));
+        }
+        let (fate, delay) = match is_exact {
+            true => (Fate::Taken, "redelivery_delay"),
+            false => (Fate::Changed, "there is one redelivery_delay, for the first and for later attempts"),
+        };
+        for (name, is_read, fate, note) in [
+            (delays[0], first.is_some(), fate, delay),
+            (delays[1], later.is_some(), fate, delay),
+            ("backOffMultiplier", factor.is_some(), Fate::Taken, "redelivery_multiplier"),
+            ("useExponentialBackOff", switch.is_some(), Fate::Taken, "redelivery_multiplier"),
+            (
+                "maximumRedeliveryDelay",
+                limit.is_some(),
+                Fate::Taken,
+                "max_redelivery_delay, where the delay grows",
+            ),
+        ] {
+            if is_read {
+                reading.attribute(entry, name, fate, note);
+            }
+        }
+        settings
+    }
+}
+
+/// Copies the settings that a `redeliveryPolicy` decides.
+const fn copy_attempts(from: &RedeliverySettings, to: &mut RedeliverySettings) {
+    to.max_delivery_attempts = from.max_delivery_attempts;
+    to.redelivery_delay = from.redelivery_delay;
+    to.max_redelivery_delay = from.max_redelivery_delay;
+    to.redelivery_multiplier = from.redelivery_multiplier;
+}

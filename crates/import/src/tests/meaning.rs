@@ -1,0 +1,316 @@
+//! "Taken over" is true: the result behaves as the source did, or an entry says otherwise.
+
+use super::{checked, entries, fault, options, tables};
+use crate::{Fate, Imported, Options, activemq, mqsc};
+use postroad_testkit::proves;
+
+fn broker(body: &str) -> Imported {
+    activemq(&format!("<broker brokerName='east'>{body}</broker>"), &options()).unwrap()
+}
+
+fn connector(attributes: &str, body: &str) -> Imported {
+    let uri = if attributes.contains("uri=") { "" } else { "uri='static:(tcp://west:1)'" };
+    broker(&format!(
+        "<networkConnectors><networkConnector {uri} {attributes}>{body}</networkConnector></networkConnectors>"
+    ))
+}
+
+fn listeners(uris: &[&str], more: &str) -> Imported {
+    let list: String = uris.iter().map(|uri| format!("<transportConnector uri='{uri}'/>")).collect();
+    broker(&format!("<transportConnectors>{list}</transportConnectors>{more}"))
+}
+
+fn policies(list: &str) -> String {
+    format!(
+        "<destinationPolicy><policyMap><policyEntries>{list}</policyEntries></policyMap></destinationPolicy>"
+    )
+}
+
+fn users(attributes: &str) -> String {
+    format!(
+        "<plugins><simpleAuthenticationPlugin><users><authenticationUser {attributes}/></users></simpleAuthenticationPlugin></plugins>"
+    )
+}
+
+fn script(text: &str) -> Imported {
+    mqsc(text, &options()).unwrap()
+}
+
+/// `+TEXT` stands in the result and `-TEXT` does not. `!A|B` is an entry "changed" or "no counterpart" with all these texts.
+#[track_caller]
+fn expect(imported: &Imported, claims: &[&str]) {
+    let config = tables(imported) + "\n";
+    let open = [entries(imported, Fate::Changed), entries(imported, Fate::Missing)].concat();
+    for claim in claims {
+        let holds = match claim.split_at(1) {
+            ("+", text) => config.contains(text),
+            ("-", text) => !config.contains(text),
+            (_, texts) => open.iter().any(|entry| texts.split('|').all(|text| entry.contains(text))),
+        };
+        assert!(holds, "{claim}\n{config}\n{open:#?}");
+    }
+}
+
+#[test]
+fn unsaid_defaults_of_activemq_are_written_or_named() {
+    let defaults =
+        ["+max_priority = 0", "+max_delivery_attempts = 7", "+delete_after = \"0s\"", "!not persistent"];
+    expect(&broker(""), &defaults);
+    expect(
+        &broker(&policies("<policyEntry queue='a' prioritizedMessages='true'/>")),
+        &["+\"a\"\nmax_priority = 9"],
+    );
+    expect(&connector("", ""), &["-hop_priority", "!5.18"]);
+    let idle =
+        policies("<policyEntry queue='>' gcInactiveDestinations='true' inactiveTimeoutBeforeGC='30000'/>");
+    expect(&broker(&idle), &["+delete_after = \"0s\""]);
+    let purged = format!("<broker schedulePeriodForDestinationPurge='1000'>{idle}</broker>");
+    expect(&activemq(&purged, &options()).unwrap(), &["+delete_after = \"30s\""]);
+    proves("IMP-8");
+}
+
+#[test]
+fn composite_topics_forward_to_every_name_in_a_list() {
+    let imported = broker(
+        "<destinations><queue physicalName='Consumer.a.VirtualTopic.b'/></destinations>
+         <destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><compositeTopic name='orders'>
+         <forwardTo><queue physicalName='billing, audit,topic://copy'/></forwardTo>
+         </compositeTopic></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>",
+    );
+    let joins = ["+\"orders->billing\"", "+\"orders->audit\"", "+channel://copy", "-VirtualTopic.b->"];
+    expect(&imported, &joins);
+    expect(&imported, &["!compositeTopic|subscribers"]);
+}
+
+#[test]
+fn the_closest_policy_counts_and_its_dead_letter_queue_exists() {
+    let imported = broker(&format!(
+        "<destinations><queue physicalName='a,a.b.c,a.x,z'/></destinations>{}",
+        policies(
+            "<policyEntry queue='>'><deadLetterStrategy><sharedDeadLetterStrategy><deadLetterQueue><queue physicalName='DEAD'/>
+             </deadLetterQueue></sharedDeadLetterStrategy></deadLetterStrategy></policyEntry>
+             <policyEntry queue='a.b.*' allConsumersExclusiveByDefault='true'/><policyEntry queue='a.>' prioritizedMessages='true'/>"
+        )
+    ));
+    let own = "dead_letter_queue = \"ActiveMQ.DLQ\"";
+    let (wide, close) = (
+        format!("+\"a\"\n{own}\nexpiry_queue = \"ActiveMQ.DLQ\"\nmax_priority = 9"),
+        format!("+\"a.b.c\"\n{own}\nexclusive"),
+    );
+    expect(&imported, &[&wide, &close, "+\"z\"\n\n", "+name = \"DEAD\""]);
+}
+
+#[test]
+fn delays_of_redelivery_are_those_of_activemq() {
+    let policy = |attributes: &str| {
+        broker(&format!(
+            "<plugins><redeliveryPlugin><redeliveryPolicy {attributes}/></redeliveryPlugin></plugins>"
+        ))
+    };
+    expect(&policy(""), &["+redelivery_delay = \"1s\""]);
+    let both = "initialRedeliveryDelay='60000' redeliveryDelay='1000'";
+    expect(&policy(both), &["+redelivery_delay = \"1s\"", "!initialRedeliveryDelay|one redelivery_delay"]);
+    let growing = policy(&format!("{both} useExponentialBackOff='true' maximumRedeliveryDelay='-1'"));
+    expect(
+        &growing,
+        &["+\nredelivery_delay = \"1m\"", "+multiplier = 5.0", "+max_redelivery_delay = \"30d\""],
+    );
+}
+
+#[test]
+fn a_broker_that_may_have_had_logins_is_not_opened() {
+    let open = "<transportConnectors><transportConnector uri='tcp://0.0.0.0:61616'/></transportConnectors>";
+    let referred = activemq(&format!("<broker plugins='#logins'>{open}</broker>"), &options()).unwrap();
+    expect(&referred, &["-allow_open_remote", "!plugins=|log in"]);
+    for plugin in ["authorizationPlugin", "ourPlugin", "bean"] {
+        expect(&broker(&format!("{open}<plugins><{plugin}/></plugins>")), &["-allow_open_remote"]);
+    }
+    expect(&broker(&format!("{open}<plugins><loggingBrokerPlugin/></plugins>")), &["+allow_open_remote"]);
+    let with_passwords =
+        listeners(&["ssl://0.0.0.0:1?needClientAuth=true"], &users("username='a' password='b'"));
+    expect(&with_passwords, &["+127.0.0.1:1\"", "!a password alone"]);
+    expect(&broker(&open.replace("uri=", "autoStart='false' uri=")), &["-61616", "!left out"]);
+    proves("IMP-9");
+}
+
+#[test]
+fn no_more_crosses_a_link_than_before() {
+    let list =
+        |name: &str, inner: &str| connector("", &format!("<{name}Destinations>{inner}</{name}Destinations>"));
+    expect(
+        &connector("uri='static:(https://west:8443)'", ""),
+        &["+amqps://west:8443", "+enabled = false", "!enabled = true"],
+    );
+    expect(&connector("autoStart='false'", ""), &["+enabled = false"]);
+    expect(&connector("destinationFilter='a'", ""), &["+enabled = false"]);
+    expect(&list("excluded", "<ref bean='private'/>"), &["+enabled = false"]);
+    expect(
+        &list("excluded", "<queue physicalName='${stage}.a'/>"),
+        &["+enabled = false", "!stage|placeholder"],
+    );
+    expect(&list("excluded", "<topic physicalName='private.>'/>"), &["+match = \"#\"", "!all topics"]);
+    expect(&list("dynamicallyIncluded", "<tempQueue physicalName='>'/>"), &["+$none"]);
+    expect(&list("dynamicallyIncluded", "<topic physicalName='*'/><topic physicalName='a'/>"), &["-\"+\""]);
+    proves("IMP-9");
+}
+
+#[test]
+fn a_link_gives_up_only_where_static_did() {
+    expect(
+        &connector("uri='static:(failover:(tcp://a,tcp://b)?maxReconnectAttempts=1)'", ""),
+        &["-max_attempts"],
+    );
+    expect(&connector("uri='static:(tcp://a)?maxReconnectAttempts=3'", ""), &["+max_attempts = 3"]);
+    expect(&connector("uri='static:(tcp://a?socketBufferSize=1)'", ""), &["!option socketBufferSize"]);
+}
+
+#[test]
+fn unknown_and_encrypted_values_are_named_and_never_used() {
+    for uri in ["static:(tcp://a:1,tcp://${b}:1)", "static:(tcp://a:${port})", "${all}"] {
+        let imported = connector(&format!("uri='{uri}'"), "");
+        expect(&imported, &["!networkConnector|placeholder", "-${"]);
+        assert!(!imported.config.contains("discovery"));
+    }
+    expect(&broker(&users("username='${name}' password='b'")), &["-${", "!username|placeholder"]);
+    expect(&broker(&users("username='a' password='ENC(bWFkZQ==)'")), &["-ENC(", "+secrets/a", "!encrypted"]);
+    expect(&connector("userName='a' password='ENC(bWFkZQ==)'", ""), &["!encrypted"]);
+    let rights = "<plugins><authorizationPlugin><authorizationEntry queue='a' read='${readers}' write='w'/>
+                  <authorizationEntry queue='${q}' read='r'/></authorizationPlugin></plugins>";
+    let imported = broker(&format!("{}{rights}", users("username='a' password='b' groups='w,${more}'")));
+    expect(
+        &imported,
+        &[
+            "-${",
+            "+groups = [\"w\"]",
+            "+group:w",
+            "!readers|placeholder",
+            "!more|placeholder",
+            "!queue=|placeholder",
+        ],
+    );
+    assert!(!entries(&imported, Fate::Taken).concat().contains("authorizationEntry"));
+    let properties = [("secret".to_owned(), "ENC(bWFkZQ==)".to_owned())].into();
+    let text = format!("<broker>{}</broker>", users("username='a' password='${secret}'"));
+    expect(&activemq(&text, &Options { properties, ..options() }).unwrap(), &["-ENC(", "!encrypted"]);
+    proves("IMP-10");
+}
+
+#[test]
+fn rights_for_a_pattern_of_topics_reach_those_that_the_file_names() {
+    let imported = broker(
+        "<destinations><topic physicalName='shop.eu'/><topic physicalName='shopping'/></destinations>
+         <plugins><authorizationPlugin><authorizationEntry topic='shop.>' read='apps' groupClass='Ours'/></authorizationPlugin></plugins>",
+    );
+    expect(&imported, &["+topic = \"shop\"", "+topic = \"shop.eu\"", "-shopping", "!at dots", "!groupClass"]);
+}
+
+#[test]
+fn the_limit_of_one_connector_binds_no_other() {
+    let limited =
+        |port: u16| format!("stomp://0.0.0.0:{port}?maximumConnections=5&amp;wireFormat.maxFrameSize=4096");
+    expect(
+        &listeners(&["tcp://0.0.0.0:1", &limited(2)], ""),
+        &["-max_connections", "-max_message_size", "!max_connections"],
+    );
+    expect(
+        &listeners(&[&limited(1), &limited(2)], ""),
+        &["+max_connections = 10", "+\"4KiB\"", "!their sum"],
+    );
+}
+
+#[test]
+fn no_text_is_dropped_without_an_entry() {
+    expect(&broker("<persistenceAdapter><replicatedLevelDB/></persistenceAdapter>"), &["!standby|cluster"]);
+    expect(&broker("<plugins>\nours</plugins>"), &["!line 2: text between elements"]);
+    expect(&script("DEF QL(A)\nEND\n* done\nDEF QL(B)\nEND"), &["-\"B\"", "!line 4|behind END"]);
+    expect(&script("DEF QL(A); END; DEF QL(B)"), &["!behind END"]);
+    assert!(entries(&script("DEF QL(A)\nEND\n\n* done\nend\n"), Fate::Missing).is_empty());
+    for empty in ["", "* a comment\n"] {
+        assert!(fault(mqsc(empty, &options())).1.contains("no MQSC command"));
+    }
+}
+
+#[test]
+fn a_doctype_and_deep_nesting_are_named() {
+    expect(
+        &activemq("<!-- a -->\n<!DOCTYPE beans PUBLIC 'a' 'b'>\n<broker x='1'/>", &options()).unwrap(),
+        &["!line 3|x="],
+    );
+    let (line, message) = fault(activemq("\n<!DOCTYPE broker [<!ENTITY a 'b'>]><broker/>", &options()));
+    assert!(line == 2 && message.contains("DOCTYPE"), "{message}");
+    assert!(
+        fault(activemq(&"<map a='/>'>".repeat(100_000), &options())).1.contains("more than 100 elements")
+    );
+    broker(&"<a/><b></b><!-- <c> -->".repeat(200));
+}
+
+#[test]
+fn unsaid_and_altered_defaults_of_ibm_mq_count() {
+    expect(
+        &script("DEF QL(A)"),
+        &["+capacity = 5000", "+max_delivery_attempts = -1", "+max_message_size = \"4MiB\""],
+    );
+    let altered = script("DEF QL(A)\nALTER QL(SYSTEM.DEFAULT.LOCAL.QUEUE) MAXDEPTH(200) TRIGGER\nDEF QL(B)");
+    expect(&altered, &["+\"A\"\ncapacity = 5000", "+\"B\"\ncapacity = 200", "!line 3: QL(B) TRIGGER"]);
+    let tls =
+        script("ALTER CHL(SYSTEM.DEF.SENDER) CHLTYPE(SDR) SSLCIPH(ANY)\nDEF CHL(A) CHLTYPE(SDR) CONNAME(b)");
+    expect(&tls, &["+amqps://b:1414", "!enabled = true"]);
+    proves("IMP-8");
+}
+
+#[test]
+fn the_listeners_of_ibm_mq_itself_keep_their_port() {
+    expect(
+        &script("DEF LISTENER('SYSTEM.LISTENER.TCP.1') PORT(1821)\nDEF CHL(A) CHLTYPE(RCVR)"),
+        &["+0.0.0.0:1821", "-1414"],
+    );
+    expect(&script("ALTER LISTENER(SYSTEM.DEFAULT.LISTENER.TCP) PORT(1822)"), &["+0.0.0.0:1822"]);
+    expect(&script("DEF LISTENER(SYSTEM.DEFAULT.LISTENER.TCP) PORT(0) CONTROL(MANUAL)"), &["-listener"]);
+}
+
+#[test]
+fn what_a_queue_manager_had_closed_stays_closed() {
+    let amqp = script("DEF CHL(A) CHLTYPE(AMQP) PORT(1) LOCLADDR('127.0.0.1') SSLCIPH(ANY) SSLPEER('CN=a')");
+    expect(&amqp, &["+127.0.0.1:1\"\ntls = true", "-0.0.0.0", "!SSLPEER", "!demand certificates"]);
+    expect(&script("DEF CHL(A) CHLTYPE(MQTT)"), &["+\"mqtt\"\naddress = \"0.0.0.0:1883\""]);
+    expect(&script("DEF LISTENER(L) IPADDR('localhost')"), &["+localhost:1414"]);
+    expect(&script("DEF LISTENER(L) IPADDR('a b')"), &["+127.0.0.1:1414", "!IPADDR"]);
+    let clients = "DEF CHL(A) CHLTYPE(SVRCONN) SSLCIPH(ANY)\n";
+    expect(&script(clients), &["+1414\"\ntls = true"]);
+    expect(&script(&format!("{clients}DEF CHL(B) CHLTYPE(RCVR)")), &["-tls", "!SSLCIPH"]);
+    expect(&script("DEF CHL(B) CHLTYPE(RCVR)\nSTOP CHANNEL(B)"), &["+enabled = false"]);
+    expect(&script("DEF QL(A) PUT(DISABLED)"), &["+deny = [\"send\"]", "!PUT(DISABLED)"]);
+    expect(&script("ALTER TOPIC(SYSTEM.BASE.TOPIC) PUB(DISABLED)"), &["+publish = \"disabled\""]);
+    proves("IMP-9");
+}
+
+#[test]
+fn a_member_of_a_cluster_gets_its_links_and_its_listener() {
+    let imported = script(
+        "DEF CHL(TO.EAST) CHLTYPE(CLUSRCVR) CONNAME('east(1821)') CLUSTER(SHOP)
+         DEF CHL(TO.WEST) CHLTYPE(CLUSSDR) CONNAME('west(1822)') CLUSTER(SHOP)\nDEF QL(ORDERS) CLUSTER(SHOP)",
+    );
+    expect(&imported, &["+0.0.0.0:1821", "+amqp://west:1822", "-direction", "!ORDERS|[[remote]]"]);
+    proves("IMP-11");
+}
+
+#[test]
+fn options_of_subscriptions_and_policies_have_their_own_entries() {
+    let imported = script(
+        "DEF QL(A)\nDEF SUB(S) TOPICSTR('t') DEST(A) REQONLY(YES) EXPIRY(600) PUBPRTY(9)\nSET POLICY(A) ENCALG(AES256)",
+    );
+    expect(&imported, &["+[[join]]", "!REQONLY", "!EXPIRY", "!PUBPRTY", "!POLICY|encrypted"]);
+}
+
+#[test]
+fn thousands_of_queues_keep_their_rights_and_policies() {
+    let each = |item: &dyn Fn(usize) -> String| (0..1_500).map(item).collect::<String>();
+    let record = |n| {
+        format!("DEF QL(Q{n}.A)\nSET AUTHREC PROFILE('Q{n}.*') OBJTYPE(QUEUE) GROUP('apps') AUTHADD(PUT)\n")
+    };
+    assert_eq!(checked(&script(&each(&record))).definitions.len(), 3_000);
+    let entries = policies(&each(&|n| format!("<policyEntry queue='q{n}.>' prioritizedMessages='true'/>")));
+    let queues = each(&|n| format!("<queue physicalName='q{n}.a'/>"));
+    let imported = broker(&format!("{entries}<destinations>{queues}</destinations>"));
+    assert_eq!(imported.config.matches("max_priority = 9").count(), 1_500);
+}
