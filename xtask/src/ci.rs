@@ -64,6 +64,7 @@ const BACKGROUND: &[Lane] = &[
 /// Stages of `--long`. They measure how long clients wait, so they run alone.
 const LONG: Lane = &[
     stage("releases", releases::run),
+    stage("imports", interop::imports),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),
     stage("long soaks", soak::long),
     stage("simulator", |_, report| sim::long(report)),

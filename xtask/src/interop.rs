@@ -40,6 +40,11 @@ pub(crate) fn attacks(workspace: &Workspace, words: &[String], report: &mut Repo
     report.suite("attacks", Runner::Pytest, pytest.args(["-k", &words.join(" or ")]))
 }
 
+/// Compares imported brokers with the real ActiveMQ, started from the same files.
+pub(crate) fn imports(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    report.suite("imports", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("import")?)
+}
+
 /// The tests of the JMS specification against Artemis, to compare. Where it fails is said in docs/jms.md.
 fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let data = workspace.output().join("interop").join(format!("artemis-{}", std::process::id()));

@@ -187,14 +187,19 @@ impl Importer<'_> {
             self.reading.container(forward);
             for destination in children(forward) {
                 match self.forward(&topic, destination) {
-                    Ok(()) => self.reading.whole(destination, Fate::Taken, "[[join]]"),
+                    Ok(1) => self.reading.whole(destination, Fate::Taken, "[[join]]"),
+                    Ok(_) => {
+                        let note = "a [[join]] for each name; ActiveMQ does not split a list in forwardTo";
+                        self.reading.whole(destination, Fate::Changed, note);
+                    }
                     Err(why) => self.reading.whole(destination, Fate::Missing, &why),
                 }
             }
         }
     }
 
-    fn forward(&mut self, topic: &str, destination: Element<'_>) -> Result<(), String> {
+    /// Makes the joins for one element of `forwardTo`, and counts them.
+    fn forward(&mut self, topic: &str, destination: Element<'_>) -> Result<usize, String> {
         let is_filtered = tag(destination) == "filteredDestination";
         let attribute = |kind: &'static str| if is_filtered { kind } else { "physicalName" };
         let filter = self.reading.text(destination, "selector").filter(|_| is_filtered);
@@ -212,7 +217,7 @@ impl Importer<'_> {
             };
             self.join(topic, &to, filter.clone())?;
         }
-        Ok(())
+        Ok(list.split(',').count())
     }
 }
 

@@ -28,8 +28,7 @@ impl Importer {
             "SVR" => self.link(object, Direction::Out, Initiate::Never),
             "RCVR" | "RQSTR" => self.link(object, Direction::In, Initiate::Never),
             "CLUSSDR" => {
-                let note =
-                    "a link to this member, for both directions; messages for other members go on from there";
+                let note = "a link for both directions, over which the other members are reached too; write its member's name into to";
                 self.value(&mut object, "CLUSTER", Fate::Changed, note);
                 self.value(&mut object, "CLUSNL", Fate::Changed, note);
                 self.link(object, Direction::Both, Initiate::Always);

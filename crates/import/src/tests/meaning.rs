@@ -79,7 +79,7 @@ fn composite_topics_forward_to_every_name_in_a_list() {
     );
     let joins = ["+\"orders->billing\"", "+\"orders->audit\"", "+channel://copy", "-VirtualTopic.b->"];
     expect(&imported, &joins);
-    expect(&imported, &["!compositeTopic|subscribers"]);
+    expect(&imported, &["!compositeTopic|subscribers", "!billing|does not split"]);
 }
 
 #[test]
