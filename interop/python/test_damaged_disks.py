@@ -97,11 +97,11 @@ def test_a_salvage_that_was_killed_between_its_renames_is_finished(make_broker):
 
 def test_a_salvage_into_another_folder_leaves_the_original_in_its_place(make_broker):
     broker = filled(make_broker)
-    change(broker, ORDERS[39], lambda rest: bytes(8) + rest[8:])
+    change(broker, ORDERS[10], lambda rest: bytes(8) + rest[8:])
     original, before, other = broker.data, files(broker.data), broker.folder / "other"
     command = ("journal", "salvage", str(original), "--to", str(other))
-    assert "1 messages, event id 40\n" in broker.cli(*command).stdout
+    assert "1 messages, event id 11\n" in broker.cli(*command).stdout
     assert "is not overwritten" in broker.cli(*command).stderr
     assert files(original) == before and not (broker.folder / "data.damaged").exists()
     broker.data = other
-    assert_holds(broker, ORDERS[:39])
+    assert_holds(broker, ORDERS[:10] + ORDERS[11:])

@@ -8,11 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness import Cluster, Refused, eventually, proves
-from harness.directory import GROUPS, PEOPLE, SEARCHER, SEARCHER_PASSWORD, SLAPD, Directory, password_of
+from harness.directory import GROUPS, PEOPLE, SEARCHER, SEARCHER_PASSWORD, Directory, password_of
 from harness.mqtt import Device
 from harness.stomp import Program
-
-pytestmark = pytest.mark.skipif(SLAPD is None, reason="this machine has no slapd: run cargo xtask setup")
 
 ODD = ["a*", "o(d)d\\", 'li, "x"+y=#1', "{dn}", "jürgen"]
 MEMBERS = {"shops": ["ann", *ODD], "operators": ["olga"], "admin": ["mallory", "root", "munich"]}

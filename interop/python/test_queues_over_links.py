@@ -102,7 +102,8 @@ def test_two_dead_letters_of_one_event_both_reach_the_neighbour(line):
     for name in "xy":
         client.receiver(f"twice::{name}").receive().reject()
     client.round_trip()
-    assert line["B"].connect().receiver("errors").accept(2) == ["bad", "bad"]
+    with line.altered("AB", static=[{"kind": "queue", "match": "errors"}]):
+        assert line["B"].connect().receiver("errors").accept(2) == ["bad", "bad"]
 
 
 def test_a_second_join_may_pass_the_broker_where_the_event_was_published(line):

@@ -11,6 +11,7 @@ const LONG: &[&str] = &[
     "--links --runs 500",
     "--three --runs 500",
     "--shares --runs 100",
+    "--operators --operations 100 --runs 200",
     "--topics --runs 500",
     "--cluster --runs 500",
 ];

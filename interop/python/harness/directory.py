@@ -10,7 +10,7 @@ import subprocess
 from harness.ports import free_ports
 from harness.waiting import eventually
 
-SLAPD = shutil.which("slapd") or shutil.which("slapd", path="/usr/sbin")
+SLAPD = shutil.which("slapd") or "/usr/sbin/slapd"
 PEOPLE, GROUPS = "ou=people,dc=example", "ou=groups,dc=example"
 SEARCHER, SEARCHER_PASSWORD = "cn=broker,dc=example", "the searcher's secret"
 

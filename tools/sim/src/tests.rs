@@ -156,7 +156,8 @@ fn equal_ways_carry_equal_shares() {
 #[test]
 fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     let mut confirmed = 0;
-    for seed in 1..=4 {
+    // In 5 and 12 a new name is heard of while the old connection is half open.
+    for seed in [1, 3, 5, 12] {
         let outcome = network::run_operators(&Plan { seed, operations: 40, ..PLAN });
         if let Some((violation, trace)) = outcome.violation {
             panic!("seed {seed}: {violation}\n{}", trace.join("\n"));

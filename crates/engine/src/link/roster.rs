@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::kept::kept_queue;
 use crate::topic::{distant, kept};
-use postroad_model::id::{BrokerId, FlowKey};
+use postroad_model::id::BrokerId;
 use postroad_network::{Key, MAX_BROKERS, MAX_TABLE, Value, Wanted};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
@@ -256,7 +256,7 @@ pub(super) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour
     remember(storage, id, name, former, term.saturating_add(term % 2));
     if let Some(before) = before {
         tracing::warn!(broker = %name, %before, "a broker was renamed: its former name leads to it");
-        turn_flows(storage, &before, name);
+        turn_flows(storage);
     }
 }
 
@@ -294,18 +294,20 @@ pub(crate) fn pass_name(storage: &mut Storage, name: &str, to: BrokerId) {
 }
 
 /// Flows go on under a neighbour's new name. It knows them by their queues, and so can say what it has of the messages in doubt.
-fn turn_flows(storage: &mut Storage, before: &str, name: &str) {
+/// The name can be known before the old connection is seen to be dead, so this is tried again and again.
+pub(super) fn turn_flows(storage: &mut Storage) {
     let links = &storage.state.links;
-    let flows = links.outflows.values().filter(|flow| *flow.to == *before && flow.line.is_none());
-    let flows = flows.filter(|flow| flow.target.is_some() || !flow.given.is_empty());
-    let flows: Vec<FlowKey> =
-        flows.filter(|flow| links.flow_of(flow.queue, name).is_none()).map(|flow| flow.key).collect();
-    for flow in flows {
-        let old = &storage.state.links.outflows[flow];
+    let flows = links.outflows.values().filter(|flow| flow.line.is_none());
+    let turned = flows.filter(|flow| flow.target.is_some() || !flow.given.is_empty()).filter_map(|old| {
+        let to = links.rosters.renamed(&old.to).filter(|name| links.flow_of(old.queue, name).is_none())?;
         let (queue, target, sent, told) = (old.queue, old.target.clone(), old.sent, old.told);
-        storage.record(Record::FlowMade { flow, queue, to: name.to_owned(), target, sent, told }, true);
+        Some(Record::FlowMade { flow: old.key, queue, to: to.to_owned(), target, sent, told })
+    });
+    let turned: Vec<Record> = turned.collect();
+    if !turned.is_empty() {
+        turned.into_iter().for_each(|record| storage.record(record, true));
+        sender::wake_links(storage);
     }
-    sender::wake_links(storage);
 }
 
 /// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.

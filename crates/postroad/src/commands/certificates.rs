@@ -144,9 +144,9 @@ impl Signing {
     }
 }
 
-/// A file of a user in the present folder. A slash in the name leads to no other folder.
+/// A file of a user in the present folder. A slash in the name leads to no other folder, and no two users share a file.
 fn file_of(user: &str, ending: &str) -> PathBuf {
-    PathBuf::from(format!("{}.{ending}", user.replace('/', "%2F")))
+    PathBuf::from(format!("{}.{ending}", user.replace('%', "%25").replace('/', "%2F")))
 }
 
 fn revoke(certificate: &str, dir: &Path) -> Outcome {

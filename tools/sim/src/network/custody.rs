@@ -95,6 +95,11 @@ impl Account {
         held.map(|(_, (number, _))| *number).collect()
     }
 
+    /// Each message with the name of its store, for a trace.
+    pub(super) fn holdings(&self) -> Vec<(u64, Option<&String>)> {
+        self.held.iter().map(|((store, _), (number, _))| (*number, self.stores.get(store))).collect()
+    }
+
     /// The disk was damaged: no step is on it for certain.
     pub(super) const fn doubt(&mut self) {
         self.durable = 0;

@@ -449,6 +449,10 @@ impl Operator<'_> {
         // Nothing comes twice afterwards.
         wait(self.network, 8)?;
         sites.iter().try_for_each(|at| self.consume(*at))?;
+        for at in sites {
+            let line = format!("{} holds {:?}", NAMES[at], self.network.accounts[at].holdings());
+            self.network.note(|| line);
+        }
         let retired = self.retired;
         self.ledger().check_told(0)?;
         self.ledger().close(retired)

@@ -47,7 +47,10 @@ pub(crate) fn open_ways_of_joins(storage: &mut Storage) -> Vec<(FlowKey, bool)> 
         let is_wanted = |flow: &Outflow| *flow.to == next && flow.target.as_ref() == Some(&target);
         flows.extend(storage.state.links.outflows.of_queue(queue).map(|flow| (flow.key, is_wanted(flow))));
         // A flow to that neighbour for another target would have to begin anew: it is ended first.
-        if storage.state.links.flow_of(queue, &next).is_none() {
+        // One to its former name goes on under the new one.
+        let links = &storage.state.links;
+        let leads_there = |flow: &Outflow| links.rosters.renamed(&flow.to) == Some(&next) || *flow.to == next;
+        if !links.outflows.of_queue(queue).any(leads_there) {
             sender::flow_to(storage, queue, &next, Some(target));
             sender::wake_links(storage);
         }

@@ -5,6 +5,7 @@ use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::peer::connect::{Concern, Link};
 use crate::link::peer::{connect, explain};
+use crate::link::roster;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::no_route::DeadEnds;
 use crate::link::routing::{demand, hearsay, interest, replay, stranded};
@@ -69,6 +70,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
             network.tick(now);
         }
         demand::tidy_routes(&mut engine.broker);
+        roster::turn_flows(engine.storage());
         Detours::new(&mut engine.broker).plan();
         if engine.state().links.joins_move {
             Detours::new(&mut engine.broker).plan_joins();

@@ -52,10 +52,10 @@ impl Asker {
         self.ask(ask::routes(q(), Vec::new()));
         self.ask(ask::explain(q(), Intent::Put));
         self.ask(ask::trace(q(), false));
-        self.ask(ask::delete_store(kind, q(), false, false, true));
+        self.ask(ask::delete_store(kind, q(), false, true, false));
         let number = self.ask(ask::list_deleted())[0].number;
         self.ask(ask::undelete(number, None));
-        self.ask(ask::delete_store(kind, q(), false, false, true));
+        self.ask(ask::delete_store(kind, q(), false, true, false));
         let number = self.ask(ask::list_deleted())[0].number;
         self.ask(ask::forget_deleted(number));
         self.ask(ask::put_queue(q(), QueueSettings::default(), false));
