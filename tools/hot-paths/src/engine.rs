@@ -57,6 +57,21 @@ fn publish(count: u32, message: &Bytes) {
     bench.carry(count.next_multiple_of(SUBSCRIBERS * BATCH) / SUBSCRIBERS, message, &[producer], &consumers);
 }
 
+pub(crate) fn topic(count: u32) {
+    let mut bench = Bench::new(&[], &[]);
+    let (producer, consumer) = (bench.producer("topic://t/x"), bench.consumer("topic://t/+"));
+    bench.carry(count, &message(true), &[producer], &[consumer]);
+}
+
+/// One unit is one delivery.
+pub(crate) fn topic_fan_out(count: u32) {
+    let mut bench = Bench { copies: SUBSCRIBERS.into(), ..Bench::new(&[], &[]) };
+    let producer = bench.producer("topic://t/x");
+    let consumers: Vec<_> = (0..SUBSCRIBERS).map(|_| bench.consumer("topic://t/+")).collect();
+    let messages = count.next_multiple_of(SUBSCRIBERS * BATCH) / SUBSCRIBERS;
+    bench.carry(messages, &message(false), &[producer], &consumers);
+}
+
 pub(crate) fn join(count: u32) {
     let mut bench = Bench::new(&["q"], &["c"]);
     let settings = JoinSettings {

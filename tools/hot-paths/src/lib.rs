@@ -67,6 +67,8 @@ impl HotPath {
             unit: "persistent message of 16 producers to 16 consumers, in runs",
             run: engine::many,
         },
+        Self { name: "topic", unit: "publication to one filter, and settled", run: engine::topic },
+        Self { name: "topic-100", unit: "delivery to one of 100 filters", run: engine::topic_fan_out },
         Self { name: "join", unit: "message over a join with a filter, and settled", run: engine::join },
         Self { name: "way", unit: "message that one of three links is chosen for", run: ways::choose },
         Self { name: "round-trip-persistent", unit: "message from client to client", run: pipes::persistent },
