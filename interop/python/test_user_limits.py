@@ -12,6 +12,7 @@ import pytest
 from harness import Refused, eventually, proves
 from harness.broker import BINARY
 from harness.mqtt import Device
+from harness.stomp import Program
 
 
 @pytest.fixture
@@ -189,6 +190,10 @@ def test_the_last_of_the_disk_is_kept_for_administrators(secure):
     sender.send(b"x" * (2 << 20), durable=True)
     with pytest.raises(Refused, match="admin_disk"):
         sender.send("x", durable=True)
+    program = Program(broker, user="shop", password="shop")
+    program.client.send("/queue/q", "no dead letter", headers={"persistent": "true"})
+    eventually(program.client.is_connected, False)
+    assert [queue["name"] for queue in broker.api.must("GET", "queues")["items"] if queue["depth"]] == ["q"]
     login(broker, "admin").sender("q").send("x", durable=True)
     broker.api.must("PUT", "authorities", "rest", body={"who": "user:shop", "allow": ["manage"]})
     broker.api.login = ("shop", "shop")

@@ -13,7 +13,8 @@ pub enum Severity {
     Info,
     /// Somebody should look at it.
     Warn,
-    /// Messages stand still, or are refused.
+    /// Messages stand still, or are refused. A word of a newer broker counts as this.
+    #[serde(other)]
     Bad,
 }
 

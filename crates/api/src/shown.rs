@@ -30,7 +30,7 @@ pub(crate) fn store_settings<S: Serializer>(settings: &impl Serialize, to: S) ->
     to.collect_map(members.into_iter().chain(first))
 }
 
-/// Settings as people write them, among other members. A table with members of a newer broker keeps its default.
+/// Settings as people write them, among other members. One whose value only a newer broker knows keeps its default.
 pub(crate) fn settings<'de, D: Deserializer<'de>, S: Described>(from: D) -> Result<S, D::Error> {
     /// Passes over the members that `S` does not know.
     #[derive(Deserialize)]
@@ -41,9 +41,8 @@ pub(crate) fn settings<'de, D: Deserializer<'de>, S: Described>(from: D) -> Resu
     let read = |(name, written): (String, Value)| {
         let name = if name == FIRST_ID.1 { FIRST_ID.0.to_owned() } else { name };
         match S::fields().get(&name).filter(|_| !written.is_null()).map(|field| field.read(&written)) {
-            Some(Ok(held)) => Some((name, held)),
-            Some(Err(_)) if written.is_object() || written[0].is_object() => None,
-            _ => Some((name, written)),
+            Some(held) => Some((name, held.ok()?)),
+            None => Some((name, written)),
         }
     };
     let members = Members::deserialize(from)?.into_iter().filter_map(read).collect();
@@ -59,4 +58,24 @@ pub(crate) fn link<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Box<Link
 /// Application properties, which are an object there.
 pub(crate) fn pairs<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<(String, String)>, D::Error> {
     Ok(BTreeMap::deserialize(from)?.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Alarm, JoinState, LinkState, Severity};
+    use postroad_model::settings::QueueSettings;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn the_words_and_members_of_a_newer_broker_are_read() {
+        assert_eq!(from_value::<LinkState>(json!("asleep")).unwrap(), LinkState::Unknown);
+        assert_eq!(from_value::<JoinState>(json!("asleep")).unwrap(), JoinState::Unknown);
+        assert_eq!(
+            from_value::<Alarm>(json!({"severity": "dire", "new": 1})).unwrap().severity,
+            Severity::Bad
+        );
+        let shown = json!({"type": "etched", "max_message_size": "2000GiB", "max_priority": 3, "new": 1});
+        let read: QueueSettings = super::settings(shown).unwrap();
+        assert_eq!(read, QueueSettings { max_priority: 3, ..QueueSettings::default() });
+    }
 }

@@ -19,6 +19,9 @@ pub enum LinkState {
     Draining,
     /// The last call failed, or the connection was lost: it calls again.
     Retrying,
+    /// A state of a newer broker.
+    #[serde(other)]
+    Unknown,
 }
 
 impl LinkState {
@@ -32,6 +35,7 @@ impl LinkState {
             Self::Running => "running",
             Self::Draining => "draining",
             Self::Retrying => "retrying",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -51,6 +55,9 @@ pub enum JoinState {
     Blocked,
     /// Its primary runs.
     Standby,
+    /// A state of a newer broker.
+    #[serde(other)]
+    Unknown,
 }
 
 impl JoinState {
@@ -66,6 +73,7 @@ impl JoinState {
             Self::Waiting => "waiting",
             Self::Blocked => "blocked",
             Self::Standby => "standby",
+            Self::Unknown => "unknown",
         }
     }
 }

@@ -112,11 +112,14 @@ impl Broker {
         options: &Options,
         message: &mut Incoming,
     ) -> Result<Admitted, Refusal> {
-        // A topic's label does not count.
-        let size = message.message.len();
+        if self.storage.state.store(placed.store).is_none() {
+            let text = "the queue or channel was deleted: attach again";
+            return Err(Refusal::new(Code::Deleted, String::new(), text));
+        }
+        self.screen(placed.store, source, message.message.len() as u64, message.message_id.as_deref())?;
         let admitted = self.storage.state.prepare(placed, options, message)?;
         let candidate = Candidate {
-            body: Body::New(&message.message, size),
+            body: Body::New(&message.message),
             facts: &admitted.facts,
             fate: match (admitted.repeats, admitted.due) {
                 (Some(_), _) => Fate::Dropped,
@@ -127,7 +130,7 @@ impl Broker {
             message_id: admitted.message_id.as_deref(),
             is_retained: admitted.retain,
         };
-        self.admit(admitted.store, source, &candidate)?;
+        self.find_room(admitted.store, source, &candidate)?;
         Ok(admitted)
     }
 
@@ -271,10 +274,7 @@ impl State {
         options: &Options,
         message: &mut Incoming,
     ) -> Result<Admitted, Refusal> {
-        let Some(store) = self.store(key) else {
-            let text = "the queue or channel was deleted: attach again";
-            return Err(Refusal::new(Code::Deleted, String::new(), text));
-        };
+        let store = &self.stores[key];
         if let Some(defaults) = defaults {
             defaults.apply(message);
         }

@@ -3,6 +3,9 @@
 //! [`Source::checks`] says which checks each source gets. The files beside this one say what else happens to a message of a
 //! `client`, to one that joins and links bring (`arrive`), and to one that the broker sends itself (`post`).
 //!
+//! Checks that don't depend on the store come before: rights and the limits of users (`access`), and what a client asks for
+//! (`client::prepare`). A message whose sender would not learn of its refusal becomes a dead letter (`keep_refused`).
+//!
 //! Some events need no admission, because their message had it and can't be refused any more: a scheduled message that is due,
 //! and the broker's own copies for filters, retention, reports and neighbours that are away.
 
@@ -36,6 +39,8 @@ pub(crate) enum Source {
     Broker,
     /// A dead letter. Its size is no reason to refuse it: it would never fit, and would hold up all behind it (DLQ-1).
     DeadLetter,
+    /// The same, for a client's message that was refused.
+    Refused(ConnId),
     /// A neighbour repeats a publication for a broker further on.
     Repeated,
     /// A message takes another way to its broker. Its bytes are on the disk already, and only its leaving makes room.
@@ -53,12 +58,14 @@ enum Indexes {
 
 /// Which checks a message gets besides that for room in its store.
 struct Checks {
-    /// The connection whose user's limits count, with the broker's memory and the length of the message-id.
-    sender: Option<ConnId>,
     size: bool,
+    /// The length of the message-id, and the memory for messages.
+    client: bool,
     /// The memory for message-ids and publish keys.
     keys: bool,
     indexes: Indexes,
+    /// The connection whose user must leave the last of disk and memory to administrators.
+    reserve: Option<ConnId>,
     disk: bool,
     /// Older events make room for it now, if its store wants that.
     evicts: bool,
@@ -68,25 +75,26 @@ impl Source {
     #[rustfmt::skip]
     const fn checks(self) -> Checks {
         use Indexes::{Any, UntilFull, UntilFullOfDead, UntilShort};
-        let                            (sender,     size,  keys,  indexes,         disk,  evicts) = match self {
-            Self::Client(conn) =>      (Some(conn), true,  true,  UntilShort,      true,  true),
-            Self::Transaction(conn) => (Some(conn), true,  true,  UntilShort,      true,  false),
-            Self::Forwarded =>         (None,       true,  true,  UntilFull,       true,  true),
-            Self::Command =>           (None,       true,  true,  Any,             true,  true),
-            Self::Broker =>            (None,       true,  false, Any,             true,  true),
-            Self::DeadLetter =>        (None,       false, false, UntilFullOfDead, true,  true),
-            Self::Repeated =>          (None,       false, false, Any,             true,  true),
-            Self::Rerouted =>          (None,       false, false, Any,             false, true),
+        let                            (size,  client, keys,  indexes,         reserve,    disk,  evicts) = match self {
+            Self::Client(conn) =>      (true,  true,   true,  UntilShort,      Some(conn), true,  true),
+            Self::Transaction(conn) => (true,  true,   true,  UntilShort,      Some(conn), true,  false),
+            Self::Forwarded =>         (true,  false,  true,  UntilFull,       None,       true,  true),
+            Self::Command =>           (true,  false,  true,  Any,             None,       true,  true),
+            Self::Broker =>            (true,  false,  false, Any,             None,       true,  true),
+            Self::DeadLetter =>        (false, false,  false, UntilFullOfDead, None,       true,  true),
+            Self::Refused(conn) =>     (false, false,  false, UntilFullOfDead, Some(conn), true,  true),
+            Self::Repeated =>          (false, false,  false, Any,             None,       true,  true),
+            Self::Rerouted =>          (false, false,  false, Any,             None,       false, true),
         };
-        Checks { sender, size, keys, indexes, disk, evicts }
+        Checks { size, client, keys, indexes, reserve, disk, evicts }
     }
 }
 
 /// The bytes of a message that asks for admission.
 #[derive(Clone, Copy)]
 pub(crate) enum Body<'a> {
-    /// They have just come, and were so many.
-    New(&'a Message, usize),
+    /// They have just come.
+    New(&'a Message),
     /// They are among the bodies.
     Held(BodyId),
 }
@@ -131,19 +139,40 @@ impl Broker {
         source: Source,
         candidate: &Candidate<'_>,
     ) -> Result<(), Refusal> {
-        let (checks, state, facts) = (source.checks(), &self.storage.state, candidate.facts);
+        let size = match candidate.body {
+            Body::New(message) => message.len() as u64,
+            Body::Held(body) => self.storage.state.bodies.size(body),
+        };
+        self.screen(key, source, size, candidate.message_id)?;
+        self.find_room(key, source, candidate)
+    }
+
+    /// The first half of [`Self::admit`]. It looks at a message as it was sent, before defaults and labels change it.
+    #[inline]
+    fn screen(
+        &self,
+        key: StoreKey,
+        source: Source,
+        size: u64,
+        message_id: Option<&str>,
+    ) -> Result<(), Refusal> {
+        let (checks, state) = (source.checks(), &self.storage.state);
         let store = &state.stores[key];
         if checks.size {
-            let size = match candidate.body {
-                Body::New(_, size) => size as u64,
-                Body::Held(body) => state.bodies.size(body),
-            };
             state.check_size(store, size)?;
         }
-        if checks.sender.is_some() {
-            check_message_id(store, candidate.message_id)?;
+        if checks.client {
+            check_message_id(store, message_id)?;
             state.check_memory(store)?;
         }
+        Ok(())
+    }
+
+    /// The second half.
+    #[inline]
+    fn find_room(&mut self, key: StoreKey, source: Source, candidate: &Candidate<'_>) -> Result<(), Refusal> {
+        let (checks, state, facts) = (source.checks(), &self.storage.state, candidate.facts);
+        let store = &state.stores[key];
         if candidate.fate == Fate::Dropped {
             return Ok(());
         }
@@ -151,7 +180,7 @@ impl Broker {
             candidate.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId;
         let message = match candidate.body {
             _ if !knows_id && !store.has_publish_keys() => None,
-            Body::New(message, _) => Some(message),
+            Body::New(message) => Some(message),
             Body::Held(body) => state.bodies.get(body),
         };
         match message.filter(|_| checks.keys) {
@@ -173,7 +202,7 @@ impl Broker {
             message.map_or_else(Vec::new, |message| state.values_for_room(store, message, facts))
         };
         let durable = checks.disk && store.keeps_on_disk(facts.durable || facts.stays_on_disk);
-        if let Some(conn) = checks.sender {
+        if let Some(conn) = checks.reserve {
             self.check_kept_room(conn, durable || candidate.is_retained)?;
         }
         if checks.evicts {

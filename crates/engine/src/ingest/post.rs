@@ -47,7 +47,7 @@ impl Broker {
         // Of a topic without a channel the subscriptions are found by its name.
         extra.topic = topic.filter(|_| store.is_hidden).map(|topic| Arc::clone(&topic.name)).or(extra.topic);
         let body = match &sent {
-            Sent::New(message) => Body::New(message, message.len()),
+            Sent::New(message) => Body::New(message),
             Sent::Held(body) => Body::Held(*body),
         };
         self.admit(target, Source::Broker, &Candidate::new(body, facts))?;

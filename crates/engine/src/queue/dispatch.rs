@@ -30,7 +30,7 @@ const DELIVERIES_PER_TASK: usize = 256;
 const BEHIND_FROM: u64 = 4_096;
 /// Deliverable messages from which on producers slow down for consumers that could make up for them.
 const MUCH_WAITS: u64 = 16_384;
-/// Deliverable messages from which on they wait in the queue for the disk, not at their consumers.
+/// With this many ready messages, dispatch waits for the sync, so that unsynced messages use no credit.
 const BURST: u64 = 32;
 /// Credit from which on consumers count as able to take a burst.
 pub(crate) const WIDE_WINDOW: u64 = 256;

@@ -315,8 +315,8 @@ impl Broker {
             (self.storage.dead_letter_queue(), &address[..address.floor_char_boundary(MAX_ADDRESS)]);
         let store = &self.storage.state.stores[dead_store];
         let mut facts = self.storage.state.facts(store, &Options::default(), message);
-        let body = Body::New(&message.message, message.message.len());
-        if self.admit(dead_store, Source::DeadLetter, &Candidate::new(body, &facts)).is_err() {
+        let candidate = Candidate::new(Body::New(&message.message), &facts);
+        if self.admit(dead_store, Source::Refused(conn), &candidate).is_err() {
             return false;
         }
         self.storage.prove_identity(dead_store);

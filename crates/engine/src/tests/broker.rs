@@ -116,12 +116,13 @@ pub(super) struct Broker {
     /// What it asks of its links.
     pub linked: VecDeque<Effect>,
     /// Everything that came out, in order, to compare two runs.
-    pub seen_steps: Vec<String>,
+    pub seen_steps: Vec<(Step, Vec<u8>)>,
     pub seen_effects: Vec<String>,
     /// Pieces of work that one call does.
     pub pieces: usize,
     /// Each store rests as soon as it can. Nothing that can be seen may change by it.
     pub rests: bool,
+    until_rest: usize,
     /// Operators do not wait for answers, so that nothing is synced for them.
     pub hasty: bool,
     /// Messages with this text can't be read back.
@@ -176,6 +177,7 @@ impl Broker {
             seen_effects: Vec::new(),
             pieces: 1,
             rests: true,
+            until_rest: 0,
             hasty: false,
             damaged: None,
             slow: false,
@@ -363,12 +365,18 @@ impl Broker {
     /// Takes the engine's output.
     pub(super) fn collect(&mut self) {
         let stores = &mut self.engine.broker.storage.state.stores;
-        let awake: Vec<_> = stores.awake().map(|store| store.key).filter(|_| self.rests).collect();
-        awake.into_iter().for_each(|key| stores.rest(key));
+        // With hundreds of stores, a look at all after each piece of work would take minutes.
+        if self.until_rest > 0 {
+            self.until_rest -= 1;
+        } else if self.rests {
+            let awake: Vec<_> = stores.awake().map(|store| store.key).collect();
+            self.until_rest = if awake.len() > 64 { awake.len() } else { 0 };
+            awake.into_iter().for_each(|key| stores.rest(key));
+        }
         let mut out = Output::default();
         self.engine.take_output(&mut out);
         for step in out.steps {
-            self.seen_steps.push(format!("{step:?}"));
+            self.seen_steps.push((step.step, step.payload.clone()));
             self.engine.placed(step.step, frame(self.synced.len() + self.unsynced.len()));
             self.unsynced.push_back(step);
         }

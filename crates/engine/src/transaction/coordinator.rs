@@ -81,7 +81,9 @@ impl<'a> Coordinator<'a> {
     /// The producer's store was deleted while a message of a transaction was on its way (TX-3).
     fn sent_too_late(&mut self, key: ProducerKey, txn: TxnNo) {
         let conn = self.engine.transactions.open.get(&txn).map(|transaction| transaction.conn);
-        if let Some(conn) = conn.filter(|conn| self.engine.broker.clients.conns[conn].ended.contains(&key)) {
+        let conns = &self.engine.broker.clients.conns;
+        if let Some(conn) = conn.filter(|conn| conns.get(conn).is_some_and(|conn| conn.ended.contains(&key)))
+        {
             let text = "a message of the transaction was sent to a queue or channel that had been deleted";
             self.spoil(conn, txn, Refusal::new(Code::TxnRolledBack, "transaction", text));
         }

@@ -1,6 +1,6 @@
 //! The facts that a member tells of itself when it joins or connects, and whether two members can work together.
 
-use crate::cluster::twins::Process;
+use crate::cluster::duplicates::Process;
 use postroad_cluster::PROTOCOL;
 use postroad_config::{Config, SecurityMode};
 use postroad_durable::member::FORMAT;

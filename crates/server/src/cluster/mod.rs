@@ -7,11 +7,12 @@
 //! do with the others), `transport` (packets between members), `relay` (clients of a follower), `join` and `state` (how a member gets its state),
 //! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
 //! `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
-//! `twins` (two processes as one member).
+//! `duplicates` (two processes as one member).
 
 mod call;
 mod common;
 mod damage;
+mod duplicates;
 mod follow;
 mod gate;
 mod info;
@@ -23,7 +24,6 @@ mod roles;
 mod secrets;
 mod state;
 mod transport;
-mod twins;
 
 pub(crate) use call::{INFO, MEMBER, PROCESS, SECRET, SPEAKS};
 pub(crate) use common::{Amendment, Common};

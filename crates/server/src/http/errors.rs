@@ -120,7 +120,7 @@ impl ApiError {
             StatusCode::INTERNAL_SERVER_ERROR,
             "INTERNAL",
             "broker",
-            AdminError::OddAnswer.to_string(),
+            "the broker could not answer: its log says why".to_owned(),
         )
     }
 }

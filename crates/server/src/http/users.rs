@@ -120,7 +120,7 @@ async fn define(
 
 /// Has logins know a user as it is now.
 async fn follow_one(app: &App, name: &str) -> ApiResult<()> {
-    // Nobody changes it meanwhile: else older settings could come last.
+    // Hold the change lock, or a stale read could overwrite newer settings.
     let change = app.admin.change().await;
     let settings = match change.read(ask::settings(name.to_owned())).await {
         Ok(settings) => Some(settings),
