@@ -156,7 +156,7 @@ fn equal_ways_carry_equal_shares() {
 #[test]
 fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     let mut confirmed = 0;
-    // In 5 and 12 a new name is heard of while the old connection is half open.
+    // In 5 and 12 messages wait for a renamed broker behind some that are in doubt.
     for seed in [1, 3, 5, 12] {
         let outcome = network::run_operators(&Plan { seed, operations: 40, ..PLAN });
         if let Some((violation, trace)) = outcome.violation {

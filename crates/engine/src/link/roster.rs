@@ -83,6 +83,11 @@ impl Rosters {
         }
     }
 
+    /// All names that brokers have or had.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.names.keys().map(String::as_str)
+    }
+
     /// Whether a broker has this name, here or away.
     pub(crate) fn is_present(&self, name: &str) -> bool {
         self.names.get(name) == Some(&Named::Present)

@@ -49,8 +49,9 @@ fn is_stranded(state: &State, queue: &Store) -> bool {
 /// Sends on the stranded messages that have a way.
 pub(super) fn send_stranded(broker: &mut Broker) {
     let state = &mut broker.storage.state;
-    let flows = state.links.outflows.values().filter(|flow| flow.target.is_none());
-    let queues = flows.filter_map(|flow| state.store(flow.queue)).filter(|queue| is_stranded(state, queue));
+    // By their names: such a queue may have no flow any more.
+    let queues = state.links.rosters.names().filter_map(|name| state.store(*state.queues.get(name)?));
+    let queues = queues.filter(|queue| queue.is_transmission() && is_stranded(state, queue));
     let queues: BTreeSet<StoreKey> = queues.map(|queue| queue.key).collect();
     let (now, stranded) = ((state.links.topology, state.links.rosters.changes), &mut state.links.stranded);
     let is_current = std::mem::replace(&mut stranded.since, now) == now;
