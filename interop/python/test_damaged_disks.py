@@ -99,6 +99,7 @@ def test_a_salvage_into_another_folder_leaves_the_original_in_its_place(make_bro
     broker = filled(make_broker)
     change(broker, ORDERS[10], lambda rest: bytes(8) + rest[8:])
     original, before, other = broker.data, files(broker.data), broker.folder / "other"
+    assert "inside the data folder" in broker.cli("journal", "salvage", str(original), "--to", str(original / "in")).stderr
     command = ("journal", "salvage", str(original), "--to", str(other))
     assert "1 messages, event id 11\n" in broker.cli(*command).stdout
     assert "is not overwritten" in broker.cli(*command).stderr

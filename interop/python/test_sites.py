@@ -174,7 +174,7 @@ def test_a_copied_folder_is_refused_without_logins(make_broker):
     assert one.link_state("H") == hub.link_state("S1") == "running"
 
 
-@pytest.mark.parametrize(("options", "outcome"), [((), "dead_lettered"), (("--discard",), "discarded"), (("--to", "H"), "redirected")])
+@pytest.mark.parametrize(("options", "outcome"), [((), "dead_lettered"), (("--discard", "99"), "discarded"), (("--to", "H"), "redirected")])
 def test_a_retired_broker_leaves_nothing_behind(make_broker, options, outcome):
     a, hub, c = (make_broker(name=name) for name in "AHC")
     a.link(hub)
@@ -188,6 +188,7 @@ def test_a_retired_broker_leaves_nothing_behind(make_broker, options, outcome):
     publish(hub, 0, 1)
     publish(a, 2)
     eventually(lambda: [retire(hub, "C", "--dry-run")["H"][count] for count in ("publications", "messages")], [3, 1])
+    assert "nothing was done" in hub.cli("broker", "retire", "C", "--discard", "3").stderr
     done = retire(hub, "C", *options)["H"]
     if outcome == "redirected":
         assert (done["redirected"], done["dead_lettered"]) == (1, 3)

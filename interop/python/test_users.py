@@ -126,6 +126,15 @@ def test_a_line_is_for_one_broker_and_a_new_one_ends_the_old(sites):
     proves("LNK-23")
 
 
+def test_an_invitation_that_a_later_one_has_ended_makes_no_running_link(sites):
+    hamburg, munich = sites
+    ended, line = (hamburg.api.must("POST", "invitations", body={"broker": "munich"})["invitation"] for _ in range(2))
+    assert munich.cli("link", "accept", line).returncode == 0
+    munich.api.must("POST", "invitations", "accept", body={"invitation": ended})
+    eventually(lambda: "refused the login" in munich.api.must("GET", "links", "hamburg")["reason"])
+    assert munich.cli("link", "accept", line).returncode == 0
+
+
 def test_an_invitation_replaces_no_other_user_and_no_other_link(sites):
     hamburg, munich = sites
     hamburg.api.must("PUT", "users", "shop", body={"password": "p"})

@@ -157,7 +157,8 @@ fn equal_ways_carry_equal_shares() {
 fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     let mut confirmed = 0;
     // In 5 and 12 messages wait for a renamed broker behind some that are in doubt.
-    for seed in [1, 3, 5, 12] {
+    // In 21 and 22 a broker is replaced before all its neighbours have seen that it is dead.
+    for seed in [5, 12, 21, 22] {
         let outcome = network::run_operators(&Plan { seed, operations: 40, ..PLAN });
         if let Some((violation, trace)) = outcome.violation {
             panic!("seed {seed}: {violation}\n{}", trace.join("\n"));

@@ -100,7 +100,10 @@ fn checkpoints(remains: &Remains, named: Option<Lsn>) -> (Vec<Seen>, bool) {
                 let Some(open) = seen.last_mut().filter(|last| last.is_open) else { continue };
                 if is_piece(kind) {
                     open.base.is_whole &= open.base.end == frame.lsn;
-                    (open.base.end, open.has_end) = (frame.lsn.next(), frame.payload.len() < SNAPSHOT_PIECE);
+                    // A salvaged state begins with an empty piece.
+                    let is_start = kind == KIND_CHECKPOINT_BEGIN && frame.payload.is_empty();
+                    open.has_end = frame.payload.len() < SNAPSHOT_PIECE && !is_start;
+                    open.base.end = frame.lsn.next();
                 } else {
                     open.has_end |= kind == KIND_MEMBER;
                     open.is_open = false;

@@ -49,7 +49,12 @@ impl Senders {
     /// It is gone.
     #[inline]
     pub(crate) fn remove(&mut self, event: &StoredEvent, size: u64) {
-        let Some(sender) = event.sender() else { return };
+        if let Some(sender) = event.sender() {
+            self.take_off(sender, size);
+        }
+    }
+
+    fn take_off(&mut self, sender: &str, size: u64) {
         match self.0.get_mut(sender) {
             Some((count @ 2.., bytes)) => (*count, *bytes) = (*count - 1, bytes.saturating_sub(size)),
             _ => drop(self.0.remove(sender)),

@@ -182,6 +182,7 @@ impl State {
     }
 
     /// A user or a neighbour is given a message: it may answer.
+    #[inline(never)]
     pub(crate) fn note_request(&self, user: &str, event: &StoredEvent, message: &Message) {
         let names_one = message.reply_to().is_some_and(|to| to.contains("$tmp."));
         if names_one

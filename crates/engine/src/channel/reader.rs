@@ -256,16 +256,22 @@ impl Reader {
         }
         if matches!(owed, Pending::Returned(_)) {
             self.returned.insert(id);
-        } else {
+        } else if !self.returned.is_empty() {
             self.returned.remove(&id);
         }
     }
 
     /// Forgets an event that it owed.
     pub(crate) fn forgive(&mut self, id: EventId) {
-        self.pending.remove(&id);
-        self.returned.remove(&id);
-        self.counted_ahead.remove(&id);
+        // Mostly it is the oldest, which needs no search.
+        match self.pending.first_entry() {
+            Some(oldest) if *oldest.key() == id => drop(oldest.remove()),
+            _ => drop(self.pending.remove(&id)),
+        }
+        if !self.returned.is_empty() || !self.counted_ahead.is_empty() {
+            self.returned.remove(&id);
+            self.counted_ahead.remove(&id);
+        }
     }
 
     /// Its present consumer is not to have an event that came back; the next one is.

@@ -29,14 +29,17 @@ impl State {
     }
 
     /// Refuses a message above the limit.
+    #[inline]
     pub(crate) fn check_size(&self, store: &Store, size: u64) -> Result<(), Refusal> {
         let limit = self.size_limit(store);
-        if size <= limit {
-            return Ok(());
-        }
-        let text = format!("the message has {size} bytes, '{}' takes at most {limit}", store.name);
-        Err(Refusal::new(Code::MsgTooBig, store.name.to_string(), text))
+        if size <= limit { Ok(()) } else { Err(too_big(store, size, limit)) }
     }
+}
+
+#[cold]
+fn too_big(store: &Store, size: u64, limit: u64) -> Refusal {
+    let text = format!("the message has {size} bytes, '{}' takes at most {limit}", store.name);
+    Refusal::new(Code::MsgTooBig, store.name.to_string(), text)
 }
 
 /// A store that recognises repeated message-ids keeps each of them in memory for hours or days.

@@ -105,6 +105,8 @@ impl Broker {
     ///
     /// # Errors
     /// The refusal.
+    #[expect(clippy::inline_always, reason = "it saves copies of the message's facts on the hot path")]
+    #[inline(always)]
     pub(crate) fn admit_sent(
         &mut self,
         source: Source,
@@ -268,6 +270,8 @@ impl State {
     ///
     /// # Errors
     /// The refusal of what the sender asks for.
+    #[expect(clippy::inline_always, reason = "it saves copies of the message's facts on the hot path")]
+    #[inline(always)]
     fn prepare(
         &self,
         Placed { store: key, envelope, defaults, topic }: Placed,

@@ -169,7 +169,8 @@ impl Broker {
     }
 
     /// The second half.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "it saves copies of the message's facts on the hot path")]
+    #[inline(always)]
     fn find_room(&mut self, key: StoreKey, source: Source, candidate: &Candidate<'_>) -> Result<(), Refusal> {
         let (checks, state, facts) = (source.checks(), &self.storage.state, candidate.facts);
         let store = &state.stores[key];

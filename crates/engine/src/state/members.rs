@@ -57,7 +57,7 @@ impl State {
     /// A cluster has called this single broker as its member.
     pub(crate) const fn note_claim(&mut self, trusted: bool) {
         let now = self.now.mono;
-        if trusted || now < FIRST_CLAIM_MS || now < self.claimed_until {
+        if trusted || now < FIRST_CLAIM_MS || self.claimed_until > 0 {
             self.claimed_until = now + CLAIM_MS;
         }
     }

@@ -189,6 +189,20 @@ fn the_backlog_of_a_deleted_link_is_rescued_in_pieces() {
     at(&mut net, 1, &format!("got S = 1..{all}"));
 }
 
+#[test]
+fn the_backlog_of_a_deleted_link_becomes_dead_letters_where_the_new_one_bars_it() {
+    let mut net = with_backlog(2);
+    at(&mut net, 0, "publish topic://t/y 3");
+    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
+    let exclude = serde_json::from_str(r#"[{"kind": "topic", "match": "t/x"}]"#).unwrap();
+    net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
+    pass(&mut net, 10);
+    at(&mut net, 0, "publish topic://t/x 4\npublish topic://t/y 5");
+    pass(&mut net, 10);
+    at(&mut net, 1, "got S = 3 5");
+    at(&mut net, 0, "stored DLQ = 1 2");
+}
+
 /// The reasons for which `net stuck` lists messages.
 fn stuck(broker: &mut Broker) -> String {
     serde_json::to_string(&broker.ask(Request::Network(NetworkRequest::Resting)).unwrap()).unwrap()

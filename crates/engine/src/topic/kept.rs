@@ -222,7 +222,8 @@ pub(crate) fn rescue(here: &mut Broker, queue: StoreKey, rescue: &mut Rescue) ->
                 here.storage.work.end_long_step();
             }
         }
-        here.storage.state.topics.receipts.note_cut(broker);
+        let last = here.storage.state.stores[kept].last_id();
+        here.storage.state.topics.receipts.note_rescued(broker, last);
     }
     rescue.next = last + 1;
     events.len() == AT_ONCE

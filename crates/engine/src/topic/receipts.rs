@@ -12,10 +12,12 @@ use crate::link::routing::hearsay::Word;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::store::dead_letter::Cause;
 use crate::store::origins::Verdict;
 use crate::topic::kept::{REPEAT_QUEUE, topic_of};
 use crate::topic::{abroad, heir, kept, settings};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
+use postroad_model::refusal::Code;
 use postroad_network::{Control, Key};
 use postroad_record::{MadeBy, Removal};
 use serde::{Deserialize, Serialize};
@@ -62,6 +64,8 @@ pub(crate) struct Receipt {
     path: Vec<BrokerId>,
     /// The publications that are missing, by their places in the question: the first, and how many follow in a row.
     lacks: Vec<(usize, usize)>,
+    /// Likewise those that no open way lets pass.
+    barred: Vec<(usize, usize)>,
     behind: bool,
     /// A broker on the way gives no receipts, so nobody knows what is missing.
     blind: bool,
@@ -85,6 +89,8 @@ struct Progress {
     ripe: (EventId, EventId),
     /// Missing publications up to this one are repeated without waiting.
     repeat_up_to: EventId,
+    /// Publications up to this one may have been taken from the way of a link that is gone.
+    rescued_up_to: EventId,
     /// The oldest missing publication, and since when it is that.
     missing: (EventId, u64),
     /// The latest receipt settled nothing, or all that was ripe: the next question waits for a tick.
@@ -112,9 +118,22 @@ impl Receipts {
         self.all.entry(broker).and_modify(|progress| progress.is_unbroken = false);
     }
 
+    /// The same, and what a way held lies among the kept publications up to this one.
+    pub(crate) fn note_rescued(&mut self, broker: BrokerId, id: EventId) {
+        let progress = self.all.entry(broker).or_default();
+        (progress.is_unbroken, progress.rescued_up_to) = (false, id);
+    }
+
     /// The last link is deleted, and with it the ticks that would notice that all brokers are away.
     pub(crate) fn note_no_links(&mut self) {
-        self.all.clear();
+        for progress in self.all.values_mut() {
+            *progress = Progress {
+                rescued_up_to: progress.rescued_up_to,
+                is_away: true,
+                rests: true,
+                ..Progress::default()
+            };
+        }
     }
 
     /// Whether no way to a broker is known.
@@ -158,15 +177,16 @@ impl Question {
 
     /// The receipt, by what `lacks` says of each publication that is not barred.
     fn receipt(self, blind: bool, lacks: impl Fn(&str, Origin) -> bool) -> Receipt {
-        let mut missing: Vec<(usize, usize)> = Vec::new();
+        let (mut missing, mut barred) = (Vec::new(), Vec::new());
         for (at, publication) in self.publications().enumerate() {
-            if publication.is_none_or(|(topic, origin)| {
-                !self.barred.contains(&topic) && lacks(&self.topics[topic], origin)
-            }) {
-                match missing.last_mut() {
-                    Some((first, count)) if *first + *count == at => *count += 1,
-                    _ => missing.push((at, 1)),
-                }
+            let runs: &mut Vec<(usize, usize)> = match publication {
+                Some((topic, _)) if self.barred.contains(&topic) => &mut barred,
+                Some((topic, origin)) if !lacks(&self.topics[topic], origin) => continue,
+                _ => &mut missing,
+            };
+            match runs.last_mut() {
+                Some((first, count)) if *first + *count == at => *count += 1,
+                _ => runs.push((at, 1)),
             }
         }
         Receipt {
@@ -174,6 +194,7 @@ impl Question {
             number: self.number,
             path: self.path,
             lacks: missing,
+            barred,
             behind: self.behind,
             blind,
         }
@@ -351,11 +372,29 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     progress.is_slow = !later.is_empty() && !is_trusted;
     progress.rests = progress.is_slow;
     settled.extend(later.into_iter().filter(|_| is_trusted));
+    let barred =
+        receipt.barred.iter().take(ids.len()).flat_map(|&(first, count)| ids.iter().skip(first).take(count));
+    let rescued_up_to = progress.rescued_up_to;
+    let barred: BTreeSet<EventId> = barred.copied().filter(|id| *id <= rescued_up_to).collect();
     settled.retain(|id| state.stores[queue].log.get(*id).is_some());
+    settled.retain(|id| !barred.contains(id) || dead_letter_barred(here, queue, *id, receipt.to));
     settled.sort_unstable();
     here.take_out(queue, &settled, Removal::Forwarded);
     repeat(here, queue, receipt.to, &missing);
     here.storage.work.schedule(Task::Talk);
+}
+
+/// A publication was on its way over a link that is gone, and no other way lets it pass. False if its dead letter has no room.
+fn dead_letter_barred(here: &mut Broker, queue: StoreKey, id: EventId, to: BrokerId) -> bool {
+    let state = &here.storage.state;
+    let Some(event) = kept::event_in(state, queue, id) else { return true };
+    let topic = topic_of(&event).map(|topic| state.topics.abroad.inward(topic)).unwrap_or_default();
+    let name = state.links.rosters.name_of(to);
+    let text = format!("its link is gone, and no other way to broker '{name}' lets this topic pass");
+    let component = format!("broker:{name}");
+    let cause = Cause { code: Code::UnknownBroker, text, component, named_object: None, annotations: None };
+    let letters = here.storage.dead_letter_queue();
+    here.store_dead_letter(letters, queue, &event, &format!("topic://{topic}"), &cause)
 }
 
 /// Moves kept publications to the queues of the next neighbours on their way to a broker.
@@ -367,8 +406,9 @@ fn repeat(here: &mut Broker, queue: StoreKey, to: BrokerId, ids: &[EventId]) {
     tracing::debug!(%broker, publications = ids.len(), "publications that a broker lacks are sent again");
     for &id in ids {
         let Some(event) = kept::event_in(&here.storage.state, queue, id) else { continue };
-        let next = topic_of(&event).and_then(|topic| next_for_topic(&mut here.storage.state, to, topic));
-        if let Some(neighbour) = next {
+        if let Some(topic) = topic_of(&event) {
+            // If the ways have changed since the question, the next one decides.
+            let Some(neighbour) = next_for_topic(&mut here.storage.state, to, topic) else { continue };
             let repeats = kept::repeat_over(&mut here.storage, &neighbour);
             kept::copy_publication(here, &event, repeats, Some(to));
         }

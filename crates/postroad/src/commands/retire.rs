@@ -1,7 +1,7 @@
 //! `postroad broker retire`: a broker is gone for good, and the others stop keeping messages for it.
 
 use super::api::{Api, ApiArgs, Path, read};
-use super::failure::Outcome;
+use super::failure::{Failure, Outcome};
 use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
 use postroad_api::{RetirementView, Topology};
@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 Examples:
   postroad broker retire munich --dry-run
   postroad broker retire munich --to augsburg
-  postroad broker retire munich --discard")]
+  postroad broker retire munich --discard 124")]
 pub(crate) struct BrokerCommand {
     #[command(flatten)]
     api: ApiArgs,
@@ -34,9 +34,9 @@ struct Retire {
     /// Send the messages to this broker, which also takes over the name
     #[arg(long, value_name = "BROKER", conflicts_with = "discard")]
     to: Option<String>,
-    /// Discard as many messages as are shown
-    #[arg(long)]
-    discard: bool,
+    /// Discard the messages, unless more than so many wait
+    #[arg(long, value_name = "NUMBER")]
+    discard: Option<u64>,
     /// Only show what waits
     #[arg(long)]
     dry_run: bool,
@@ -63,27 +63,35 @@ impl BrokerCommand {
 
 impl Retire {
     fn run(&self, api: &Api) -> Outcome {
-        let here = api.get(&self.path(None))?;
+        let mut waiting = vec![(None, api.get(&self.path(None))?)];
         let topology: Topology = api.view(&Path::of("network").word("topology"))?;
-        let mut views = Vec::new();
-        // This broker comes last: it tells all others, and they make dead letters of what is left.
-        for broker in topology.brokers.iter().filter(|broker| broker.via.is_some()).map(|broker| &broker.name)
-        {
-            match api.get(&self.path(Some(broker))).and_then(|view| self.carry_out(api, Some(broker), view)) {
-                Ok(view) => views.push(view),
-                Err(failure) => print::note(&format!(
-                    "what waits at broker {broker} becomes dead letters when that broker hears of it: {}",
-                    failure.what()
-                )),
+        for broker in topology.brokers.iter().filter(|broker| broker.via.is_some()) {
+            match api.get(&self.path(Some(&broker.name))) {
+                Ok(view) => waiting.push((Some(broker.name.as_str()), view)),
+                Err(failure) => note_left_out(&broker.name, &failure),
             }
         }
-        views.insert(0, self.carry_out(api, None, here)?);
-        if api.json {
-            return print::json_items(views);
-        }
-        let views: Vec<RetirementView> = read(&views.into())?;
-        print::table(WAITING, &views, "")?;
+        let shown: Vec<Value> = waiting.iter().map(|(_, view)| view.clone()).collect();
         if self.dry_run {
+            return show(api, shown).map(drop);
+        }
+        let all = shown.iter().map(count).sum::<Outcome<u64>>()?;
+        if self.discard.is_some_and(|most| most < all) {
+            show(api, shown)?;
+            return Err(Failure::failed(format!("{all} messages wait, so nothing was done"))
+                .with_advice(format!("give --discard {all} to discard them")));
+        }
+        // This broker comes last: it tells all others, and they make dead letters of what is left.
+        let mut done = Vec::new();
+        for (at, view) in waiting.iter().rev() {
+            match (self.carry_out(api, *at, view), at) {
+                (Ok(view), _) => done.insert(0, view),
+                (Err(failure), Some(broker)) => note_left_out(broker, &failure),
+                (Err(failure), None) => return show(api, done).and(Err(failure)),
+            }
+        }
+        let views = show(api, done)?;
+        if api.json {
             return Ok(());
         }
         for view in &views {
@@ -105,18 +113,32 @@ impl Retire {
     }
 
     /// Retires the broker at one that has said what waits there.
-    fn carry_out(&self, api: &Api, at: Option<&str>, waiting: Value) -> Outcome<Value> {
-        if self.dry_run {
-            return Ok(waiting);
-        }
+    fn carry_out(&self, api: &Api, at: Option<&str>, waiting: &Value) -> Outcome<Value> {
         let mut path = self.path(at).word("retire").flag("only_here", at.is_some());
         if let Some(to) = &self.to {
             path = path.query("to", to);
-        } else if self.discard {
-            let RetirementView { publications, messages, events, in_doubt, .. } = read(&waiting)?;
-            let shown = publications + messages + events + in_doubt;
-            path = path.query("discard", &shown.to_string());
+        } else if self.discard.is_some() {
+            path = path.query("discard", &count(waiting)?.to_string());
         }
         Ok(api.post(&path, Map::new())?.body)
     }
+}
+
+/// The messages that wait at one broker.
+fn count(view: &Value) -> Outcome<u64> {
+    let RetirementView { publications, messages, events, in_doubt, .. } = read(view)?;
+    Ok(publications + messages + events + in_doubt)
+}
+
+fn show(api: &Api, views: Vec<Value>) -> Outcome<Vec<RetirementView>> {
+    let typed: Vec<RetirementView> = read(&views.clone().into())?;
+    if api.json { print::json_items(views) } else { print::table(WAITING, &typed, "") }?;
+    Ok(typed)
+}
+
+fn note_left_out(broker: &str, failure: &Failure) {
+    print::note(&format!(
+        "broker {broker} was left out, so run this command there too. Until then messages wait there, or become dead letters: {}",
+        failure.what()
+    ));
 }

@@ -54,7 +54,10 @@ pub(crate) fn note(config: &Config) -> Result<(), ServeError> {
             written.sync_all()?;
             std::fs::File::open(folder)?.sync_all()
         }
-        None if mark.exists() => std::fs::remove_file(&mark),
+        None if mark.exists() => {
+            tracing::warn!("this data folder last ran with logins, and is open to everybody now");
+            std::fs::remove_file(&mark)
+        }
         None => Ok(()),
     };
     match noted() {

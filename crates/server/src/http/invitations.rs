@@ -18,7 +18,7 @@ use axum::Json;
 use axum::response::Response as HttpResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use postroad_api::{Invited, Remarks, ask};
+use postroad_api::{Invited, LinkOrder, Remarks, ask};
 use postroad_config::{Config, Protocol, TlsSettings, host_name};
 use postroad_model::definition::{
     Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Plain, UserSettings,
@@ -281,6 +281,7 @@ pub(super) async fn accept(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
     if let Some(held) = held.as_ref().filter(|_| body.get("replace") != Some(&Value::Bool(true))) {
         check_same_broker(held, &invitation).await?;
     }
+    let is_replaced = held.as_ref().is_some_and(|held| held.enabled);
     let mut settings = kept(&app, held.unwrap_or_default(), invitation).await?;
     drop(change);
     if let Some(grant) = &grant {
@@ -295,7 +296,12 @@ pub(super) async fn accept(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
         }
     };
     let rights = Grant::told(grant.as_ref(), &app, &name, without);
-    let view = app.admin.change().await.ask(ask::put_definition(name, settings.wrap())).await?;
+    let change = app.admin.change().await;
+    if is_replaced {
+        // The settings may be the same. Only a new call shows whether the new password is right.
+        change.read(ask::order_link(name.clone(), LinkOrder::Stop)).await?;
+    }
+    let view = change.ask(ask::put_definition(name, settings.wrap())).await?;
     Ok(shapes::remarked(&view, Remarks { may: Some(rights), ..Remarks::default() }))
 }
 

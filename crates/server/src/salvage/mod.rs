@@ -34,6 +34,9 @@ pub enum SalvageError {
     /// A name that is needed is in use.
     #[error("{} exists, and is not overwritten: move it away, and try again", .0.display())]
     InTheWay(PathBuf),
+    /// The new folder would lie in the damaged one.
+    #[error("{} lies inside the data folder, which is not written to: give --to a folder elsewhere", .0.display())]
+    Inside(PathBuf),
     /// A folder can't be made or renamed.
     #[error(
         "{} can't be made or moved: {source}. If the data folder is a mount point, or its disk is full, add --to and a new folder \
@@ -54,6 +57,9 @@ pub enum SalvageError {
 pub fn salvage(folder: &Path, to: Option<&Path>) -> Result<String, SalvageError> {
     let folder = resolved(folder).map_err(at(folder))?;
     let target = to.map_or_else(|| Ok(folder.clone()), |to| resolved(to).map_err(at(to)))?;
+    if to.is_some() && target.starts_with(&folder) {
+        return Err(SalvageError::Inside(target));
+    }
     let (work, damaged) = (beside(&target, "salvaging"), beside(&folder, "damaged"));
     if to.is_none() && is_unfinished(&folder) {
         return finish(&work, &target);

@@ -12,7 +12,8 @@
 //! | one by one | It waited in `$topics`. | The task `FanOut` offers it to each subscription that is at the tail (`channel::fan_out`). |
 //! | catching up | The subscription is behind. | The task `Feed` reads on from its position (`channel::fill`). |
 //!
-//! Each way keeps the order of `$topics` for each subscription.
+//! Each way keeps the order of `$topics` for each subscription. `direct` saves three tenths of the instructions of the hot path `topic`,
+//! and `batch` two tenths of `topic-100`.
 
 pub(crate) mod batch;
 pub(crate) mod bypass;

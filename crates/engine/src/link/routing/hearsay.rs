@@ -6,6 +6,7 @@
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::engine::Engine;
+use crate::link::Links;
 use crate::link::peer::connect::Link;
 use crate::link::peer::explain;
 use crate::link::roster;
@@ -76,7 +77,7 @@ pub(crate) fn say(storage: &mut Storage, conn: ConnId, word: &Word) {
 pub(super) fn tell_rosters(storage: &mut Storage) {
     let (own, links) = (BrokerId(storage.state.broker_id), &mut storage.state.links);
     let mut absent: Vec<BrokerId> = links.rosters.all.keys().copied().collect();
-    absent.retain(|id| *id != own && !links.is_there(*id));
+    absent.retain(|id| *id != own && (!links.is_there(*id) || is_replaced(links, *id)));
     let conns: Vec<ConnId> = links.table.values().filter_map(|link| link.conn).collect();
     links.hearsay.told.retain(|id, told| {
         told.retain(|conn, _| conns.contains(conn));
@@ -93,6 +94,13 @@ pub(super) fn tell_rosters(storage: &mut Storage) {
             }
         }
     }
+}
+
+/// Whether a connected neighbour has the name of this broker. The table keeps a broker until all its neighbours see that it is dead.
+fn is_replaced(links: &Links, id: BrokerId) -> bool {
+    let name = links.rosters.all.get(&id).map(|roster| roster.name.as_str());
+    let mut connected = links.table.values().filter(|link| link.conn.is_some());
+    connected.any(|link| link.neighbour_name() == name && link.peer() != Some(id))
 }
 
 fn next_piece(storage: &mut Storage, conn: ConnId, id: BrokerId) -> Option<Piece> {
@@ -140,7 +148,8 @@ pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
 fn hear_roster(engine: &mut Engine, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
     let state = &mut engine.broker.storage.state;
     let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
-    if !is_others || !roster::has_rosters(state) || state.links.is_there(id) {
+    if !is_others || !roster::has_rosters(state) || (name != state.settings.name && state.links.is_there(id))
+    {
         return;
     }
     let state = &engine.broker.storage.state;
