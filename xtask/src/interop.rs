@@ -8,12 +8,12 @@ use std::process::Command;
 
 use crate::report::{Report, Runner};
 use crate::workspace::Workspace;
-use crate::{bench, run, rust, setup};
+use crate::{activemq, bench, run, rust, setup};
 
 /// The suites, named by their folders.
 pub(crate) const SUITES: [&str; 5] = ["python", "node", "console", "go", "java"];
 
-const MAVEN: [&str; 2] = ["--batch-mode", "--no-transfer-progress"];
+pub(crate) const MAVEN: [&str; 2] = ["--batch-mode", "--no-transfer-progress"];
 
 /// The Python tests mostly wait for their brokers.
 const WORKERS_PER_CORE: usize = 2;
@@ -24,9 +24,14 @@ pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) 
     if names == ["artemis"] {
         return artemis(workspace, report);
     }
+    if let Some((_, classes)) = names.split_first().filter(|(first, _)| *first == "activemq") {
+        return activemq::run(workspace, classes, report);
+    }
     if let Some(unknown) = names.iter().find(|name| !SUITES.contains(&name.as_str())) {
         let all = SUITES.join(", ");
-        return Err(format!("there is no interop suite `{unknown}`; there are {all}, and `artemis` alone"));
+        return Err(format!(
+            "there is no interop suite `{unknown}`; there are {all}, and `artemis` or `activemq` alone"
+        ));
     }
     let suites = Suites::prepare(workspace, false)?;
     let mut wanted =

@@ -7,6 +7,7 @@
 //! house that no linter knows (`tidy`). What is not here: anything of the broker itself.
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
+mod activemq;
 mod bench;
 mod ci;
 mod fuzz;
@@ -39,6 +40,7 @@ usage: cargo xtask COMMAND
   deny              licences, bans and sources of all dependencies (installs cargo-deny when it is missing)
   interop [SUITE]…  the built broker under real clients: python, node, console, go, java; all of them by default.
                     `artemis`: the JMS tests against Apache ActiveMQ Artemis, to compare
+                    `activemq [CLASS..]`: ActiveMQ's own tests, or the classes with these words in their names
   attacks [NAME]…   hostile clients against a release build: how long others wait, and how much memory it takes
   fuzz TARGET [--seconds N]
                     one target of fuzz/ for a minute, or N seconds (needs a nightly toolchain)

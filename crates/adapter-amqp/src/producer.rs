@@ -108,9 +108,7 @@ impl Producer {
                 timeout: 0,
                 dynamic_node_properties: match &wanted {
                     ProducerTarget::Temporary(queue) => Some(dynamic::properties(queue.lifetime)),
-                    ProducerTarget::Address(_) | ProducerTarget::Heard(_) | ProducerTarget::PerMessage => {
-                        None
-                    }
+                    _ => None,
                 },
                 ..target.clone()
             },

@@ -117,6 +117,8 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         expiry,
         start: start(attach.properties.as_ref())?,
         priority: priority(attach.properties.as_ref())?,
+        exclusive: false,
+        holds_many: false,
     };
     let mut reply = source.clone();
     reply.filter = Some(filters.honoured).filter(|filters| !filters.is_empty());

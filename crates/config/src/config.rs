@@ -69,7 +69,7 @@ impl Config {
         config.development = true;
         config.broker.auto_create_queues = vec![String::from(">")];
         config.broker.auto_create_channels = vec![String::from("#")];
-        config.listeners = Listener::loopback();
+        config.listeners = Listener::development();
         config
     }
 
@@ -265,6 +265,8 @@ pub enum Protocol {
     Mqtt,
     /// STOMP 1.0 to 1.2 over TCP.
     Stomp,
+    /// OpenWire 10 to 12 over TCP, for ActiveMQ's clients. The port serves AMQP, too.
+    Openwire,
     /// The REST API, health and metrics.
     Http,
 }
@@ -286,6 +288,8 @@ impl Protocol {
             Self::Mqtt => 1883,
             Self::Stomp if tls => 61614,
             Self::Stomp => 61613,
+            Self::Openwire if tls => 61617,
+            Self::Openwire => 61616,
             Self::Http => 8161,
         }
     }
@@ -297,6 +301,7 @@ impl Protocol {
             Self::Amqp => "amqp",
             Self::Mqtt => "mqtt",
             Self::Stomp => "stomp",
+            Self::Openwire => "openwire",
             Self::Http => "http",
         }
     }
@@ -331,14 +336,23 @@ impl Listener {
     /// The listeners of a broker that was told none: AMQP, MQTT and HTTP on loopback.
     #[must_use]
     pub fn loopback() -> Vec<Self> {
-        let on_loopback = |protocol: Protocol| Self {
+        [Protocol::Amqp, Protocol::Mqtt, Protocol::Http].map(Self::on_loopback).into()
+    }
+
+    /// The listeners of a broker without a file: OpenWire, too.
+    #[must_use]
+    pub fn development() -> Vec<Self> {
+        [Protocol::Amqp, Protocol::Mqtt, Protocol::Openwire, Protocol::Http].map(Self::on_loopback).into()
+    }
+
+    fn on_loopback(protocol: Protocol) -> Self {
+        Self {
             protocol,
             host: String::from("127.0.0.1"),
             port: protocol.default_port(false),
             tls: false,
             options: ListenerOptions::default(),
-        };
-        [Protocol::Amqp, Protocol::Mqtt, Protocol::Http].map(on_loopback).into()
+        }
     }
 
     /// Reads `HOST:PORT`, `HOST`, `[IPV6]:PORT` or an IPv6 address; without a port the protocol's own is used.
@@ -359,14 +373,14 @@ impl Listener {
         Ok(Self { protocol, host: host.to_owned(), port, tls, options: ListenerOptions::default() })
     }
 
-    /// Reads `amqp://HOST:PORT`, `mqtt://`, `stomp://` or `http://`, with TLS `amqps://` and so on.
+    /// Reads `amqp://HOST:PORT`, `mqtt://`, `stomp://`, `openwire://` or `http://`, with TLS `amqps://` and so on.
     ///
     /// # Errors
     /// One sentence that says what is wrong.
     pub fn of_url(url: &str) -> Result<Self, String> {
         let (scheme, address) = url.split_once("://").unwrap_or_default();
         let (protocol, tls) = Protocol::of_scheme(scheme)
-            .ok_or("write amqp://HOST:PORT, or mqtt, stomp or http instead of amqp")?;
+            .ok_or("write amqp://HOST:PORT, or mqtt, stomp, openwire or http instead of amqp")?;
         Self::parse(protocol, tls, address.trim_end_matches('/'))
     }
 

@@ -93,6 +93,8 @@ pub enum ProducerTarget {
     PerMessage,
     /// A new temporary queue or topic.
     Temporary(TemporaryNode),
+    /// The same with a name that the client chose. It has a colon, and stands behind `$tmp.` (OW-9).
+    NamedTemporary(TemporaryNode, String),
 }
 
 impl ProducerTarget {
@@ -101,7 +103,7 @@ impl ProducerTarget {
     pub const fn address(&self) -> Option<&Address> {
         match self {
             Self::Address(address) | Self::Heard(address) => Some(address),
-            Self::PerMessage | Self::Temporary(_) => None,
+            Self::PerMessage | Self::Temporary(_) | Self::NamedTemporary(..) => None,
         }
     }
 }
@@ -151,6 +153,10 @@ pub struct ConsumerSpec {
     pub start: Option<Start>,
     /// Consumer priority (AM-17).
     pub priority: i32,
+    /// While a queue has such consumers, the first of them gets all its messages (OW-6).
+    pub exclusive: bool,
+    /// The client acknowledges seldom. It may hold as many deliveries as a transaction takes, whatever `max_window` says (OW-5).
+    pub holds_many: bool,
 }
 
 /// A subscription whose consumers compete for its messages (AM-4). It ends with the last of them, unless it is durable.
@@ -190,6 +196,8 @@ impl ConsumerSpec {
             expiry: Expiry::default(),
             start: None,
             priority: 0,
+            exclusive: false,
+            holds_many: false,
         }
     }
 }
@@ -224,6 +232,37 @@ pub enum TxnEnd {
     Commit,
     /// None of it does.
     RollBack,
+}
+
+/// A commit with the outcomes that it makes final.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    /// Which transaction.
+    pub txn: TxnNo,
+    /// Deliveries that are accepted: their consumer, the first number and the last.
+    pub accepted: Vec<(ConsumerKey, u64, u64)>,
+    /// The transaction is one send to several destinations, and is made only once.
+    pub number: Option<SendNumber>,
+}
+
+/// By this a message is known when its client sends it again (OW-11).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SendNumber {
+    /// The client's name for the producer, which no other producer of its user has.
+    pub producer: String,
+    /// Rises by one with each message of the producer.
+    pub sequence: u64,
+}
+
+/// A client says who it is, on a connection that may serve one client after another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignOn {
+    /// The client id.
+    pub id: String,
+    /// No other connection may have it (AM-2).
+    pub sole: bool,
+    /// The client keeps this name when it connects again. Its user's earlier connection with the name ends (OW-10).
+    pub token: String,
 }
 
 /// How a consumer ends.
@@ -344,6 +383,28 @@ pub enum Command {
         /// Its number.
         conn: ConnId,
     },
+    /// A client begins on a connection. Answer: none, or `ConnectRefused`.
+    SignOn {
+        /// Which connection.
+        conn: ConnId,
+        /// The client.
+        client: Box<SignOn>,
+    },
+    /// A client that has closed its links gives up its id. Answer: `LinkClosed`, when all that it did is durable.
+    SignOff {
+        /// Which connection.
+        conn: ConnId,
+        /// Under which link number the answer goes out.
+        link: LinkNo,
+    },
+    /// A connection wants to know of the temporary destinations that clients of its user have named. Answer: `Temporary` for each,
+    /// now and later, and `LinkClosed` behind those of now.
+    WatchTemporaries {
+        /// Which connection.
+        conn: ConnId,
+        /// Under which link number the answer goes out.
+        link: LinkNo,
+    },
     /// A producer attaches. Answer: `ProducerOpened` or `LinkRefused`.
     OpenProducer {
         /// On which connection.
@@ -365,6 +426,17 @@ pub enum Command {
         settled: bool,
         /// The transaction that it is sent in, if any.
         txn: Option<TxnNo>,
+    },
+    /// As `Publish`, but a message that is on disk already is only confirmed. Answer: `Published`.
+    PublishOnce {
+        /// Which producer.
+        producer: ProducerKey,
+        /// The delivery's dense number on its link.
+        tag: u64,
+        /// The message and what the broker reads of it.
+        message: Box<Incoming>,
+        /// By which it is known.
+        number: Box<SendNumber>,
     },
     /// A producer leaves. Answer: `LinkClosed`.
     CloseProducer {
@@ -425,6 +497,18 @@ pub enum Command {
         txn: TxnNo,
         /// Commit or roll back.
         end: TxnEnd,
+    },
+    /// A client commits a transaction together with outcomes. If it is refused, those deliveries stay with their consumers (OW-7).
+    /// Answer: `Published`.
+    Commit {
+        /// On which connection.
+        conn: ConnId,
+        /// The link of its coordinator.
+        link: LinkNo,
+        /// The delivery that asks for it.
+        tag: u64,
+        /// What becomes true.
+        commit: Box<Commit>,
     },
     /// A message of a transaction was refused before the engine could see it, so the transaction can't be committed. Not
     /// answered.

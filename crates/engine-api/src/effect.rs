@@ -353,6 +353,17 @@ pub enum Effect {
         /// The link.
         link: LinkNo,
     },
+    /// A temporary destination that a client has named was made or deleted.
+    Temporary {
+        /// The connection that watches.
+        conn: ConnId,
+        /// Its name, with `$tmp.`.
+        name: Arc<str>,
+        /// True for a topic.
+        is_topic: bool,
+        /// False if it was deleted.
+        exists: bool,
+    },
     /// A session tells its client something.
     Session {
         /// The connection.
@@ -407,6 +418,7 @@ impl Effect {
             | Self::DetachFlow { conn, .. }
             | Self::FlowOpened { conn, .. }
             | Self::SendControl { conn, .. }
+            | Self::Temporary { conn, .. }
             | Self::Session { conn, .. } => Some(*conn),
             Self::Transfer(transfer) => Some(transfer.conn),
             Self::Deliver(delivery) => Some(delivery.conn),

@@ -95,8 +95,8 @@ enum Command {
 
 /// Run a broker until it is told to stop (SIGINT, SIGTERM)
 ///
-/// Without a configuration file it listens on this machine only (AMQP 5672, MQTT 1883, HTTP 8161), lets everybody in, and makes
-/// queues and channels when they are first used. For production, begin with 'postroad init'.
+/// Without a configuration file it listens on this machine only (AMQP 5672, MQTT 1883, OpenWire 61616, HTTP 8161), lets
+/// everybody in, and makes queues and channels when they are first used. For production, begin with 'postroad init'.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -118,7 +118,7 @@ struct ServeCommand {
     /// The broker's name, which must be unique in a network; overrides the configuration
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Where to listen: amqp://HOST:PORT, or the same with mqtt, stomp or http; with TLS amqps:// and so on; repeatable.
+    /// Where to listen: amqp://HOST:PORT, or the same with mqtt, stomp, openwire or http; with TLS amqps:// and so on; repeatable.
     /// Replaces the listeners of the configuration
     #[arg(long, value_name = "URL", value_parser = Listener::of_url)]
     listen: Vec<Listener>,

@@ -766,6 +766,15 @@ pub enum Record {
         /// The destination, `@`, its broker, NUL, and the user.
         key: String,
     },
+    /// The messages of a producer that have these numbers were taken, and are not taken again.
+    SendsTaken {
+        /// Its user, NUL, and the client's name for it.
+        producer: String,
+        /// The first number.
+        first: u64,
+        /// The last number.
+        last: u64,
+    },
 }
 
 impl Record {
@@ -782,7 +791,8 @@ impl Record {
             Self::BrokerKnown { .. }
             | Self::FilterKept { .. }
             | Self::CompanyUser { .. }
-            | Self::MayAnswer { .. } => 2,
+            | Self::MayAnswer { .. }
+            | Self::SendsTaken { .. } => 2,
             _ => 0,
         }
     }

@@ -19,6 +19,19 @@
       <version>1.13.0</version>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <groupId>org.apache.activemq</groupId>
+      <artifactId>activemq-client</artifactId>
+      <version>5.15.16</version>
+      <scope>test</scope>
+      <exclusions>
+        <!-- Qpid JMS brings the interfaces of JMS 2, which has those of 1.1. -->
+        <exclusion>
+          <groupId>org.apache.geronimo.specs</groupId>
+          <artifactId>geronimo-jms_1.1_spec</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
   </dependencies>
 
   <build>
@@ -37,7 +50,7 @@
               <target>
                 <delete dir="${sources}" />
                 <copy todir="${sources}" encoding="UTF-8">
-                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/FrameworksTest.java,**/GuidesTest.java,**/DeviceTest.java" />
+                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/*FrameworksTest.java,**/GuidesTest.java,**/DeviceTest.java" />
                   <filterchain>
                     <tokenfilter>
                       <replacestring from="jakarta.jms" to="javax.jms" />

@@ -17,16 +17,7 @@ impl Draft {
     #[must_use]
     pub fn of(message: &Message) -> Self {
         let properties = message.owned_properties().unwrap_or_default();
-        let reply_to = properties.reply_to.map(|name| {
-            if let Some(topic) = name.strip_prefix("topic://") {
-                return Destination::topic(topic);
-            }
-            let annotations = message.annotations().unwrap_or_default();
-            let kind = REPLY_KINDS.into_iter().find_map(|key| find_in_map(annotations, key));
-            let is_topic =
-                matches!(kind, Some(ValueRef::Int(1 | 3) | ValueRef::Uint(1 | 3) | ValueRef::Text("topic")));
-            Destination { name, is_queue: !is_topic }
-        });
+        let reply_to = properties.reply_to.map(|name| Self::reply_to_of(message, name));
         Self {
             to: Destination::topic(properties.to.unwrap_or_default()),
             body: body_of(message),
@@ -45,6 +36,19 @@ impl Draft {
             properties: application_properties(message),
             ..Self::default()
         }
+    }
+
+    /// The destination that the reply-to of a stored message names.
+    #[must_use]
+    pub fn reply_to_of(message: &Message, name: String) -> Destination {
+        if let Some(topic) = name.strip_prefix("topic://") {
+            return Destination::topic(topic);
+        }
+        let annotations = message.annotations().unwrap_or_default();
+        let kind = REPLY_KINDS.into_iter().find_map(|key| find_in_map(annotations, key));
+        let is_topic =
+            matches!(kind, Some(ValueRef::Int(1 | 3) | ValueRef::Uint(1 | 3) | ValueRef::Text("topic")));
+        Destination { name, is_queue: !is_topic }
     }
 
     /// The body of a stored message alone.

@@ -16,7 +16,11 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
         Some(written) => protocol(&table, &written),
         None => {
             if !table.has("protocol") {
-                table.missing(Code::MissingKey, "protocol", "\"amqp\", \"mqtt\", \"stomp\" or \"http\"");
+                table.missing(
+                    Code::MissingKey,
+                    "protocol",
+                    "\"amqp\", \"mqtt\", \"stomp\", \"openwire\" or \"http\"",
+                );
             }
             None
         }
@@ -58,7 +62,12 @@ fn protocol(table: &Table<'_>, written: &Located<String>) -> Option<Protocol> {
             (Code::BadValue, "is no protocol")
         };
         let message = format!("{} {why}", quote(&written.value));
-        table.sink.error(code, written.span, message, "write \"amqp\", \"mqtt\", \"stomp\" or \"http\"");
+        table.sink.error(
+            code,
+            written.span,
+            message,
+            "write \"amqp\", \"mqtt\", \"stomp\", \"openwire\" or \"http\"",
+        );
     }
     known
 }

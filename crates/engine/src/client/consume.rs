@@ -30,6 +30,9 @@ use postroad_resolver::Intent;
 use postroad_selector::Selector;
 use std::sync::Arc;
 
+/// Deliveries that a consumer may hold which acknowledges seldom: what one transaction takes (TX-6).
+const MANY_HELD: u32 = 100_000;
+
 /// The place that a consumer attaches to, decided before anything changes.
 enum Place {
     Queue,
@@ -395,7 +398,11 @@ impl Broker {
         let mut consumer = Consumer::new(conn, link, store, source);
         consumer.filter = own_filter;
         consumer.presettled = spec.presettled;
+        consumer.own_window = if spec.holds_many { MANY_HELD } else { 0 };
         let key = self.insert_consumer(consumer, spec.priority);
+        if let Some(turn) = self.clients.consumers[key].turn.filter(|_| spec.exclusive) {
+            self.storage.state.stores[store].expect_queue_mut().rings.make_exclusive(turn);
+        }
         match source {
             Source::Queue | Source::Browser { .. } => {}
             Source::Reader(reader) => {

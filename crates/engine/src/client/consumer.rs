@@ -58,6 +58,8 @@ pub(crate) struct Consumer {
     pub listed_open: bool,
     /// Deliveries it may ever have been sent.
     pub limit: u64,
+    /// Deliveries that it may hold, if `max_window` is less.
+    pub own_window: u32,
     /// Deliveries sent.
     pub sent: u64,
     /// True if it wants to hear when nothing more can be sent.
@@ -100,6 +102,7 @@ impl Consumer {
             turn: None,
             listed_open: false,
             limit: 0,
+            own_window: 0,
             sent: 0,
             drain: false,
             presettled: false,
@@ -124,7 +127,7 @@ impl Consumer {
         if self.presettled || matches!(self.source, Source::Browser { .. }) {
             return credit;
         }
-        credit.min(u64::from(max_window).saturating_sub(self.open.count))
+        credit.min(u64::from(max_window.max(self.own_window)).saturating_sub(self.open.count))
     }
 
     /// Deliveries without outcome.

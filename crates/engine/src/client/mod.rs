@@ -13,7 +13,9 @@ pub(crate) mod redelivery;
 pub(crate) mod relay;
 pub(crate) mod returns;
 pub(crate) mod run;
+pub(crate) mod send_numbers;
 pub(crate) mod settle;
+pub(crate) mod sign_on;
 pub(crate) mod withheld;
 
 use crate::broker::Broker;
@@ -21,6 +23,7 @@ use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
 use crate::collections::slots::Slots;
 use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
+use crate::store::temporary::Watchers;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
@@ -37,6 +40,10 @@ pub(crate) struct Clients {
     pub(crate) conns: BTreeMap<ConnId, Box<Conn>>,
     /// The same by their users.
     by_user: BTreeMap<String, BTreeSet<ConnId>>,
+    /// Those that have signed on.
+    tokens: sign_on::Tokens,
+    /// Who watches the temporary destinations that clients have named.
+    pub(crate) watchers: Watchers,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
     /// The extra facts of the latest message that had none of its own.
@@ -69,6 +76,8 @@ impl Clients {
     pub(crate) fn forget(&mut self, id: ConnId) {
         let Some(gone) = self.conns.remove(&id) else { return };
         self.on_the_way -= gone.on_the_way;
+        self.tokens.forget(id);
+        self.watchers.forget(&gone.client.user, id);
         if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty())
         {
             self.by_user.remove(&gone.client.user);

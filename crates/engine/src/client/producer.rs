@@ -164,7 +164,8 @@ impl Broker {
         }
         let address = target.address();
         let template = address.and_then(|address| self.storage.state.template(address, Intent::Put));
-        let is_own = template.is_some() || matches!(target, ProducerTarget::Temporary(_));
+        let is_own = template.is_some()
+            || matches!(target, ProducerTarget::Temporary(_) | ProducerTarget::NamedTemporary(..));
         let placed = match template.zip(address) {
             Some((settings, address)) => self
                 .check_address(conn, address, Right::Send)
@@ -232,6 +233,9 @@ impl Broker {
             ProducerTarget::PerMessage => Ok(None),
             ProducerTarget::Temporary(lifetime) => {
                 Ok(self.create_temporary(conn, *lifetime).map(Placed::here))
+            }
+            ProducerTarget::NamedTemporary(asked, name) => {
+                Ok(self.create_named_temporary(conn, *asked, name)?.map(Placed::here))
             }
             ProducerTarget::Address(address) | ProducerTarget::Heard(address) if address.object.is_some() => {
                 let text = format!("'{address}' is a named object: publish to its channel");

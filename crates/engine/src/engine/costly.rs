@@ -27,7 +27,7 @@ impl Engine {
         let State { topics, fanout, .. } = self.state();
         let has_many_shapes = fanout.filters.most_steps() >= MANY_STEPS;
         match command {
-            Command::Publish { producer, message, .. } => {
+            Command::Publish { producer, message, .. } | Command::PublishOnce { producer, message, .. } => {
                 has_many_shapes && searches_long(&self.broker, *producer, message)
             }
             Command::OpenConsumer { spec, .. } => {

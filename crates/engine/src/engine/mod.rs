@@ -4,7 +4,7 @@ mod costly;
 mod journal;
 
 use crate::broker::Broker;
-use crate::client::{Clients, Conn};
+use crate::client::{Clients, Conn, sign_on};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
 use crate::link::flow::{receive, receiver, sender};
@@ -25,7 +25,6 @@ use crate::topic::mq::command;
 use crate::transaction::Transactions;
 use crate::transaction::coordinator::Coordinator;
 use postroad_model::id::{BodyId, StoreKey};
-use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{BodyRef, Record};
 use std::collections::VecDeque;
@@ -253,6 +252,15 @@ impl Engine {
         match command {
             Command::Connect { conn, client } => self.connect(conn, client),
             Command::Disconnect { conn } => self.disconnect(conn),
+            Command::SignOn { conn, client } => sign_on::sign_on(self, conn, *client),
+            Command::SignOff { conn, link } => sign_on::sign_off(&mut self.broker, conn, link),
+            Command::WatchTemporaries { conn, link } => self.broker.watch_temporaries(conn, link),
+            Command::PublishOnce { producer, tag, message, number } => {
+                self.broker.publish_once(producer, tag, *message, &number);
+            }
+            Command::Commit { conn, link, tag, commit } => {
+                Coordinator::new(self).commit_with((conn, link), tag, *commit);
+            }
             Command::OpenProducer { conn, link, target } => self.broker.open_producer(conn, link, &target),
             Command::Publish { producer, tag, message, settled, txn: None } => {
                 self.broker.publish(producer, tag, *message, settled);
@@ -385,20 +393,9 @@ impl Engine {
     }
 
     fn connect(&mut self, conn: ConnId, client: Client) {
-        let taken =
-            client.sole && self.broker.clients.conns.values().any(|other| other.client.id == client.id);
-        if taken {
-            let refusal = Refusal::new(
-                Code::ClientIdInUse,
-                client.id.clone(),
-                format!("client id '{}' is in use by another connection: close that one first", client.id),
-            );
-            self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
-            return;
-        }
-        if let Err(refusal) = self
-            .state()
-            .check_connect(&client.user)
+        let is_free = if client.sole { self.broker.clients.check_free(conn, &client.id) } else { Ok(()) };
+        if let Err(refusal) = is_free
+            .and_then(|()| self.state().check_connect(&client.user))
             .and_then(|()| self.broker.check_connections(&client.user))
         {
             self.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });

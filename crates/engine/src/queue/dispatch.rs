@@ -227,13 +227,13 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let queue = store.expect_queue();
         let Some(first) = queue.ready.first() else { return Found::Nothing };
-        if queue.routes.compete && !only_here && !queue.settings.exclusive {
+        if queue.routes.compete && !only_here && !queue.is_exclusive() {
             return hooks::choose_among_all(self, key, tries);
         }
         let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
-        let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.settings.exclusive);
+        let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.is_exclusive());
         let offer = Offer { store, queue, bodies, turn, groups, now };
-        if queue.settings.exclusive && !queue.rings.is_empty() {
+        if queue.is_exclusive() && !queue.rings.is_empty() {
             if store.backlog_of.is_some() && !queue.delayed.is_empty() {
                 // Named objects that keep their order wait for an event that is delayed (AK-7).
                 return Found::Nothing;
@@ -290,7 +290,7 @@ impl Broker {
         let Entry { failed, event: StoredEvent { body, .. }, .. } = store.log[id];
         let queue = store.expect_queue_mut();
         // On an exclusive queue one consumer has all groups.
-        let message = if queue.settings.exclusive { None } else { self.storage.state.bodies.get(body) };
+        let message = if queue.is_exclusive() { None } else { self.storage.state.bodies.get(body) };
         let group = message.map_or(GroupChange::default(), |m| queue.groups.give(id, m, choice.consumer));
         let first = id > queue.returned_up_to;
         self.note_window(choice.consumer);

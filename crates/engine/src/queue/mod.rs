@@ -108,6 +108,11 @@ impl Pace {
 }
 
 impl Queue {
+    /// Whether one consumer gets all messages: the queue says so (QU-3), or a consumer (OW-6).
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.settings.exclusive || self.rings.has_exclusive()
+    }
+
     /// An empty queue.
     #[must_use]
     pub(crate) fn new(settings: QueueSettings) -> Self {

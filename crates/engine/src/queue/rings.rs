@@ -3,10 +3,10 @@
 
 use crate::command::ConsumerKey;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Where a consumer stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Turn {
     priority: Reverse<i32>,
     /// Rises with each attach.
@@ -18,6 +18,8 @@ pub(crate) struct Turn {
 pub(crate) struct Rings {
     rings: BTreeMap<Reverse<i32>, Ring>,
     attached: u64,
+    /// Those that want all messages for themselves. The first one gets them (OW-6).
+    exclusive: BTreeSet<Turn>,
 }
 
 #[derive(Debug, Default)]
@@ -48,7 +50,7 @@ impl From<Lone> for Rings {
             ring.open.insert(number, consumer);
         }
         rings.insert(priority, ring);
-        Self { rings, attached }
+        Self { rings, attached, exclusive: BTreeSet::new() }
     }
 }
 
@@ -82,8 +84,19 @@ impl Rings {
         turn
     }
 
+    /// A consumer wants all messages for itself.
+    pub(crate) fn make_exclusive(&mut self, turn: Turn) {
+        self.exclusive.insert(turn);
+    }
+
+    /// Whether a consumer wants all messages for itself.
+    pub(crate) fn has_exclusive(&self) -> bool {
+        !self.exclusive.is_empty()
+    }
+
     /// Removes a consumer.
     pub(crate) fn detach(&mut self, turn: Turn) {
+        self.exclusive.remove(&turn);
         let Some(ring) = self.rings.get_mut(&turn.priority) else { return };
         ring.all.remove(&turn.number);
         ring.open.remove(&turn.number);
@@ -111,7 +124,8 @@ impl Rings {
 
     /// The consumer, if there is exactly one.
     pub(crate) fn lone(&self) -> Option<Lone> {
-        let (&priority, ring) = self.rings.first_key_value().filter(|_| self.rings.len() == 1)?;
+        let (&priority, ring) =
+            self.rings.first_key_value().filter(|_| self.rings.len() == 1 && !self.has_exclusive())?;
         let (&number, &consumer) = ring.all.first_key_value().filter(|_| ring.all.len() == 1)?;
         let (is_open, next, attached) = (!ring.open.is_empty(), ring.next, self.attached);
         Some(Lone { consumer, priority, number, is_open, next, attached })
@@ -129,6 +143,9 @@ impl Rings {
 
     /// The one consumer of an exclusive queue that is served, if it has window (QU-3).
     pub(crate) fn active(&self) -> Option<(Turn, ConsumerKey)> {
+        if let Some(&turn) = self.exclusive.first() {
+            return Some((turn, *self.rings.get(&turn.priority)?.open.get(&turn.number)?));
+        }
         let (&priority, ring) = self.rings.first_key_value()?;
         let (&number, &consumer) = ring.all.first_key_value()?;
         ring.open.contains_key(&number).then_some((Turn { priority, number }, consumer))

@@ -149,6 +149,9 @@ impl Storage {
                 self.state.apply_company_user(user, groups, at, issued);
             }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
+            Record::SendsTaken { producer, first, last } => {
+                self.state.send_numbers.apply(&producer, first, last)
+            }
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
             Record::Session { session, change } => {

@@ -101,6 +101,7 @@ impl Broker {
                 self.delete_object_now(object);
             }
         }
+        self.announce_temporary(key, false);
         if let Some(store) = self.storage.state.store_mut(key) {
             // The links that are thrown out now must not end a temporary queue a second time.
             store.temporary = None;

@@ -14,6 +14,7 @@ use crate::admin::StoreCounters;
 use crate::channel::fanout::Fanout;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::channel::reader::Reader;
+use crate::client::send_numbers::SendNumbers;
 use crate::collections::interner::Alike;
 use crate::collections::slots::Slots;
 use crate::collections::table::Table;
@@ -82,6 +83,8 @@ pub(crate) struct State {
     pub(crate) topics: Topics,
     /// Sessions of clients that speak MQTT.
     pub(crate) sessions: Sessions,
+    /// The latest messages of producers that send again after a lost connection.
+    pub(crate) send_numbers: SendNumbers,
     /// Rises when an address may mean something else than before.
     pub(crate) definitions_changed: u64,
     pub(crate) joins: Table<JoinKey, Join>,
@@ -144,6 +147,7 @@ impl State {
             fanout: Fanout::default(),
             topics: Topics::default(),
             sessions: Sessions::default(),
+            send_numbers: SendNumbers::default(),
             definitions_changed: 0,
             joins: Table::default(),
             join_names: BTreeMap::new(),

@@ -118,6 +118,7 @@ impl State {
         self.topics.distant.visit(visit);
         self.links.rosters.visit(visit);
         self.access.visit(visit);
+        self.send_numbers.visit(visit);
         for (broker, queue) in &self.links.ways {
             visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
         }

@@ -2,15 +2,19 @@
 //! AMQP part 3, sections 3.5.9 and 3.5.10).
 
 use crate::broker::Broker;
-use crate::command::{ConnId, ConsumerKey, Lifetime, ProducerKey, TemporaryNode};
+use crate::command::{ConnId, ConsumerKey, Lifetime, LinkNo, ProducerKey, TemporaryNode};
+use crate::effect::{Effect, Step};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::id::StoreKey;
+use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, QueueSettings, Retention};
 use postroad_record::{MadeBy, StoreDefinition};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Properties that only a temporary queue has.
 #[derive(Clone, Debug)]
@@ -31,16 +35,106 @@ pub(crate) enum Maker {
     Consumer(ConsumerKey),
 }
 
+/// By user: the temporary destinations that its clients have named, and its connections that watch them.
+#[derive(Debug, Default)]
+pub(crate) struct Watchers(BTreeMap<String, Watched>);
+
+#[derive(Debug, Default)]
+struct Watched {
+    /// Each name, and whether it is that of a topic.
+    named: BTreeMap<Arc<str>, bool>,
+    conns: BTreeSet<ConnId>,
+}
+
+impl Watchers {
+    /// A connection is gone.
+    pub(crate) fn forget(&mut self, user: &str, conn: ConnId) {
+        if self.0.get_mut(user).is_some_and(|watched| watched.conns.remove(&conn)) {
+            self.tidy(user);
+        }
+    }
+
+    fn tidy(&mut self, user: &str) {
+        if self.0.get(user).is_some_and(|watched| watched.named.is_empty() && watched.conns.is_empty()) {
+            self.0.remove(user);
+        }
+    }
+}
+
+fn definition_of(asked: TemporaryNode) -> StoreDefinition {
+    if asked.is_topic {
+        StoreDefinition::Channel(ChannelSettings {
+            retention: Retention::Interest,
+            ..ChannelSettings::default()
+        })
+    } else {
+        StoreDefinition::Queue(QueueSettings::default())
+    }
+}
+
 impl Broker {
     /// Creates a temporary queue or topic for a link of a connection. Say which with [`State::made_by`].
     pub(crate) fn create_temporary(&mut self, conn: ConnId, asked: TemporaryNode) -> Option<StoreKey> {
-        let definition = if asked.is_topic {
-            let retention = Retention::Interest;
-            StoreDefinition::Channel(ChannelSettings { retention, ..ChannelSettings::default() })
+        self.create_owned(conn, asked, definition_of(asked), None)
+    }
+
+    /// The same with a name that the client chose (OW-9). Its colon tells it from all that the broker chooses.
+    pub(crate) fn create_named_temporary(
+        &mut self,
+        conn: ConnId,
+        asked: TemporaryNode,
+        chosen: &str,
+    ) -> Result<Option<StoreKey>, Refusal> {
+        check_queue_name(chosen)?;
+        if !chosen.contains(':') {
+            let text = format!(
+                "the name of the temporary destination '{chosen}' must begin with its connection's id and a colon"
+            );
+            return Err(Refusal::new(Code::BadName, chosen, text));
+        }
+        let name = format!("$tmp.{chosen}");
+        if !self.storage.state.is_name_free(&name) {
+            return Err(Refusal::new(
+                Code::NameTaken,
+                chosen,
+                format!("the temporary destination '{chosen}' exists already"),
+            ));
+        }
+        let store = self.create_owned(conn, asked, definition_of(asked), Some(name));
+        store.inspect(|&store| self.announce_temporary(store, true));
+        Ok(store)
+    }
+
+    /// Tells a connection of the temporary destinations that clients of its user have named, now and from now on.
+    pub(crate) fn watch_temporaries(&mut self, conn: ConnId, link: LinkNo) {
+        let Some(user) = self.clients.conns.get(&conn).map(|conn| &conn.client.user) else { return };
+        let watched = self.clients.watchers.0.entry(user.clone()).or_default();
+        watched.conns.insert(conn);
+        for (name, &is_topic) in &watched.named {
+            self.storage
+                .work
+                .emit(Step(0), Effect::Temporary { conn, name: Arc::clone(name), is_topic, exists: true });
+        }
+        self.storage.work.emit(Step(0), Effect::LinkClosed { conn, link });
+    }
+
+    /// A store was made, or is deleted. Those who watch hear of it, if it is temporary and a client has named it.
+    pub(crate) fn announce_temporary(&mut self, key: StoreKey, exists: bool) {
+        let store = &self.storage.state.stores[key];
+        let Some(user) = store.maker_user().filter(|_| store.name.contains(':')) else { return };
+        let (watched, is_topic) =
+            (self.clients.watchers.0.entry(user.to_owned()).or_default(), !store.is_queue());
+        if exists {
+            watched.named.insert(Arc::clone(&store.name), is_topic);
         } else {
-            StoreDefinition::Queue(QueueSettings::default())
-        };
-        self.create_owned(conn, asked, definition)
+            watched.named.remove(&store.name);
+        }
+        for &conn in &watched.conns {
+            self.storage
+                .work
+                .emit(Step(0), Effect::Temporary { conn, name: Arc::clone(&store.name), is_topic, exists });
+        }
+        self.clients.watchers.tidy(user);
     }
 
     /// Creates the queue that a link gets which attaches to a template (RES-L4). It outlives its link while others use it, or
@@ -48,7 +142,7 @@ impl Broker {
     pub(crate) fn create_from_template(&mut self, conn: ConnId, settings: QueueSettings) -> Option<StoreKey> {
         let lifetime = Lifetime::OnNoLinksOrMessages;
         let asked = TemporaryNode { lifetime, private: false, is_topic: false };
-        self.create_owned(conn, asked, StoreDefinition::Queue(settings))
+        self.create_owned(conn, asked, StoreDefinition::Queue(settings), None)
     }
 
     fn create_owned(
@@ -56,9 +150,10 @@ impl Broker {
         conn: ConnId,
         asked: TemporaryNode,
         definition: StoreDefinition,
+        name: Option<String>,
     ) -> Option<StoreKey> {
         let user = self.clients.conns.get(&conn)?.client.user.as_str().into();
-        let name = format!("$tmp.{}", base32(self.storage.work.new_uid().0));
+        let name = name.unwrap_or_else(|| format!("$tmp.{}", base32(self.storage.work.new_uid().0)));
         let store = self.storage.create_store(&name, definition, MadeBy::FirstUse, false);
         if let Some(state) = self.storage.state.store_mut(store) {
             state.owner = Some(conn);

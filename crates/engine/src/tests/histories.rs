@@ -185,6 +185,8 @@ fn publish(
 
 fn spec(source: &str, how: u8) -> ConsumerSpec {
     ConsumerSpec {
+        exclusive: false,
+        holds_many: false,
         skips_retained: false,
         source: ConsumerSource::Address(Address::parse(source, None).unwrap()),
         selector: (how & 3 == 3).then(|| "k = 1 OR k = 2".to_owned()),

@@ -321,6 +321,8 @@ pub(super) fn drafts(word: &str) -> Vec<Draft> {
 fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
     let (name, address) = (rest[0], Address::parse(rest[1], None).unwrap());
     let spec = ConsumerSpec {
+        exclusive: false,
+        holds_many: false,
         skips_retained: false,
         source: ConsumerSource::Address(address),
         selector: option(rest, "selector").map(str::to_owned),

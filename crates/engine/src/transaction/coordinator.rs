@@ -4,13 +4,13 @@ use crate::channel::reader::Pending;
 use crate::client::consumer::Source;
 use crate::client::place::Placed;
 use crate::client::redelivery::Return;
-use crate::command::{Client, ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
+use crate::command::{Client, Commit, ConnId, ConsumerKey, LinkNo, ProducerKey, Settlement, TxnEnd, TxnNo};
 use crate::effect::{Effect, Publication, Step};
 use crate::engine::Engine;
 use crate::ingest;
 use crate::ingest::client::{Sender, Sent};
 use crate::scheduler::Task;
-use crate::transaction::{Enlisted, Put, Taken, Transaction, rolled_back};
+use crate::transaction::{Enlisted, MAX_TOGETHER, Put, Taken, Transaction, rolled_back};
 use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;
@@ -310,8 +310,14 @@ impl<'a> Coordinator<'a> {
         self.forget_puts(puts);
     }
 
-    /// Ends a transaction.
-    pub(crate) fn discharge(&mut self, (conn, link): (ConnId, LinkNo), tag: u64, txn: TxnNo, end: TxnEnd) {
+    /// Ends a transaction; whether it has ended as the client wanted.
+    pub(crate) fn discharge(
+        &mut self,
+        (conn, link): (ConnId, LinkNo),
+        tag: u64,
+        txn: TxnNo,
+        end: TxnEnd,
+    ) -> bool {
         let before = self.engine.storage().work.step_done();
         let result = match self.engine.transactions.take(conn, txn) {
             Ok(transaction) if end == TxnEnd::Commit => self.commit(transaction),
@@ -323,7 +329,64 @@ impl<'a> Coordinator<'a> {
         };
         let after = self.engine.storage().work.step_since(before);
         let after = result.as_ref().map_or(after, |earlier| after.max(*earlier));
+        let is_done = result.is_ok();
         self.answer(after, conn, link, tag, result.map(|_| Publication::Accepted));
+        is_done
+    }
+
+    /// Commits a transaction together with outcomes. They enter it only if it can become true with them: the client redelivers by
+    /// itself, so nobody else may get the messages (OW-7).
+    pub(crate) fn commit_with(&mut self, (conn, link): (ConnId, LinkNo), tag: u64, commit: Commit) {
+        let Commit { txn, accepted, number } = commit;
+        let number = number.map(|number| self.engine.broker.numbered(conn, &number));
+        if number.as_ref().is_some_and(|number| self.engine.state().send_numbers.has(number)) {
+            if let Ok(transaction) = self.engine.transactions.take(conn, txn) {
+                self.undo(transaction, Return::Failed);
+            }
+            let after = self.engine.storage().work.latest_step();
+            return self.answer(after, conn, link, tag, Ok(Publication::Accepted));
+        }
+        match self.check_outcomes(conn, txn, &accepted) {
+            Ok(()) => {
+                for (consumer, first, last) in accepted {
+                    self.settle(consumer, (first, last), Settlement::Accepted, false, txn);
+                }
+            }
+            Err(refusal) => self.spoil(conn, txn, refusal),
+        }
+        if self.discharge((conn, link), tag, txn, TxnEnd::Commit)
+            && let Some(number) = number
+        {
+            self.engine.storage().note_number(number);
+        }
+    }
+
+    /// Whether a transaction can take these deliveries as accepted, and then be committed.
+    fn check_outcomes(
+        &self,
+        conn: ConnId,
+        txn: TxnNo,
+        accepted: &[(ConsumerKey, u64, u64)],
+    ) -> Result<(), Refusal> {
+        let Some(transaction) = self.engine.transactions.open.get(&txn).filter(|open| open.conn == conn)
+        else {
+            return Err(super::unknown(txn));
+        };
+        self.check(transaction)?;
+        let mut count = 0;
+        for &(consumer, first, last) in accepted {
+            if self.engine.broker.clients.consumers.get(consumer).is_none() {
+                let text =
+                    "a message of the transaction was received by a consumer that the broker has closed";
+                return Err(Refusal::new(Code::TxnRolledBack, "transaction", text));
+            }
+            count +=
+                usize::try_from(last.saturating_sub(first)).unwrap_or(MAX_TOGETHER).min(MAX_TOGETHER) + 1;
+        }
+        // The limits are asked before each operation.
+        let Some(before_last) = count.checked_sub(1) else { return Ok(()) };
+        self.engine.transactions.check_together_with(before_last, count * ACCEPT_COST)?;
+        transaction.check_limit_with(before_last, count * ACCEPT_COST)
     }
 
     /// Makes all of a transaction true, in one step; or none of it. Gives the step that stored the messages which it repeats.

@@ -167,9 +167,14 @@ impl Transactions {
 
     /// Refuses a further operation if all of them together are at a limit.
     fn check_together(&self) -> Result<(), Refusal> {
-        let text = if self.operations >= MAX_TOGETHER {
+        self.check_together_with(0, 0)
+    }
+
+    /// The same after more operations of this cost.
+    fn check_together_with(&self, operations: usize, cost: usize) -> Result<(), Refusal> {
+        let text = if self.operations + operations >= MAX_TOGETHER {
             format!("all open transactions have {MAX_TOGETHER} messages and acknowledgements, the limit")
-        } else if self.cost >= MAX_COMMITS {
+        } else if self.cost + cost >= MAX_COMMITS {
             format!("the commits of all open transactions would take more than {} MiB", MAX_COMMITS >> 20)
         } else {
             return Ok(());
@@ -187,9 +192,14 @@ impl Transactions {
 impl Transaction {
     /// Refuses what would make it larger than it may be.
     fn check_limit(&self) -> Result<(), Refusal> {
-        let text = if self.operations >= MAX_OPERATIONS {
+        self.check_limit_with(0, 0)
+    }
+
+    /// The same after more operations of this cost.
+    fn check_limit_with(&self, operations: usize, cost: usize) -> Result<(), Refusal> {
+        let text = if self.operations + operations >= MAX_OPERATIONS {
             format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
-        } else if self.cost >= MAX_COMMIT {
+        } else if self.cost + cost >= MAX_COMMIT {
             return Err(too_costly());
         } else if self.searched >= MAX_SEARCHED {
             format!(

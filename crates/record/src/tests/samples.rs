@@ -103,6 +103,7 @@ names! {
     FilterKept,
     CompanyUser,
     MayAnswer,
+    SendsTaken,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -212,6 +213,7 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::FilterKept { broker: PEER, filter: "#".into(), kept: true });
     records.push(Record::CompanyUser { user: "u".into(), groups: Some(vec!["g".into()]), at: 5, issued: 4 });
     records.push(Record::MayAnswer { key: "t@B\0u".into() });
+    records.push(Record::SendsTaken { producer: "u\0p".into(), first: 1, last: 2 });
     records
 }
 

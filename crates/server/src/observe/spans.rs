@@ -178,6 +178,14 @@ impl Tracer {
             Command::Publish { producer, tag, message, settled, .. } => {
                 self.came(*producer, *tag, message, *settled);
             }
+            Command::PublishOnce { producer, tag, message, .. } => self.came(*producer, *tag, message, false),
+            Command::Commit { commit, .. } => {
+                for &(consumer, first, last) in &commit.accepted {
+                    if let Some(&place) = self.handles.get(&Handle::Consumer(consumer)) {
+                        self.end(place, (first, last), Ok("in a transaction"));
+                    }
+                }
+            }
             Command::Arrive { producer, messages } => {
                 messages.iter().for_each(|one| self.came(*producer, one.tag, &one.message, false));
             }

@@ -8,6 +8,7 @@ pub(crate) mod keepalive;
 pub(crate) mod listener;
 pub(crate) mod protocols;
 pub(crate) mod scheduler;
+mod shared_port;
 pub(crate) mod socket;
 pub(crate) mod stream;
 pub(crate) mod tls;

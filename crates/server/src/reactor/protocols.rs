@@ -1,8 +1,10 @@
 //! The table of protocols: a row for each, with all that the server must know of it.
 
+use super::shared_port::SharedPort;
 use postroad_adapter::ProtocolAdapter;
 use postroad_adapter_amqp::{self as amqp, AdapterConfig, DeadLetterView, Staging};
 use postroad_adapter_mqtt as mqtt;
+use postroad_adapter_openwire as openwire;
 use postroad_adapter_stomp as stomp;
 use postroad_amqp::AcceptSasl;
 use postroad_config::{Config, DeadLetterCompat, Protocol, SecurityMode};
@@ -56,6 +58,17 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         is_text: true,
         unsent: 256 << 10,
         configure: |config, _| stomp_factory(Arc::new(stomp_config(config))),
+    },
+    Row {
+        protocol: Protocol::Openwire,
+        title: "OpenWire",
+        paths: &[],
+        subprotocols: &[],
+        is_text: false,
+        unsent: 256 << 10,
+        configure: |config, links| {
+            openwire_factory(Arc::new(openwire_config(config)), amqp_factory(Arc::clone(links)))
+        },
     },
 ];
 
@@ -123,6 +136,35 @@ fn stomp_factory(settings: Arc<stomp::AdapterConfig>) -> Factory {
         }
         Box::new(adapter)
     })
+}
+
+/// Links and programs that have moved to AMQP go on calling ActiveMQ's port.
+fn openwire_factory(settings: Arc<openwire::AdapterConfig>, amqp: Factory) -> Factory {
+    Box::new(move |client| {
+        let mut adapter =
+            openwire::Adapter::new(client.conn, Arc::clone(&settings), client.peer.clone(), client.now_ms);
+        adapter.check_user_ids(client.checks_user_id);
+        Box::new(SharedPort::new(Box::new(adapter), amqp(client)))
+    })
+}
+
+fn openwire_config(config: &Config) -> openwire::AdapterConfig {
+    let mqtt::AdapterConfig { anonymous, open_timeout_ms, .. } = mqtt_config(config);
+    let broker = &config.broker;
+    let max_message = usize::try_from(broker.max_message_size).unwrap_or(usize::MAX);
+    let memory = usize::try_from(broker.memory / 4).unwrap_or(usize::MAX);
+    let is_defined = config.definitions.iter().any(|defined| defined.written.name == openwire::DEAD_LETTERS);
+    openwire::AdapterConfig {
+        broker: broker.name.clone(),
+        dead_letter_queue: if is_defined { openwire::DEAD_LETTERS } else { &broker.dead_letter_queue }
+            .to_owned(),
+        anonymous,
+        open_timeout_ms,
+        max_message,
+        unfinished: Budget::new(
+            memory.max(max_message.saturating_add(openwire::BESIDE_MESSAGE).saturating_mul(2)),
+        ),
+    }
 }
 
 fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {

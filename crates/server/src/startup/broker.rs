@@ -316,17 +316,19 @@ fn server_info(config: &Config, logins: Logins) -> ServerInfo {
 }
 
 pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
-    // Nobody has asked for these listeners, and many machines have another MQTT broker already.
-    let nobody_asked = config.listeners == Listener::loopback();
+    // Nobody has asked for these listeners, and many machines have another broker for MQTT or OpenWire already.
+    let nobody_asked = config.listeners == Listener::loopback()
+        || (config.development && config.listeners == Listener::development());
     let bound = config.listeners.iter().filter_map(|listener| match bind_one(listener) {
         Err(ServeError::Bind { address, source })
             if nobody_asked
-                && listener.protocol == Protocol::Mqtt
+                && matches!(listener.protocol, Protocol::Mqtt | Protocol::Openwire)
                 && source.kind() == std::io::ErrorKind::AddrInUse =>
         {
             tracing::warn!(
                 %address,
-                "another program listens for MQTT, so this broker serves none: configure a listener with a free port"
+                "another program listens for {}, so this broker serves none: configure a listener with a free port",
+                if listener.protocol == Protocol::Mqtt { "MQTT" } else { "OpenWire" }
             );
             None
         }

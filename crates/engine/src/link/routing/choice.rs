@@ -128,7 +128,7 @@ fn best_route(
 /// Whether a message waits for a better way that is full, because its queue is not to be diverted.
 fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
     let queue = broker.storage.state.stores[key].expect_queue();
-    if queue.settings.forwarding.divert == Divert::WhenFull && !queue.settings.exclusive {
+    if queue.settings.forwarding.divert == Divert::WhenFull && !queue.is_exclusive() {
         return false;
     }
     if !queue.rings.is_empty() {
@@ -188,7 +188,7 @@ fn check_one_way(state: &mut State, key: StoreKey, conn: crate::ConnId, id: Even
     let (queue, body) = (state.stores[key].expect_queue(), state.stores[key].log[id].event.body);
     let group = match state.bodies.get(body) {
         _ if queue.routes.all.len() < 2 => return Ok(()),
-        _ if queue.settings.exclusive || queue.settings.forwarding.divert != Divert::WhenFull => None,
+        _ if queue.is_exclusive() || queue.settings.forwarding.divert != Divert::WhenFull => None,
         None if state.bodies.sight(body) == Sight::Away => return Err(No::Unread),
         message => match message.and_then(group_number) {
             None => return Ok(()),

@@ -35,6 +35,11 @@ final class Broker {
     }
 
     Broker(String name) throws IOException, InterruptedException {
+        this(name, "amqp");
+    }
+
+    /** `protocol` is that of its first listener. One for OpenWire serves AMQP, too. */
+    Broker(String name, String protocol) throws IOException, InterruptedException {
         folder = Files.createTempDirectory("postroad-java-");
         try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
                 ServerSocket third = new ServerSocket(0)) {
@@ -49,7 +54,7 @@ final class Broker {
                 [auto_create]
                 enabled = true
                 [[listener]]
-                protocol = "amqp"
+                protocol = "%s"
                 address = "127.0.0.1:%d"
                 [[listener]]
                 protocol = "http"
@@ -57,7 +62,7 @@ final class Broker {
                 [[listener]]
                 protocol = "mqtt"
                 address = "127.0.0.1:%d"
-                """.formatted(name, port, httpPort, mqttPort));
+                """.formatted(name, protocol, port, httpPort, mqttPort));
         start();
     }
 
@@ -94,6 +99,11 @@ final class Broker {
     /** The client's connection address, without options. */
     String address() {
         return "amqp://127.0.0.1:" + port;
+    }
+
+    /** The address for ActiveMQ's client. */
+    String openWireAddress() {
+        return "tcp://127.0.0.1:" + port;
     }
 
     /** The address for Paho. */

@@ -1,0 +1,240 @@
+//! Acknowledgements: ranges of message ids become outcomes of deliveries (OW-8).
+
+use crate::adapter::{Adapter, Progress, Reply};
+use crate::consume::{Consumer, Consumers, Open, Part, PartState};
+use crate::fault::{Fault, required};
+use crate::message::identity;
+use crate::transaction::TxnKey;
+use postroad_engine_api::{Command, ConsumerKey, LinkNo, Settlement};
+use postroad_model::refusal::Code;
+use postroad_openwire::{MessageAck, MessageId};
+
+/// Bytes of a client's reason for a dead letter.
+const MAX_REASON: usize = 1_024;
+
+impl Adapter {
+    pub(crate) fn on_ack(
+        &mut self,
+        ack: &MessageAck,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        let outcome = outcome_of(ack)?;
+        let last = required(ack.last.as_ref(), "message id")?;
+        let txn = self
+            .transactions
+            .find(ack.transaction.as_ref().filter(|_| outcome == Some(Settlement::Accepted)))?;
+        let was_delivered =
+            self.peer.has_failed_over || (1..=self.consumers.sequence).contains(&last.broker_sequence);
+        let found = self.consumers.named(ack.consumer.as_ref())?;
+        let Some((link, consumer, last)) =
+            found.and_then(|(link, it)| it.find(last).map(|last| (link, it, last)))
+        else {
+            return self.on_stale_ack(ack, was_delivered, txn);
+        };
+        let Some(outcome) = outcome else {
+            consumer.note_seen(last);
+            self.give_credit(link, commands);
+            return Ok(Progress::Done);
+        };
+        let range = match consumer.range_of(ack, last) {
+            Ok(range) => range,
+            Err(fault) => {
+                txn.inspect(|&txn| self.transactions.spoil(txn, &fault));
+                return Err(fault);
+            }
+        };
+        let mut progress = Progress::Done;
+        if let Some(txn) = txn {
+            consumer.enlist(&range, txn);
+            self.transactions.note_consumer(txn, link);
+        } else {
+            let closed: Vec<Open> =
+                range.into_iter().filter_map(|sequence| consumer.take(sequence)).collect();
+            if consumer.settle(closed.into_iter(), &outcome, ack.head.into(), commands) {
+                progress = Progress::Asked;
+            }
+        }
+        self.give_credit(link, commands);
+        Ok(progress)
+    }
+
+    /// The message is finished, or has gone back with its consumer or its connection. A transaction can't make that true.
+    fn on_stale_ack(
+        &mut self,
+        ack: &MessageAck,
+        was_delivered: bool,
+        txn: Option<TxnKey>,
+    ) -> Result<Progress, Fault> {
+        let is_advisory =
+            ack.consumer.as_ref().is_some_and(|id| self.temporaries.is_watcher((id.session, id.value)));
+        if !was_delivered {
+            return Err(Fault::fatal("the client acknowledges a message that it was never sent"));
+        }
+        if let Some(txn) = txn.filter(|_| !is_advisory) {
+            let text = "it acknowledges a message that its consumer does not hold any more";
+            self.transactions.spoil(txn, &Fault::new(Code::IllegalState, text));
+        }
+        Ok(Progress::Done)
+    }
+
+    /// The outcomes of the oldest acknowledgement that waits are durable.
+    pub(crate) fn settled(&mut self, link: LinkNo) {
+        let reply = self
+            .consumers
+            .of_link(link)
+            .and_then(|(_, consumer, part)| consumer.parts[part].settling.pop_front());
+        self.respond(reply.unwrap_or_default());
+    }
+
+    /// A transaction has ended. Without a commit its deliveries stay with the consumer.
+    pub(crate) fn release_enlisted(
+        &mut self,
+        link: LinkNo,
+        txn: TxnKey,
+        is_committed: bool,
+        commands: &mut Vec<Command>,
+    ) {
+        let Some(consumer) = self.consumers.all.get_mut(&link) else { return };
+        let mut released = Vec::new();
+        for (&sequence, open) in consumer.open.range_mut(..=consumer.seen) {
+            released.extend(open.txn.take_if(|its| *its == txn).map(|_| sequence));
+        }
+        consumer.enlisted -= released.len();
+        if is_committed {
+            released.into_iter().for_each(|sequence| _ = consumer.take(sequence));
+        }
+        self.go_on(link, commands);
+    }
+}
+
+/// `None` for an acknowledgement that only says what the program has had.
+fn outcome_of(ack: &MessageAck) -> Result<Option<Settlement>, Fault> {
+    Ok(Some(match ack.kind {
+        MessageAck::DELIVERED | MessageAck::REDELIVERED => return Ok(None),
+        MessageAck::STANDARD | MessageAck::INDIVIDUAL | MessageAck::UNMATCHED => Settlement::Accepted,
+        MessageAck::POISON => {
+            let cause = ack.poison_cause.as_ref().and_then(|cause| cause.message.as_deref());
+            Settlement::Rejected {
+                reason: cause.map(|text| text[..text.floor_char_boundary(MAX_REASON)].to_owned()),
+            }
+        }
+        // The broker's clock says when it expires. Until then this consumer is not offered it again.
+        MessageAck::EXPIRED => {
+            Settlement::Modified { failed: false, undeliverable_here: true, annotations: None }
+        }
+        other => return Err(Fault::fatal(format_args!("{other} is no kind of acknowledgement"))),
+    }))
+}
+
+/// Deliveries as runs of numbers without a gap, each with its part.
+fn runs(deliveries: impl Iterator<Item = Open>) -> Vec<(usize, u64, u64)> {
+    let mut runs: Vec<(usize, u64, u64)> = Vec::new();
+    for Open { part, tag, .. } in deliveries {
+        match runs.last_mut() {
+            Some((of, _, last)) if *of == part && *last + 1 == tag => *last = tag,
+            _ => runs.push((part, tag, tag)),
+        }
+    }
+    runs
+}
+
+impl Consumers {
+    /// The deliveries of a consumer that a transaction acknowledges.
+    pub(crate) fn enlisted(&self, link: LinkNo, txn: TxnKey) -> Vec<(ConsumerKey, u64, u64)> {
+        let Some(consumer) = self.all.get(&link) else { return Vec::new() };
+        let enlisted =
+            consumer.open.range(..=consumer.seen).map(|(_, open)| *open).filter(|open| open.txn == Some(txn));
+        runs(enlisted)
+            .into_iter()
+            .filter_map(|(part, first, last)| Some((consumer.parts[part].key?, first, last)))
+            .collect()
+    }
+}
+
+impl Consumer {
+    /// The delivery of a message. After a failover the client may still know it by the number of its last connection.
+    fn find(&self, id: &MessageId) -> Option<i64> {
+        let identity = identity(id);
+        if self.open.get(&id.broker_sequence).is_some_and(|open| open.identity == identity) {
+            return Some(id.broker_sequence);
+        }
+        self.open.iter().find(|(_, open)| open.identity == identity).map(|(&sequence, _)| sequence)
+    }
+
+    /// The deliveries that an acknowledgement means. It must not finish one that the program has not had.
+    fn range_of(&self, ack: &MessageAck, last: i64) -> Result<Vec<i64>, Fault> {
+        let count = usize::try_from(ack.count).unwrap_or(0).max(1);
+        let up_to_last = self.open.range(..=last).rev().map(|(&sequence, _)| sequence);
+        let mut range: Vec<i64> = match ack.first.as_ref().map(|first| self.find(first)) {
+            _ if ack.kind == MessageAck::INDIVIDUAL => vec![last],
+            None if ack.kind == MessageAck::STANDARD => up_to_last.collect(),
+            None | Some(None) => up_to_last.take(count).collect(),
+            Some(Some(first)) => {
+                let range: Vec<i64> = up_to_last.take_while(|sequence| *sequence >= first).collect();
+                if range.is_empty() || range.len() > count {
+                    let text = format!(
+                        "an acknowledgement of {count} messages names a range that has {}",
+                        range.len()
+                    );
+                    return Err(Fault::new(Code::IllegalState, text));
+                }
+                range
+            }
+        };
+        range.reverse();
+        Ok(range)
+    }
+
+    fn note_seen(&mut self, last: i64) {
+        if last > self.seen {
+            self.open.range(self.seen + 1..=last).for_each(|(_, open)| self.parts[open.part].unseen -= 1);
+            self.seen = last;
+        }
+    }
+
+    fn enlist(&mut self, range: &[i64], txn: TxnKey) {
+        for sequence in range {
+            if let Some(open) = self.open.get_mut(sequence) {
+                // The transaction before may be rolled back, and the engine has not said so yet.
+                self.enlisted += usize::from(open.txn.replace(txn).is_none());
+            }
+        }
+        range.last().inspect(|&&last| self.note_seen(last));
+    }
+
+    /// Forgets a delivery that gets its outcome.
+    fn take(&mut self, sequence: i64) -> Option<Open> {
+        let open = self.open.remove(&sequence)?;
+        self.enlisted -= usize::from(open.txn.is_some());
+        self.parts[open.part].unseen -= u64::from(sequence > self.seen);
+        Some(open)
+    }
+
+    /// Tells the engine the outcome of deliveries; whether the reply waits for that.
+    pub(crate) fn settle(
+        &mut self,
+        deliveries: impl Iterator<Item = Open>,
+        outcome: &Settlement,
+        reply: Reply,
+        commands: &mut Vec<Command>,
+    ) -> bool {
+        let mut runs = runs(deliveries);
+        runs.retain(|&(part, ..)| self.parts[part].state == PartState::Open);
+        let confirm = reply.0.is_some();
+        for (at, &(part, first, last)) in runs.iter().enumerate() {
+            let Part { key: Some(consumer), settling, .. } = &mut self.parts[part] else { continue };
+            if confirm {
+                settling.push_back(if at + 1 == runs.len() { reply } else { Reply(None) });
+            }
+            commands.push(Command::Settle {
+                consumer: *consumer,
+                first,
+                last,
+                outcome: outcome.clone(),
+                confirm,
+                txn: None,
+            });
+        }
+        confirm && !runs.is_empty()
+    }
+}

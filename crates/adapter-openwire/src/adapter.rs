@@ -1,0 +1,426 @@
+//! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
+
+use crate::connect::{Beats, Peer, Stage};
+use crate::consume::Consumers;
+use crate::fault::{Class, Fault, required};
+use crate::send::Sending;
+use crate::temporary::Temporaries;
+use crate::transaction::Transactions;
+use bytes::BytesMut;
+use postroad_adapter::ProtocolAdapter;
+use postroad_engine_api::{Command, ConnId, Effect, LinkNo};
+use postroad_model::login::{Farewell, Login, LoginRequest};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_openwire::{ConnectionError, ExceptionResponse, Frames, Head, RemoveInfo, Response, Structure};
+use postroad_wire::{Budget, Outgoing, Output, Share};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// Bytes that a frame may have besides the largest message.
+pub const BESIDE_MESSAGE: usize = 64 * 1_024;
+/// Bytes of answers that a client may leave unread before nothing more is read from it.
+const CLOGGED_FROM: usize = 256 * 1_024;
+/// Bytes of the ids that a client chooses and the adapter keeps.
+pub(crate) const MAX_ID: usize = 255;
+
+/// The settings of an OpenWire protocol adapter; shared by its connections.
+#[derive(Clone, Debug)]
+pub struct AdapterConfig {
+    /// The broker's name.
+    pub broker: String,
+    /// The queue that `ActiveMQ.DLQ` means.
+    pub dead_letter_queue: String,
+    /// Clients may come without a user.
+    pub anonymous: bool,
+    /// Within how many milliseconds a client must have sent its login; `None`: no limit.
+    pub open_timeout_ms: Option<u64>,
+    /// The largest message taken, in bytes, also after it is inflated.
+    pub max_message: usize,
+    /// Memory for frames that have come in part.
+    pub unfinished: Arc<Budget>,
+}
+
+/// The number of a command whose client waits for a response; `None` if it does not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Reply(pub(crate) Option<i32>);
+
+impl From<Head> for Reply {
+    fn from(head: Head) -> Self {
+        Self(head.response_required.then_some(head.id))
+    }
+}
+
+/// How far a frame was carried out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// Not yet: it is tried again after the next effect.
+    Later,
+    /// Its response follows an answer of the engine.
+    Asked,
+    /// It is done.
+    Done,
+}
+
+/// One client connection.
+#[derive(Debug)]
+pub struct Adapter {
+    pub(crate) conn: ConnId,
+    pub(crate) config: Arc<AdapterConfig>,
+    pub(crate) peer: Peer,
+    pub(crate) stage: Stage,
+    pub(crate) beats: Beats,
+    /// The time of the latest input or deadline.
+    pub(crate) now_ms: u64,
+    unfinished: Share,
+    /// Frames that are not carried out yet.
+    waiting: VecDeque<Structure>,
+    pub(crate) out: Frames,
+    /// Bytes of it that are no messages.
+    answers: usize,
+    pub(crate) outgoing: Outgoing,
+    /// The latest link number. None is given twice.
+    last_link: u32,
+    /// Commands that are done when the engine has closed a link or deleted a subscription.
+    pub(crate) closing: BTreeMap<LinkNo, Reply>,
+    pub(crate) sending: Sending,
+    pub(crate) transactions: Transactions,
+    pub(crate) consumers: Consumers,
+    pub(crate) temporaries: Temporaries,
+}
+
+impl Adapter {
+    /// A connection that was just accepted. `conn` is its number, never used before while the broker runs;
+    /// `peer_address` is for people; `now_ms` as everywhere here is a monotonic clock in milliseconds.
+    #[must_use]
+    pub fn new(conn: ConnId, config: Arc<AdapterConfig>, peer_address: String, now_ms: u64) -> Self {
+        Self {
+            conn,
+            beats: Beats::new(now_ms, config.open_timeout_ms),
+            unfinished: Share::of(&config.unfinished),
+            config,
+            peer: Peer::at(peer_address),
+            stage: Stage::Fresh,
+            now_ms,
+            waiting: VecDeque::new(),
+            out: Frames::default(),
+            answers: 0,
+            outgoing: Outgoing::default(),
+            last_link: Transactions::LINK.0,
+            closing: BTreeMap::new(),
+            sending: Sending::default(),
+            transactions: Transactions::default(),
+            consumers: Consumers::default(),
+            temporaries: Temporaries::default(),
+        }
+    }
+
+    /// Whether a message is refused that names another user than the login.
+    pub const fn check_user_ids(&mut self, checks: bool) {
+        self.peer.checks_user_ids = checks;
+    }
+
+    pub(crate) fn next_link(&mut self) -> Result<LinkNo, Fault> {
+        let next = self.last_link.checked_add(1);
+        self.last_link =
+            next.ok_or_else(|| Fault::fatal("the connection has used up its producers: connect again"))?;
+        Ok(LinkNo(self.last_link))
+    }
+
+    /// Carries out frames in their order, as far as nothing has to be waited for.
+    fn proceed(&mut self, commands: &mut Vec<Command>) {
+        while !matches!(self.stage, Stage::LoggingIn | Stage::SigningOn | Stage::Over)
+            && let Some(frame) = self.waiting.pop_front()
+        {
+            let reply = reply_to(&frame);
+            match self.carry_out(&frame, commands) {
+                Ok(Progress::Later) => return self.waiting.push_front(frame),
+                Ok(Progress::Asked) => {}
+                Ok(Progress::Done) => self.respond(reply),
+                Err(fault) if matches!(fault.class, Class::Jms(_)) => self.refuse(reply, &fault),
+                Err(fault) => self.fail(reply, &fault, commands),
+            }
+        }
+    }
+
+    fn carry_out(&mut self, frame: &Structure, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        match (frame, self.stage) {
+            (Structure::WireFormatInfo(info), Stage::Fresh) => self.on_format(info),
+            (_, Stage::Fresh) => Err(Fault::fatal("the first frame is not WireFormatInfo")),
+            // A client that fails over says that it can, and may repeat responses that it made for itself.
+            (Structure::KeepAliveInfo(_) | Structure::ConnectionControl(_) | Structure::Response(_), _) => {
+                Ok(Progress::Done)
+            }
+            (Structure::ShutdownInfo(_), _) => self.on_shutdown(commands),
+            (Structure::BrokerInfo(_), _) => Err(Fault::fatal(
+                "this broker takes no network connector of ActiveMQ: only clients can connect",
+            )),
+            (Structure::ConnectionInfo(info), Stage::Greeted) => self.on_connection(info, commands),
+            (Structure::RemoveInfo(_), Stage::Greeted) if self.peer.user.is_some() => Ok(Progress::Done),
+            (other, Stage::Greeted) => {
+                Err(Fault::fatal(format_args!("{} came before the login", other.name())))
+            }
+            (Structure::Message(kind, message), _) => self.on_message(*kind, message, commands),
+            (Structure::MessageAck(ack), _) => self.on_ack(ack, commands),
+            (Structure::MessagePull(pull), _) => self.on_pull(pull, commands),
+            (Structure::TransactionInfo(info), _) => self.on_transaction(info, commands),
+            (Structure::SessionInfo(_), _) => Ok(Progress::Done),
+            (Structure::ProducerInfo(info), _) => self.on_producer(info, commands),
+            (Structure::ConsumerInfo(info), _) => self.on_consumer(info, commands),
+            (Structure::ConsumerControl(control), _) => self.on_control(control, commands),
+            (Structure::DestinationInfo(info), _) => self.on_destination(info, commands),
+            (Structure::RemoveSubscriptionInfo(info), _) => self.on_unsubscribe(info, commands),
+            (Structure::RemoveInfo(info), _) => self.on_remove(info, commands),
+            (other, _) => Err(Fault::fatal(format_args!(
+                "{} is no command of a client that is logged in",
+                other.name()
+            ))),
+        }
+    }
+
+    /// What is not known has ended before.
+    fn on_remove(&mut self, info: &RemoveInfo, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        if self.consumers.are_opening() {
+            return Ok(Progress::Later);
+        }
+        match required(info.object.as_ref(), "object")? {
+            Structure::ProducerId(id) => {
+                self.close_producers((id.session, id.value)..=(id.session, id.value), commands)
+            }
+            Structure::ConsumerId(id) => {
+                self.close_consumers(
+                    (id.session, id.value)..=(id.session, id.value),
+                    info.last_delivered,
+                    commands,
+                );
+            }
+            Structure::SessionId(id) => {
+                let all = (id.value, i64::MIN)..=(id.value, i64::MAX);
+                self.close_consumers(all.clone(), info.last_delivered, commands);
+                self.close_producers(all, commands);
+            }
+            Structure::ConnectionId(_) => {
+                return self.sign_off(info.head.into(), info.last_delivered, commands);
+            }
+            other => return Err(Fault::fatal(format_args!("{} can't be removed", other.name()))),
+        }
+        Ok(Progress::Done)
+    }
+
+    /// Adds a frame that brings no message of a store.
+    pub(crate) fn send(&mut self, frame: impl Into<Structure>) {
+        self.answers += self.out.push(&frame.into());
+    }
+
+    pub(crate) fn respond(&mut self, reply: Reply) {
+        if let Some(command) = reply.0 {
+            self.send(Response { command, ..Response::default() });
+        }
+    }
+
+    /// A client that waits for no response hears of it through its `ExceptionListener`, if it has one. So the log says it, too.
+    pub(crate) fn refuse(&mut self, reply: Reply, fault: &Fault) {
+        let error = Some(fault.throwable(self.peer.jms));
+        if let Some(command) = reply.0 {
+            return self.send(ExceptionResponse { command, error, ..ExceptionResponse::default() });
+        }
+        if matches!(fault.class, Class::Jms(_)) && !std::mem::replace(&mut self.peer.is_reported, true) {
+            let (peer, client) = (&self.peer.address, &self.peer.client_id);
+            tracing::warn!(%peer, %client, error = fault.text, "a client that waits for no answer was refused; its later refusals are not logged");
+        }
+        self.send(ConnectionError { error, ..ConnectionError::default() });
+    }
+
+    /// Tells the client what is wrong, and ends its connection.
+    pub(crate) fn fail(&mut self, reply: Reply, fault: &Fault, commands: &mut Vec<Command>) {
+        if self.stage == Stage::Over {
+            return;
+        }
+        let (peer, client) = (&self.peer.address, &self.peer.client_id);
+        tracing::warn!(%peer, %client, error = fault.text, "a connection was ended");
+        self.peer.is_reported = true;
+        self.refuse(reply, fault);
+        self.leave(commands);
+    }
+
+    /// The engine refuses a link, or ends it.
+    fn link_failed(&mut self, link: LinkNo, refusal: &Refusal, commands: &mut Vec<Command>) {
+        if link == self.sending.relay {
+            return self.turn_away(refusal, commands);
+        }
+        if let Some(reply) = self.closing.remove(&link).or_else(|| self.temporaries.failed(link)) {
+            return self.refuse(reply, &refusal.into());
+        }
+        self.producer_failed(link, &refusal.into(), commands);
+        self.consumer_failed(link, &refusal.into(), commands);
+    }
+}
+
+/// Who waits for the response to a frame.
+fn reply_to(frame: &Structure) -> Reply {
+    Reply::from(match frame {
+        Structure::Message(_, command) => command.head,
+        Structure::MessageAck(command) => command.head,
+        Structure::MessagePull(command) => command.head,
+        Structure::TransactionInfo(command) => command.head,
+        Structure::ConnectionInfo(command) => command.head,
+        Structure::SessionInfo(command) => command.head,
+        Structure::ProducerInfo(command) => command.head,
+        Structure::ConsumerInfo(command) => command.head,
+        Structure::ConsumerControl(command) => command.head,
+        Structure::ConnectionControl(command) => command.head,
+        Structure::DestinationInfo(command) => command.head,
+        Structure::RemoveSubscriptionInfo(command) => command.head,
+        Structure::RemoveInfo(command) => command.head,
+        // One that wants an answer gets the broker's own signs of life.
+        _ => Head::default(),
+    })
+}
+
+impl ProtocolAdapter for Adapter {
+    fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        self.now_ms = now_ms;
+        self.note_life(now_ms);
+        while !matches!(self.stage, Stage::LoggingIn | Stage::Over) {
+            let message = if self.peer.user.is_some() { self.config.max_message } else { 0 };
+            match postroad_openwire::decode(bytes, message.saturating_add(BESIDE_MESSAGE)) {
+                Ok(Some(frame)) => {
+                    self.waiting.push_back(frame);
+                    self.proceed(commands);
+                }
+                Ok(None) => break,
+                Err(error) => self.fail(Reply(None), &error.into(), commands),
+            }
+        }
+        if self.stage != Stage::Over && !self.unfinished.resize(bytes.len()) {
+            let text = "unfinished frames of all clients fill their memory: send it again later";
+            self.fail(Reply(None), &Fault::new(Code::LimitReached, text), commands);
+        }
+        if self.stage == Stage::Over {
+            bytes.clear();
+        }
+    }
+
+    fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        if effect.conn() != Some(self.conn) || self.stage == Stage::Over {
+            return;
+        }
+        match effect {
+            Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
+            Effect::Published { link: Transactions::LINK, first, outcome, .. } => {
+                self.transaction_ended(first, &outcome, commands)
+            }
+            Effect::Published { link, first, last, outcome, .. } => {
+                self.published(link, first..=last, &outcome)
+            }
+            Effect::Settled { link, .. } => self.settled(link),
+            Effect::Declared { tag, txn, .. } => self.declared(tag, txn, commands),
+            Effect::ProducerOpened { link, producer, credit, .. } => {
+                if link == self.sending.relay {
+                    self.signed_on();
+                }
+                self.destination_made(link, producer, commands);
+                self.producer_opened(link, producer, credit, commands);
+            }
+            Effect::ProducerCredit { link, limit, .. } => self.producer_credit(link, limit, commands),
+            Effect::ConsumerOpened { link, consumer, .. } => self.consumer_opened(link, consumer, commands),
+            Effect::Drained { link, .. } => self.drained(link, commands),
+            Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
+                self.sending.closed(link);
+                self.consumer_closed(link, commands);
+                let reply = self.closing.remove(&link).unwrap_or_default();
+                self.respond(reply);
+            }
+            Effect::LinkRefused { link, refusal, .. } | Effect::DetachLink { link, refusal, .. } => {
+                self.link_failed(link, &refusal, commands);
+            }
+            Effect::Temporary { name, is_topic, exists, .. } => {
+                self.temporary_changed(&name, is_topic, exists)
+            }
+            Effect::ConnectRefused { refusal, .. } | Effect::HangUp { refusal, .. } => {
+                self.turn_away(&refusal, commands)
+            }
+            // Effects of requests that this protocol does not have.
+            _ => {}
+        }
+        self.proceed(commands);
+    }
+
+    fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+        if out.is_empty()
+            && let Some(bytes) = self.outgoing.take_written()
+            && self.stage != Stage::Over
+        {
+            commands.push(Command::Written { conn: self.conn, bytes });
+        }
+        self.answers = 0;
+        self.out.take().for_each(|chunk| out.push(chunk));
+        self.outgoing.polled(0);
+    }
+
+    fn is_clogged(&self) -> bool {
+        self.answers >= CLOGGED_FROM || !self.waiting.is_empty()
+    }
+
+    fn note_life(&mut self, now_ms: u64) {
+        if self.peer.user.is_some() {
+            self.beats.heard = now_ms;
+        }
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        let next = self.beats.next().into_iter().chain(self.consumers.next_timeout()).min();
+        next.filter(|_| self.stage != Stage::Over)
+    }
+
+    fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+        self.now_ms = now_ms;
+        if self.stage != Stage::Over {
+            self.end_pulls(commands);
+            self.beat(commands);
+        }
+    }
+
+    fn lost(&mut self, commands: &mut Vec<Command>) {
+        self.leave(commands);
+    }
+
+    fn is_closed(&self) -> bool {
+        self.stage == Stage::Over && self.out.is_empty()
+    }
+
+    fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
+        match farewell {
+            // The end of the socket is all that a client needs to fail over. An error would reach its program.
+            Farewell::Stopping => self.leave(commands),
+            Farewell::Removed(text) => self.fail(Reply(None), &Fault::login(text), commands),
+        }
+    }
+
+    fn report_unread(&self, bytes: usize) {
+        let (peer, client) = (&self.peer.address, &self.peer.client_id);
+        tracing::warn!(%peer, %client, bytes, "a client does not read what waits for it: its connection was cut");
+    }
+
+    fn certify(&mut self, user: &str) {
+        self.peer.certified = Some(user.to_owned());
+    }
+
+    fn poll_login(&mut self) -> Option<LoginRequest> {
+        self.peer.request.take()
+    }
+
+    fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
+        if self.stage != Stage::LoggingIn {
+            return;
+        }
+        let opened = match login {
+            Login::Accepted { .. } => self.open(self.peer.login.clone().unwrap_or_default(), commands),
+            Login::Company { user } => self.open(user.clone(), commands),
+            Login::Refused => Err(Fault::login("unknown user or wrong password")),
+            Login::Denied(why) | Login::Unavailable(why) => Err(Fault::login(why)),
+        };
+        if let Err(fault) = opened {
+            self.fail(self.peer.reply, &fault, commands);
+        }
+    }
+}

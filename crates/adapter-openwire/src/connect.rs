@@ -1,0 +1,271 @@
+//! Versions, login, signs of life, and the end of the connection.
+
+use crate::adapter::{Adapter, BESIDE_MESSAGE, MAX_ID, Progress, Reply};
+use crate::consume::NOT_KNOWN;
+use crate::fault::{Fault, required};
+use postroad_engine_api::{Client, Command, SignOn};
+use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_openwire::{
+    BrokerId, BrokerInfo, ConnectionInfo, KeepAliveInfo, MAGIC, Primitive, VERSIONS, WireFormatInfo,
+    decode_map, encode_map,
+};
+
+/// The longest silence that the broker agrees to, and the shortest for which it sends signs of life, in milliseconds.
+const MAX_SILENCE_MS: u64 = 30_000;
+const MIN_SILENCE_MS: u64 = 300;
+/// Clients send no signs of life in the first milliseconds of a connection, so many at most.
+const FIRST_SILENCE_MS: u64 = 10_000;
+/// Bytes of a client id.
+const MAX_CLIENT_ID: usize = 1_024;
+
+/// How far the client has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// The client has sent nothing.
+    Fresh,
+    /// The version is agreed. A client may sign on: the first one, or another one after it.
+    Greeted,
+    /// Its login is looked at.
+    LoggingIn,
+    /// The engine knows it, and it is not told yet.
+    SigningOn,
+    /// The client is connected.
+    Open,
+    /// The connection has ended, or is about to end.
+    Over,
+}
+
+/// What is known of the client.
+#[derive(Debug, Default)]
+pub(crate) struct Peer {
+    /// Its network address, for people.
+    pub(crate) address: String,
+    /// The package of the exceptions that it understands.
+    pub(crate) jms: &'static str,
+    /// The user that its certificate names.
+    pub(crate) certified: Option<String>,
+    /// The name with which it logs in.
+    pub(crate) login: Option<String>,
+    pub(crate) request: Option<LoginRequest>,
+    /// Its user, once the engine knows the connection.
+    pub(crate) user: Option<String>,
+    pub(crate) checks_user_ids: bool,
+    /// Waits until it is signed on.
+    pub(crate) reply: Reply,
+    pub(crate) connection_id: String,
+    pub(crate) client_id: String,
+    /// It connects again by itself, and then repeats the messages that were not answered.
+    pub(crate) fails_over: bool,
+    /// It has done so, and may speak of its last connection.
+    pub(crate) has_failed_over: bool,
+    /// The log has a refusal for which it did not wait.
+    pub(crate) is_reported: bool,
+}
+
+impl Peer {
+    pub(crate) fn at(address: String) -> Self {
+        Self { address, jms: "javax.jms", ..Self::default() }
+    }
+}
+
+/// When which side was heard, in monotonic milliseconds.
+#[derive(Debug)]
+pub(crate) struct Beats {
+    pub(crate) heard: u64,
+    said: u64,
+    /// How long the client may be silent now.
+    patience: Option<u64>,
+    /// The silence that both have agreed to.
+    agreed: Option<u64>,
+}
+
+impl Beats {
+    pub(crate) const fn new(now: u64, patience: Option<u64>) -> Self {
+        Self { heard: now, said: now, patience, agreed: None }
+    }
+
+    fn given_up_at(&self) -> Option<u64> {
+        self.patience.map(|patience| self.heard.saturating_add(patience))
+    }
+
+    fn due_at(&self) -> Option<u64> {
+        self.agreed.map(|agreed| self.said.saturating_add(agreed / 3))
+    }
+
+    pub(crate) fn next(&self) -> Option<u64> {
+        self.given_up_at().into_iter().chain(self.due_at()).min()
+    }
+}
+
+impl Adapter {
+    /// The broker offers no option of the encoding, so none holds (OW-1).
+    pub(crate) fn on_format(&mut self, info: &WireFormatInfo) -> Result<Progress, Fault> {
+        if info.magic != MAGIC {
+            return Err(Fault::fatal("the first frame is not one of OpenWire"));
+        }
+        let theirs = info.options.as_ref().map(decode_map).transpose()?.unwrap_or_default();
+        let option = |name: &str| theirs.iter().find(|(key, _)| key == name).map(|(_, value)| value);
+        // Older clients know only this package, and newer ones translate it.
+        if matches!(option("ProviderVersion"), Some(Primitive::String(version)) if version.starts_with("6.0."))
+        {
+            self.peer.jms = "jakarta.jms";
+        }
+        if let Some(&Primitive::Long(ms @ 1..)) = option("MaxInactivityDuration") {
+            self.beats.agreed = Some(ms.cast_unsigned().clamp(MIN_SILENCE_MS, MAX_SILENCE_MS));
+        }
+        let long = |number: u64| Primitive::Long(i64::try_from(number).unwrap_or(i64::MAX));
+        let options = [
+            ("MaxInactivityDuration", long(MAX_SILENCE_MS)),
+            ("MaxInactivityDurationInitalDelay", long(FIRST_SILENCE_MS)),
+            ("MaxFrameSize", long(self.config.max_message.saturating_add(BESIDE_MESSAGE) as u64)),
+            ("TcpNoDelayEnabled", Primitive::Boolean(true)),
+            ("ProviderName", Primitive::String("Postroad".to_owned())),
+        ];
+        let options = Some(encode_map(&options.map(|(name, value)| (name.to_owned(), value))));
+        self.send(WireFormatInfo { magic: MAGIC, version: *VERSIONS.end(), options });
+        if info.version < *VERSIONS.start() {
+            let (version, first, last) = (info.version, VERSIONS.start(), VERSIONS.end());
+            return Err(Fault::fatal(format_args!(
+                "the client speaks OpenWire {version}, and this broker {first} to {last}: use a newer client"
+            )));
+        }
+        let name = Some(self.config.broker.clone());
+        self.send(BrokerInfo {
+            broker: Some(BrokerId { value: name.clone() }),
+            name,
+            ..BrokerInfo::default()
+        });
+        self.stage = Stage::Greeted;
+        Ok(Progress::Done)
+    }
+
+    pub(crate) fn on_connection(
+        &mut self,
+        info: &ConnectionInfo,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        let id = required(info.connection.as_ref().and_then(|id| id.value.as_ref()), "connection id")?;
+        let client_id = info.client_id.as_ref().unwrap_or(id);
+        if id.len() > MAX_ID || client_id.len() > MAX_CLIENT_ID {
+            return Err(Fault::fatal("a connection id has 255 bytes at most, and a client id 1,024"));
+        }
+        let peer = &mut self.peer;
+        (peer.connection_id, peer.client_id, peer.reply) = (id.clone(), client_id.clone(), info.head.into());
+        (peer.fails_over, peer.has_failed_over) = (info.fault_tolerant, info.failover_reconnect);
+        let login = info.user.clone().filter(|user| !user.is_empty()).or_else(|| peer.certified.clone());
+        match login {
+            _ if peer.user.is_some() && login == peer.login => self.sign_on(commands)?,
+            _ if peer.user.is_some() => {
+                return Err(Fault::login("a connection keeps its user: open a new one"));
+            }
+            Some(user) => {
+                let password = info.password.as_ref().map(|password| password.0.clone());
+                peer.login = Some(user.clone());
+                peer.request =
+                    Some(LoginRequest { user, password: Password::new(password.unwrap_or_default()) });
+                self.stage = Stage::LoggingIn;
+            }
+            None if self.config.anonymous => self.open(ANONYMOUS.to_owned(), commands)?,
+            None => return Err(Fault::login("this broker wants a user and a password")),
+        }
+        Ok(Progress::Asked)
+    }
+
+    /// The login is good.
+    pub(crate) fn open(&mut self, user: String, commands: &mut Vec<Command>) -> Result<(), Fault> {
+        self.peer.user = Some(user.clone());
+        self.beats.heard = self.now_ms;
+        self.beats.patience = self.beats.agreed.map(|agreed| agreed + FIRST_SILENCE_MS);
+        let client =
+            Client { id: self.peer.client_id.clone(), user, address: self.peer.address.clone(), sole: false };
+        commands.push(Command::Connect { conn: self.conn, client });
+        self.sign_on(commands)
+    }
+
+    fn sign_on(&mut self, commands: &mut Vec<Command>) -> Result<(), Fault> {
+        let (id, token) = (self.peer.client_id.clone(), self.peer.connection_id.clone());
+        // An id that the client's library has made up is its own anyway.
+        let sole = !id.starts_with("ID:");
+        commands.push(Command::SignOn { conn: self.conn, client: Box::new(SignOn { id, sole, token }) });
+        self.stage = Stage::SigningOn;
+        self.open_relay(commands)
+    }
+
+    /// The engine has opened the first link, so it has nothing against the client.
+    pub(crate) fn signed_on(&mut self) {
+        self.stage = Stage::Open;
+        let reply = std::mem::take(&mut self.peer.reply);
+        self.respond(reply);
+    }
+
+    /// The engine refuses the client, or ends its connection.
+    pub(crate) fn turn_away(&mut self, refusal: &Refusal, commands: &mut Vec<Command>) {
+        let fault =
+            if refusal.code == Code::NotAuthorized { Fault::login(&refusal.message) } else { refusal.into() };
+        self.fail(self.peer.reply, &fault, commands);
+    }
+
+    /// The client leaves in order, when the engine has all its messages. Its socket may serve another one.
+    pub(crate) fn sign_off(
+        &mut self,
+        reply: Reply,
+        last_delivered: i64,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        let all = (i64::MIN, i64::MIN)..=(i64::MAX, i64::MAX);
+        self.roll_back_all(commands);
+        self.close_consumers(all.clone(), last_delivered, commands);
+        self.close_producers(all, commands);
+        if self.sending.has_waiting() || !self.transactions.is_empty() || self.temporaries.are_being_made() {
+            return Ok(Progress::Later);
+        }
+        self.delete_temporaries(commands);
+        self.close_outlet(self.sending.relay, commands);
+        let link = self.next_link()?;
+        self.closing.insert(link, reply);
+        commands.push(Command::SignOff { conn: self.conn, link });
+        self.stage = Stage::Greeted;
+        Ok(Progress::Asked)
+    }
+
+    pub(crate) fn on_shutdown(&mut self, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        if self.stage == Stage::Open
+            && (self.consumers.are_opening()
+                || self.sign_off(Reply(None), NOT_KNOWN, commands)? == Progress::Later)
+        {
+            return Ok(Progress::Later);
+        }
+        self.leave(commands);
+        Ok(Progress::Done)
+    }
+
+    /// Tells the engine that the client is gone, once.
+    pub(crate) fn leave(&mut self, commands: &mut Vec<Command>) {
+        if self.peer.user.is_some() && self.stage != Stage::Over {
+            commands.push(Command::Disconnect { conn: self.conn });
+        }
+        self.stage = Stage::Over;
+    }
+
+    /// Gives up a client that is silent, and shows one that the broker is there.
+    pub(crate) fn beat(&mut self, commands: &mut Vec<Command>) {
+        if self.beats.given_up_at().is_some_and(|at| at <= self.now_ms) {
+            let text = match self.stage {
+                Stage::LoggingIn | Stage::SigningOn => None,
+                _ if self.peer.user.is_none() => {
+                    Some("the client did not log in within login_timeout: start its connection sooner")
+                }
+                _ => Some("the client was silent for longer than was agreed"),
+            };
+            if let Some(text) = text {
+                return self.fail(Reply(None), &Fault::fatal(text), commands);
+            }
+            self.beats.heard = self.now_ms;
+        }
+        if self.beats.due_at().is_some_and(|at| at <= self.now_ms) {
+            self.beats.said = self.now_ms;
+            self.send(KeepAliveInfo::default());
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Messages to the client: credit, pulls, and the end of a browse (OW-5).
+
+use crate::adapter::{Adapter, Progress};
+use crate::consume::{Consumers, Open, PartState};
+use crate::fault::Fault;
+use crate::message::{delivered, identity};
+use postroad_engine_api::{Command, Delivery, LinkNo};
+use postroad_openwire::{ConsumerControl, MessageDispatch, MessagePull, Structure};
+
+/// A consumer without prefetch waits for one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pull {
+    ForEver,
+    /// Until this monotonic time in milliseconds.
+    Until(u64),
+    /// It takes one if there is one.
+    Now,
+}
+
+impl Consumers {
+    pub(crate) fn next_timeout(&self) -> Option<u64> {
+        self.timeouts.first().map(|&(at, _)| at)
+    }
+}
+
+impl Adapter {
+    pub(crate) fn on_delivery(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
+        self.outgoing.take(delivery.weight());
+        let sequence = self.consumers.next_sequence();
+        let found =
+            self.consumers.of_link(delivery.link).filter(|(_, consumer, _)| consumer.closed_at.is_none());
+        // The engine takes back what a closed consumer is sent.
+        let Some((link, consumer, at)) = found else { return };
+        let part = &mut consumer.parts[at];
+        let (kind, message) = delivered(delivery, &part.destination, sequence, &self.config);
+        part.delivered += 1;
+        part.unseen += 1;
+        let identity = message.id.as_ref().map_or(0, identity);
+        consumer.open.insert(sequence, Open { part: at, tag: delivery.tag, identity, txn: None });
+        let consumer = Some(consumer.id.clone());
+        if let Some(reply_to) = &message.reply_to {
+            self.mention(reply_to);
+        }
+        self.out.push(&Structure::from(MessageDispatch {
+            consumer,
+            destination: message.destination.clone(),
+            redelivery_counter: message.redelivery_counter,
+            message: Some(Structure::Message(kind, Box::new(message))),
+            ..MessageDispatch::default()
+        }));
+        self.set_pull(link, None);
+        self.give_credit(link, commands);
+    }
+
+    pub(crate) fn on_pull(
+        &mut self,
+        pull: &MessagePull,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        // A consumer with prefetch gets its messages anyway.
+        if let Some((link, consumer)) = self.consumers.named(pull.consumer.as_ref())?
+            && consumer.prefetch == 0
+        {
+            let pull = match u64::try_from(pull.timeout) {
+                Ok(0) => Pull::ForEver,
+                Ok(ms) => Pull::Until(self.now_ms.saturating_add(ms)),
+                Err(_) => Pull::Now,
+            };
+            self.set_pull(link, Some(pull));
+            self.give_credit(link, commands);
+        }
+        Ok(Progress::Done)
+    }
+
+    /// A client that has failed over restores its consumers without prefetch, and raises it when it is ready.
+    pub(crate) fn on_control(
+        &mut self,
+        control: &ConsumerControl,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        if let Some((link, consumer)) = self.consumers.named(control.consumer.as_ref())? {
+            consumer.prefetch = u64::try_from(control.prefetch).unwrap_or(0);
+            self.set_pull(link, None);
+            self.give_credit(link, commands);
+        }
+        Ok(Progress::Done)
+    }
+
+    pub(crate) fn set_pull(&mut self, link: LinkNo, pull: Option<Pull>) {
+        let Consumers { all, timeouts, .. } = &mut self.consumers;
+        let Some(consumer) = all.get_mut(&link) else { return };
+        if let Some(Pull::Until(at)) = std::mem::replace(&mut consumer.pull, pull) {
+            timeouts.remove(&(at, link));
+        }
+        if let Some(Pull::Until(at)) = pull {
+            timeouts.insert((at, link));
+        }
+        if pull.is_some() && !consumer.is_browser {
+            consumer.parts.iter_mut().for_each(|part| part.is_dry = false);
+        }
+    }
+
+    /// Pulls whose time is over take what there is.
+    pub(crate) fn end_pulls(&mut self, commands: &mut Vec<Command>) {
+        while let Some(&(_, link)) = self.consumers.timeouts.first().filter(|(at, _)| *at <= self.now_ms) {
+            self.consumers.timeouts.pop_first();
+            self.set_pull(link, Some(Pull::Now));
+            self.give_credit(link, commands);
+        }
+    }
+
+    /// The engine has used up a part's credit, or has nothing more.
+    pub(crate) fn drained(&mut self, link: LinkNo, commands: &mut Vec<Command>) {
+        let Some((link, consumer, at)) = self.consumers.of_link(link) else { return };
+        let part = &mut consumer.parts[at];
+        (part.is_draining, part.is_dry, part.limit) = (false, part.delivered < part.limit, part.delivered);
+        let waits = consumer.is_browser || consumer.pull == Some(Pull::Now);
+        if waits && consumer.closed_at.is_none() && consumer.parts.iter().all(|part| part.is_dry) {
+            let (consumer, destination) =
+                (Some(consumer.id.clone()), Some(consumer.parts[at].destination.clone()));
+            self.send(MessageDispatch { consumer, destination, ..MessageDispatch::default() });
+            self.set_pull(link, None);
+        }
+        self.give_credit(link, commands);
+    }
+
+    /// Gives credit if enough was taken, or the client would wait for it. During a drain it gives none, so that the answer is about
+    /// the credit that is known here.
+    pub(crate) fn give_credit(&mut self, link: LinkNo, commands: &mut Vec<Command>) {
+        let Some(consumer) = self.consumers.all.get_mut(&link) else { return };
+        let (is_closed, prefetch, pull) = (consumer.closed_at.is_some(), consumer.prefetch, consumer.pull);
+        let asks_for_end = !is_closed && (consumer.is_browser || pull == Some(Pull::Now));
+        // The client knows a consumer before the response, and a composite one may still be refused.
+        let is_whole = consumer.parts.iter().all(|part| part.state != PartState::Opening);
+        for part in consumer.parts.iter_mut().filter(|part| is_whole && part.state == PartState::Open) {
+            let Some(key) = part.key.filter(|_| is_closed || !part.is_draining) else { continue };
+            let room = match prefetch {
+                _ if is_closed || (asks_for_end && part.is_dry) => 0,
+                0 => u64::from(pull.is_some()),
+                _ => prefetch.saturating_sub(part.unseen),
+            };
+            let (limit, drain) = (part.delivered + room, asks_for_end && room > 0);
+            let is_worth_it =
+                limit > part.limit && ((limit - part.limit) * 2 >= prefetch || part.delivered >= part.limit);
+            if is_worth_it || drain || limit < part.limit {
+                (part.limit, part.is_draining) = (limit, drain);
+                commands.push(Command::Credit { consumer: key, limit, drain });
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Destinations as clients write them. Names are not translated (OW-3).
+
+use crate::adapter::AdapterConfig;
+use crate::fault::Fault;
+use postroad_model::address::{Address, Kind, at_broker};
+use postroad_model::name::shorten;
+use postroad_model::refusal::Code;
+use postroad_openwire::Destination;
+
+/// What stands before the name of a temporary destination in its address.
+pub(crate) const TEMPORARY: &str = "$tmp.";
+pub(crate) const ADVISORY: &str = "ActiveMQ.Advisory.";
+/// ActiveMQ's name for the dead-letter queue.
+pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
+/// Destinations in a composite one.
+const MAX_PARTS: usize = 100;
+
+/// The destinations that a composite one consists of, each once; else the destination itself.
+pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
+    if !whole.name.contains(',') {
+        return Ok(vec![whole.clone()]);
+    }
+    let mut parts = Vec::new();
+    for name in whole.name.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+        let (name, is_topic, is_temporary) = match name.split_once("://") {
+            Some(("queue", name)) => (name, false, false),
+            Some(("topic", name)) => (name, true, false),
+            Some(("temp-queue", name)) => (name, false, true),
+            Some(("temp-topic", name)) => (name, true, true),
+            _ => (name, whole.is_topic, whole.is_temporary),
+        };
+        let part = Destination { name: name.to_owned(), is_topic, is_temporary };
+        if !parts.contains(&part) {
+            parts.push(part);
+        }
+        if parts.len() > MAX_PARTS {
+            break;
+        }
+    }
+    if !(1..=MAX_PARTS).contains(&parts.len()) {
+        let text = format!("'{}' must name 1 to {MAX_PARTS} destinations", shorten(&whole.name));
+        return Err(Fault::new(Code::BadAddress, text));
+    }
+    Ok(parts)
+}
+
+/// Whether a name has ActiveMQ's wildcards.
+pub(crate) fn is_pattern(name: &str) -> bool {
+    name.split('.').any(|level| matches!(level, "*" | ">"))
+}
+
+impl AdapterConfig {
+    /// The name that all protocols know a destination by.
+    pub(crate) fn name_of(&self, destination: &Destination) -> String {
+        match destination {
+            Destination { name, is_temporary: true, .. } => format!("{TEMPORARY}{name}"),
+            Destination { name, is_topic: false, .. } if name == DEAD_LETTERS => {
+                self.dead_letter_queue.clone()
+            }
+            Destination { name, .. } => name.clone(),
+        }
+    }
+
+    /// The same for a reply-to, which must lead back here from other brokers.
+    pub(crate) fn reply_name_of(&self, destination: &Destination) -> String {
+        let is_own = destination.is_temporary && !destination.is_topic && !destination.name.contains('@');
+        if is_own { at_broker(&self.name_of(destination), &self.broker) } else { self.name_of(destination) }
+    }
+
+    /// The address of a destination that is not composite.
+    pub(crate) fn address_of(&self, destination: &Destination) -> Result<Address, Fault> {
+        let name = shorten(&destination.name);
+        if is_pattern(&destination.name) {
+            let text = format!(
+                "'{name}' has wildcards of ActiveMQ: name the destinations, with commas between them"
+            );
+            return Err(Fault::new(Code::NotSupported, text));
+        }
+        if destination.is_topic && destination.name.starts_with(ADVISORY) {
+            let text = format!(
+                "'{name}' is an advisory topic: this broker has only those for temporary destinations"
+            );
+            return Err(Fault::new(Code::NotSupported, text));
+        }
+        let kind = if destination.is_topic { Kind::Topic } else { Kind::Queue };
+        Ok(Address::parse(&self.name_of(destination), Some(kind))?)
+    }
+
+    /// The destination that has this name for all protocols.
+    pub(crate) fn destination_of(&self, name: &str, is_topic: bool) -> Destination {
+        let Some(chosen) = name.strip_prefix(TEMPORARY) else {
+            return Destination { name: name.to_owned(), is_topic, is_temporary: false };
+        };
+        let chosen = chosen.strip_suffix(&at_broker("", &self.broker)).unwrap_or(chosen);
+        Destination { name: chosen.to_owned(), is_topic, is_temporary: true }
+    }
+}

@@ -1,0 +1,34 @@
+//! The OpenWire protocol adapter: the connection of an ActiveMQ client on one side, the engine's commands and effects on the other.
+//!
+//! **What it is.** [`Adapter`], one for each client connection, without I/O, driven as the other adapters are.
+//!
+//! - `adapter`: the connection, and who gets which frame and effect;
+//! - `connect`: versions, login, signs of life, the end;
+//! - `send`: producers and their messages; `transaction`: local transactions;
+//! - `consume`: the begin and the end of consumers; `deliver`: credit, pulls and browsing; `acknowledge`: outcomes;
+//! - `destination`: names; `temporary`: temporary destinations and their advisories;
+//! - `message`: from a client's message to a stored one, and back;
+//! - `fault`: refusals as Java's exceptions.
+//!
+//! Frames are carried out in their order. Messages that have no credit wait in a list of their session, so that acknowledgements and
+//! other sessions go on.
+//!
+//! **What it must never know.** What a store holds, what is durable, who may do what; sockets, threads, the time.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod acknowledge;
+mod adapter;
+mod connect;
+mod consume;
+mod deliver;
+mod destination;
+mod fault;
+mod message;
+mod send;
+mod temporary;
+mod transaction;
+
+pub use adapter::{Adapter, AdapterConfig, BESIDE_MESSAGE};
+pub use destination::DEAD_LETTERS;
+pub use postroad_adapter::ProtocolAdapter;

@@ -1,0 +1,181 @@
+//! From a client's message to one that enters the broker.
+
+use super::values::{is_nested, to_amqp};
+use super::{COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, id_text};
+use crate::adapter::AdapterConfig;
+use crate::fault::{Fault, required};
+use bytes::{Bytes, BytesMut};
+use miniz_oxide::inflate::{TINFLStatus, decompress_to_vec_zlib_with_limit};
+use postroad_adapter::id_of;
+use postroad_amqp_codec::message::{
+    Body, Header, Properties, write_application_properties, write_message_annotations,
+};
+use postroad_amqp_codec::value::Timestamp;
+use postroad_amqp_codec::{Encode, Symbol, Value};
+use postroad_model::message::Incoming;
+use postroad_model::refusal::Code;
+use postroad_openwire::{
+    Destination, Message, MessageKind, Primitive, decode_list, decode_map, encode_map, text,
+};
+use std::collections::BTreeSet;
+
+/// A client's message in AMQP's form, but for its destination.
+pub(crate) struct Stored {
+    header: Header,
+    annotations: Vec<(&'static str, Value)>,
+    properties: Properties,
+    application: Vec<(String, Value)>,
+    body: Body,
+    /// Bytes of its properties and its content.
+    length: usize,
+}
+
+impl Stored {
+    pub(crate) fn of(kind: MessageKind, message: &Message, config: &AdapterConfig) -> Result<Self, Fault> {
+        if kind == MessageKind::Blob || message.data_structure.is_some() {
+            let text = "this broker takes neither a BlobMessage nor an advisory: send a BytesMessage";
+            return Err(Fault::new(Code::NotSupported, text));
+        }
+        let mut content = message.content.as_ref().map(|content| content.bytes.clone());
+        let mut flags = 0;
+        if let Some(content) = content.as_mut().filter(|content| message.compressed && !content.is_empty()) {
+            *content = inflate(kind, content, config.max_message)?;
+            flags |= COMPRESSED;
+        }
+        let length = content.iter().chain(&message.properties).map(Bytes::len).sum();
+        let mut annotations = vec![(OPENWIRE, Value::Ubyte(flags))];
+        let (shown, body) = match body_of(kind, content.as_ref()) {
+            Some(body) => (kind, body),
+            None => {
+                annotations.push((RAW_KIND, Value::Ubyte(kind as u8)));
+                (MessageKind::Bytes, Body::Data(vec![content.unwrap_or_default()]))
+            }
+        };
+        let number = (0..).zip(KINDS).find_map(|(number, kind)| (kind == shown).then_some(number));
+        annotations.extend(number.map(|number| (JMS_KIND, Value::Byte(number))));
+        annotations.extend(message.reply_to.as_ref().map(|to| ("x-opt-jms-reply-to", kind_of(to))));
+        let (application, others) = application_properties(message.properties.as_ref())?;
+        annotations.extend(others.map(|others| (OTHER_PROPERTIES, Value::Binary(others))));
+        let priority = message.priority.clamp(0, 9).cast_unsigned();
+        let header = Header { durable: message.persistent, priority, ..Header::default() };
+        Ok(Self {
+            header,
+            annotations,
+            properties: properties(shown, message, config)?,
+            application,
+            body,
+            length,
+        })
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.length
+    }
+
+    /// The message as it enters the broker. It is checked as one of an AMQP client is.
+    pub(crate) fn sent_to(&self, to: &Destination, config: &AdapterConfig) -> Result<Incoming, Fault> {
+        let mut out = BytesMut::with_capacity(self.length + 384);
+        self.header.encode(&mut out);
+        let to_kind = kind_of(to);
+        let annotations =
+            self.annotations.iter().map(|(name, value)| (*name, value)).chain([("x-opt-jms-dest", &to_kind)]);
+        // Only an existing section could be faulty.
+        let _ = write_message_annotations(&mut out, None, annotations);
+        Properties { to: Some(config.name_of(to)), ..self.properties.clone() }.encode(&mut out);
+        if !self.application.is_empty() {
+            let _ = write_application_properties(
+                &mut out,
+                None,
+                self.application.iter().map(|(name, value)| (name.as_str(), value)),
+            );
+        }
+        self.body.encode(&mut out);
+        // A buffer that has grown may be twice the message, and no budget would count the rest.
+        let is_snug = out.capacity() - out.len() <= 256 + out.len() / 8;
+        Ok(if is_snug { Incoming::parse_owned(&out.freeze()) } else { Incoming::parse(&out) }?)
+    }
+}
+
+/// What JMS programs are told of the kind of a destination.
+fn kind_of(destination: &Destination) -> Value {
+    Value::Byte(i8::from(destination.is_topic) + 2 * i8::from(destination.is_temporary))
+}
+
+fn properties(kind: MessageKind, message: &Message, config: &AdapterConfig) -> Result<Properties, Fault> {
+    let id = required(message.id.as_ref(), "message id")?;
+    let id = match &id.text {
+        Some(text) => text.clone(),
+        None => format!("{}:{}", id_text(required(id.producer.as_ref(), "producer id")?), id.sequence),
+    };
+    let time = |ms: i64| (ms > 0).then_some(Timestamp(ms));
+    Ok(Properties {
+        message_id: Some(id_of(&id)),
+        user_id: message.user.clone().map(Bytes::from),
+        subject: message.jms_type.clone(),
+        reply_to: message.reply_to.as_ref().map(|to| config.reply_name_of(to)),
+        correlation_id: message.correlation_id.as_deref().map(id_of),
+        content_type: (kind == MessageKind::Object).then(|| Symbol::from(JAVA_OBJECT)),
+        absolute_expiry_time: time(message.expiration),
+        creation_time: time(message.timestamp),
+        group_id: message.group.clone(),
+        group_sequence: Some(message.group_sequence.cast_unsigned()).filter(|sequence| *sequence != 0),
+        ..Properties::default()
+    })
+}
+
+type Application = Vec<(String, Value)>;
+
+/// The properties that AMQP allows, and the others in OpenWire's form. Of two with one name the later counts, as in Java.
+fn application_properties(marshalled: Option<&Bytes>) -> Result<(Application, Option<Bytes>), Fault> {
+    let entries =
+        marshalled.filter(|bytes| !bytes.is_empty()).map(decode_map).transpose()?.unwrap_or_default();
+    let (mut simple, mut others, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for (name, value) in entries.iter().rev().filter(|(name, _)| seen.insert(name)) {
+        match Some(value).filter(|value| !is_nested(value)).and_then(to_amqp) {
+            Some(value) => simple.push((name.clone(), value)),
+            None => others.push((name.clone(), value.clone())),
+        }
+    }
+    simple.reverse();
+    Ok((simple, (!others.is_empty()).then(|| encode_map(&others))))
+}
+
+/// The content of a compressed message is zlib, for bytes behind their length.
+fn inflate(kind: MessageKind, content: &[u8], limit: usize) -> Result<Bytes, Fault> {
+    let zlib = if kind == MessageKind::Bytes {
+        content.get(size_of::<i32>()..).unwrap_or_default()
+    } else {
+        content
+    };
+    decompress_to_vec_zlib_with_limit(zlib, limit).map(Bytes::from).map_err(|error| match error.status {
+        TINFLStatus::HasMoreOutput => Fault::fatal(format_args!(
+            "a compressed body has more than {limit} bytes, which is max_message_size"
+        )),
+        _ => Fault::fatal("a compressed body is damaged"),
+    })
+}
+
+/// `None` if the content has no form in AMQP from which it would come back the same.
+fn body_of(kind: MessageKind, content: Option<&Bytes>) -> Option<Body> {
+    let Some(content) = content else {
+        return Some(match kind {
+            MessageKind::Bytes => Body::Data(vec![Bytes::new()]),
+            MessageKind::Stream => Body::Sequence(vec![Vec::new()]),
+            _ => Body::Value(Value::Null),
+        });
+    };
+    match kind {
+        MessageKind::Bytes | MessageKind::Object => Some(Body::Data(vec![content.clone()])),
+        MessageKind::Text => {
+            let (length, bytes) = content.split_first_chunk()?;
+            let is_whole = usize::try_from(i32::from_be_bytes(*length)) == Ok(bytes.len());
+            text::decode(bytes).filter(|_| is_whole).map(|text| Body::Value(Value::String(text.into_owned())))
+        }
+        MessageKind::Map => to_amqp(&Primitive::Map(decode_map(content).ok()?)).map(Body::Value),
+        MessageKind::Stream => {
+            let values = decode_list(content).ok().filter(|values| !values.iter().any(is_nested))?;
+            Some(Body::Sequence(vec![values.iter().map(to_amqp).collect::<Option<_>>()?]))
+        }
+        MessageKind::Plain | MessageKind::Blob => None,
+    }
+}

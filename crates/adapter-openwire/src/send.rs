@@ -1,0 +1,401 @@
+//! Producers, and messages from the client (OW-4).
+
+use crate::adapter::{Adapter, MAX_ID, Progress, Reply};
+use crate::consume::Key;
+use crate::destination::parts;
+use crate::fault::{Class, Fault, required};
+use crate::message::{Stored, id_text};
+use crate::transaction::{Readiness, TxnKey};
+use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, SendNumber, TxnNo};
+use postroad_model::message::Incoming;
+use postroad_model::refusal::Code;
+use postroad_openwire::{Destination, Message, MessageKind, ProducerAck, ProducerId, ProducerInfo};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+
+/// Bytes of messages without an answer from which on nothing more is read.
+const MAX_UNANSWERED: usize = 8 << 20;
+/// Bytes that clients count for a message besides its properties and its content.
+const MESSAGE_OVERHEAD: usize = 1_024;
+/// Producers of one connection.
+const MAX_PRODUCERS: usize = 100_000;
+
+/// The client's producers, and its messages that are not answered.
+#[derive(Debug)]
+pub(crate) struct Sending {
+    producers: BTreeMap<Key, Producer>,
+    outlets: BTreeMap<LinkNo, Outlet>,
+    /// The outlet for messages whose producer has none for their destination.
+    pub(crate) relay: LinkNo,
+    /// What waits, by session. No list is empty.
+    lanes: BTreeMap<i64, VecDeque<Waiting>>,
+    /// Bytes of the messages that wait, here or in the engine.
+    unanswered: usize,
+}
+
+impl Default for Sending {
+    fn default() -> Self {
+        let (producers, outlets, lanes) = Default::default();
+        Self { producers, outlets, relay: LinkNo(u32::MAX), lanes, unanswered: 0 }
+    }
+}
+
+#[derive(Debug)]
+struct Producer {
+    outlet: Option<LinkNo>,
+    /// It counts the bytes that it sends, and wants them back.
+    has_window: bool,
+}
+
+/// A producer of the engine. That of one destination gets credit as its queue has room.
+#[derive(Debug, Default)]
+struct Outlet {
+    destination: Option<Destination>,
+    key: Option<ProducerKey>,
+    /// Waits until it is open.
+    reply: Reply,
+    /// Messages that the engine takes so far, and those that it was sent.
+    granted: u64,
+    sent: u64,
+    unanswered: BTreeMap<u64, Receipt>,
+}
+
+/// What is to be done when a message has its outcome.
+#[derive(Debug, Default)]
+pub(crate) struct Receipt {
+    pub(crate) reply: Reply,
+    /// Bytes for the window of this producer.
+    window: Option<(ProducerId, i32)>,
+    /// Its share of the bytes without an answer.
+    bytes: usize,
+    /// The commit tells of a refusal.
+    is_in_transaction: bool,
+}
+
+impl From<Reply> for Receipt {
+    fn from(reply: Reply) -> Self {
+        Self { reply, ..Self::default() }
+    }
+}
+
+#[derive(Debug)]
+enum Waiting {
+    Send(Box<Send>),
+    Close(LinkNo),
+}
+
+#[derive(Debug)]
+struct Send {
+    outlet: Option<LinkNo>,
+    message: Box<Incoming>,
+    txn: Option<TxnKey>,
+    number: Option<SendNumber>,
+    receipt: Receipt,
+}
+
+impl Sending {
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.lanes.is_empty()
+    }
+
+    pub(crate) fn closed(&mut self, link: LinkNo) {
+        self.outlets.remove(&link);
+    }
+}
+
+impl Adapter {
+    pub(crate) fn open_relay(&mut self, commands: &mut Vec<Command>) -> Result<(), Fault> {
+        let link = self.next_link()?;
+        self.sending.relay = link;
+        self.sending.outlets.insert(link, Outlet::default());
+        commands.push(Command::OpenProducer { conn: self.conn, link, target: ProducerTarget::PerMessage });
+        Ok(())
+    }
+
+    pub(crate) fn on_producer(
+        &mut self,
+        info: &ProducerInfo,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        let id = required(info.producer.as_ref(), "producer id")?;
+        let key = (id.session, id.value);
+        // A client that fails over names the producers of its transactions twice.
+        self.close_producers(key..=key, commands);
+        if self.sending.producers.len() >= MAX_PRODUCERS {
+            return Err(Fault::new(
+                Code::LimitReached,
+                format_args!("the connection has {MAX_PRODUCERS} producers: close some"),
+            ));
+        }
+        let parts = info.destination.as_ref().map(parts).transpose()?.unwrap_or_default();
+        let mut addresses =
+            parts.iter().map(|part| self.config.address_of(part)).collect::<Result<Vec<_>, _>>()?;
+        let mut producer = Producer { outlet: None, has_window: info.window > 0 };
+        // Whoever answers to a temporary destination learns with the message that it is gone.
+        if let Some(address) = addresses.pop().filter(|_| parts.len() == 1 && !parts[0].is_temporary) {
+            let link = self.next_link()?;
+            let outlet = Outlet {
+                destination: info.destination.clone(),
+                reply: info.head.into(),
+                ..Outlet::default()
+            };
+            self.sending.outlets.insert(link, outlet);
+            producer.outlet = Some(link);
+            commands.push(Command::OpenProducer {
+                conn: self.conn,
+                link,
+                target: ProducerTarget::Address(address),
+            });
+        }
+        let progress = if producer.outlet.is_some() { Progress::Asked } else { Progress::Done };
+        self.sending.producers.insert(key, producer);
+        Ok(progress)
+    }
+
+    pub(crate) fn producer_opened(
+        &mut self,
+        link: LinkNo,
+        key: ProducerKey,
+        credit: u64,
+        commands: &mut Vec<Command>,
+    ) {
+        let Some(outlet) = self.sending.outlets.get_mut(&link) else { return };
+        outlet.key = Some(key);
+        let reply = std::mem::take(&mut outlet.reply);
+        self.respond(reply);
+        self.producer_credit(link, credit, commands);
+    }
+
+    pub(crate) fn producer_credit(&mut self, link: LinkNo, limit: u64, commands: &mut Vec<Command>) {
+        if let Some(outlet) = self.sending.outlets.get_mut(&link) {
+            outlet.granted = limit;
+            self.advance_all(commands);
+        }
+    }
+
+    /// The engine has refused an outlet, or ended it. Later messages of its producer name their destination again.
+    pub(crate) fn producer_failed(&mut self, link: LinkNo, fault: &Fault, commands: &mut Vec<Command>) {
+        let Some(outlet) = self.sending.outlets.remove(&link) else { return };
+        match outlet.key {
+            Some(producer) => commands.push(Command::CloseProducer { producer }),
+            None => {
+                self.sending
+                    .producers
+                    .retain(|_, producer| producer.outlet != Some(link) || producer.has_window);
+                self.refuse(outlet.reply, fault);
+            }
+        }
+        outlet.unanswered.into_values().for_each(|receipt| self.finish(receipt, Some(fault)));
+        self.advance_all(commands);
+    }
+
+    /// Producers end behind their messages.
+    pub(crate) fn close_producers(&mut self, keys: RangeInclusive<Key>, commands: &mut Vec<Command>) {
+        let closed: Vec<_> = self.sending.producers.extract_if(keys, |_, _| true).collect();
+        for ((session, _), producer) in closed {
+            if let Some(link) = producer.outlet {
+                self.sending.lanes.entry(session).or_default().push_back(Waiting::Close(link));
+                self.advance(session, commands);
+            }
+        }
+    }
+
+    /// Whether that is done; an outlet that is not open yet can't be closed.
+    pub(crate) fn close_outlet(&mut self, link: LinkNo, commands: &mut Vec<Command>) -> bool {
+        let Some(outlet) = self.sending.outlets.get(&link) else { return true };
+        commands.extend(outlet.key.map(|producer| Command::CloseProducer { producer }));
+        outlet.key.is_some()
+    }
+
+    pub(crate) fn on_message(
+        &mut self,
+        kind: MessageKind,
+        message: &Message,
+        commands: &mut Vec<Command>,
+    ) -> Result<Progress, Fault> {
+        if self.sending.unanswered >= MAX_UNANSWERED {
+            return Ok(Progress::Later);
+        }
+        let id = message.producer.as_ref().or_else(|| message.id.as_ref()?.producer.as_ref());
+        let id = required(id, "producer id")?;
+        if id.connection.as_ref().is_some_and(|connection| connection.len() > MAX_ID) {
+            return Err(Fault::fatal("a connection id has 255 bytes at most"));
+        }
+        let producer = self.sending.producers.get(&(id.session, id.value));
+        let mut receipt = Receipt::from(Reply::from(message.head));
+        if receipt.reply.0.is_none() && producer.is_some_and(|producer| producer.has_window) {
+            let content = message.content.as_ref().map_or(0, |content| content.bytes.len());
+            let size = MESSAGE_OVERHEAD + content + message.properties.as_ref().map_or(0, bytes::Bytes::len);
+            receipt.window = Some((id.clone(), i32::try_from(size).unwrap_or(i32::MAX)));
+        }
+        let is_its_own = |link: &LinkNo| {
+            self.sending.outlets.get(link).is_some_and(|outlet| outlet.destination == message.destination)
+        };
+        let outlet = producer.and_then(|producer| producer.outlet).filter(is_its_own);
+        let txn = self.transactions.find(message.transaction.as_ref());
+        receipt.is_in_transaction = matches!(txn, Ok(Some(_)));
+        match txn.clone().and_then(|txn| Ok((txn, self.convert(kind, message, outlet.is_some())?))) {
+            Ok((txn, copies)) => {
+                let number = self.number_of(message).filter(|_| txn.is_none());
+                self.enqueue(id.session, copies, (outlet, txn, number), receipt);
+                self.advance(id.session, commands);
+            }
+            Err(fault) if fault.class == Class::Fatal => return Err(fault),
+            Err(fault) => {
+                txn.into_iter().flatten().for_each(|txn| self.transactions.spoil(txn, &fault));
+                self.finish(receipt, Some(&fault));
+            }
+        }
+        Ok(Progress::Asked)
+    }
+
+    /// The message as it enters the broker, once for each of its destinations. Those of an outlet are checked already.
+    fn convert(
+        &self,
+        kind: MessageKind,
+        message: &Message,
+        has_outlet: bool,
+    ) -> Result<Vec<Incoming>, Fault> {
+        let is_forged = |named: &String| !named.is_empty() && Some(named) != self.peer.user.as_ref();
+        if self.peer.checks_user_ids && message.user.as_ref().is_some_and(is_forged) {
+            return Err(Fault::new(Code::NotAuthorized, "JMSXUserID names another user than the login"));
+        }
+        let stored = Stored::of(kind, message, &self.config)?;
+        let parts = parts(required(message.destination.as_ref(), "destination")?)?;
+        let copies = stored.len().saturating_mul(parts.len());
+        if parts.len() > 1 && copies > self.config.max_message {
+            let text = format!(
+                "the copies for a composite destination have {copies} bytes together, more than max_message_size"
+            );
+            return Err(Fault::new(Code::MsgTooBig, text));
+        }
+        if !has_outlet {
+            parts.iter().try_for_each(|part| self.config.address_of(part).map(drop))?;
+        }
+        parts.iter().map(|part| stored.sent_to(part, &self.config)).collect()
+    }
+
+    /// By which the engine knows a message that comes again after a failover (OW-11).
+    fn number_of(&self, message: &Message) -> Option<SendNumber> {
+        let id = message.id.as_ref().filter(|_| self.peer.fails_over && message.persistent)?;
+        let producer = id_text(id.producer.as_ref()?);
+        let sequence = u64::try_from(id.sequence).ok()?;
+        (producer.len() <= 2 * MAX_ID).then_some(SendNumber { producer, sequence })
+    }
+
+    /// Copies for several destinations are one transaction, whose commit is the answer.
+    fn enqueue(
+        &mut self,
+        session: i64,
+        copies: Vec<Incoming>,
+        (outlet, mut txn, mut number): (Option<LinkNo>, Option<TxnKey>, Option<SendNumber>),
+        receipt: Receipt,
+    ) {
+        let mut receipt = Some(receipt);
+        if copies.len() > 1 && txn.is_none() {
+            txn = receipt.take().map(|receipt| self.transactions.begin_own(receipt, number.take()));
+        }
+        let last = copies.len() - 1;
+        for (at, mut message) in copies.into_iter().enumerate() {
+            let mut receipt = receipt.take_if(|_| at == last).unwrap_or_default();
+            receipt.is_in_transaction = txn.is_some();
+            receipt.bytes = MESSAGE_OVERHEAD + message.message.len();
+            self.sending.unanswered += receipt.bytes;
+            message.is_unanswered = receipt.reply.0.is_none() && txn.is_none();
+            txn.inspect(|&txn| self.transactions.note_waiting(txn));
+            let send = Send { outlet, message: Box::new(message), txn, number: number.take(), receipt };
+            self.sending.lanes.entry(session).or_default().push_back(Waiting::Send(Box::new(send)));
+        }
+    }
+
+    pub(crate) fn advance_all(&mut self, commands: &mut Vec<Command>) {
+        let sessions: Vec<i64> = self.sending.lanes.keys().copied().collect();
+        sessions.into_iter().for_each(|session| self.advance(session, commands));
+    }
+
+    /// Gives the engine what a session has waiting, as far as there is credit.
+    fn advance(&mut self, session: i64, commands: &mut Vec<Command>) {
+        let Some(mut lane) = self.sending.lanes.remove(&session) else { return };
+        while let Some(waiting) = lane.pop_front() {
+            let left = match waiting {
+                Waiting::Close(link) => (!self.close_outlet(link, commands)).then_some(waiting),
+                Waiting::Send(send) => self.try_send(send, commands).map(Waiting::Send),
+            };
+            if let Some(left) = left {
+                lane.push_front(left);
+                self.sending.lanes.insert(session, lane);
+                return;
+            }
+        }
+    }
+
+    /// Gives the message back if it has to wait.
+    fn try_send(&mut self, send: Box<Send>, commands: &mut Vec<Command>) -> Option<Box<Send>> {
+        let key = send.txn;
+        let left = match key.map(|txn| self.prepare(txn, commands)) {
+            None => self.publish(send, None, commands),
+            Some(Readiness::Open(txn)) => self.publish(send, Some(txn), commands),
+            Some(Readiness::Beginning) => Some(send),
+            Some(Readiness::Failed(fault)) => {
+                self.finish(send.receipt, Some(&fault));
+                None
+            }
+        };
+        if let Some(txn) = key.filter(|_| left.is_none()) {
+            self.note_sent(txn, commands);
+        }
+        left
+    }
+
+    fn publish(
+        &mut self,
+        send: Box<Send>,
+        txn: Option<TxnNo>,
+        commands: &mut Vec<Command>,
+    ) -> Option<Box<Send>> {
+        let Sending { outlets, relay, .. } = &mut self.sending;
+        let link = send.outlet.filter(|link| outlets.contains_key(link)).unwrap_or(*relay);
+        let Some(outlet) = outlets.get_mut(&link).filter(|outlet| outlet.sent < outlet.granted) else {
+            return Some(send);
+        };
+        let Some(producer) = outlet.key else { return Some(send) };
+        let (Send { message, number, receipt, .. }, tag) = (*send, outlet.sent);
+        outlet.sent += 1;
+        outlet.unanswered.insert(tag, receipt);
+        commands.push(match number {
+            Some(number) => Command::PublishOnce { producer, tag, message, number: Box::new(number) },
+            None => Command::Publish { producer, tag, message, settled: false, txn },
+        });
+        None
+    }
+
+    /// The engine has answered messages.
+    pub(crate) fn published(&mut self, link: LinkNo, tags: RangeInclusive<u64>, outcome: &Publication) {
+        let refusal = if let Publication::Refused(refusal) = outcome { Some(&**refusal) } else { None };
+        for tag in tags {
+            let receipt =
+                self.sending.outlets.get_mut(&link).and_then(|outlet| outlet.unanswered.remove(&tag));
+            let Some(receipt) = receipt else { continue };
+            // Frameworks close a connection that has an error. A worker must not lose its own because somebody did not wait.
+            let is_late =
+                receipt.reply.0.is_none() && refusal.is_some_and(|refusal| refusal.code == Code::TempGone);
+            if is_late {
+                tracing::info!(client = %self.peer.client_id, "an answer to somebody who has left is not delivered");
+            }
+            self.finish(receipt, refusal.filter(|_| !is_late).map(Fault::from).as_ref());
+        }
+    }
+
+    /// Tells the client the outcome of a message, or of the end of a transaction.
+    pub(crate) fn finish(&mut self, receipt: Receipt, fault: Option<&Fault>) {
+        self.sending.unanswered -= receipt.bytes;
+        if let Some((producer, size)) = receipt.window {
+            self.send(ProducerAck { producer: Some(producer), size, ..ProducerAck::default() });
+        }
+        match fault {
+            None => self.respond(receipt.reply),
+            Some(_) if receipt.is_in_transaction && receipt.reply.0.is_none() => {}
+            Some(fault) => self.refuse(receipt.reply, fault),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Clients that say who they are after they have connected, and come back under the same name (AM-2, OW-10).
+
+use crate::broker::Broker;
+use crate::client::Clients;
+use crate::command::{ConnId, LinkNo, SignOn};
+use crate::effect::{Effect, Step};
+use crate::engine::Engine;
+use postroad_model::refusal::{Code, Refusal};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The connections that have signed on, by their user and their token.
+#[derive(Debug, Default)]
+pub(crate) struct Tokens {
+    conns: BTreeMap<Arc<str>, ConnId>,
+    of: BTreeMap<ConnId, Arc<str>>,
+}
+
+impl Tokens {
+    pub(super) fn forget(&mut self, conn: ConnId) {
+        if let Some(token) = self.of.remove(&conn) {
+            self.conns.remove(&token);
+        }
+    }
+}
+
+impl Clients {
+    /// Refuses a client id that another connection has.
+    pub(crate) fn check_free(&self, conn: ConnId, id: &str) -> Result<(), Refusal> {
+        if self.conns.iter().all(|(other, open)| *other == conn || open.client.id != id) {
+            return Ok(());
+        }
+        let text = format!("client id '{id}' is in use by another connection: close that one first");
+        Err(Refusal::new(Code::ClientIdInUse, id, text))
+    }
+}
+
+/// A client begins. It may notice the loss of its last connection before the broker does.
+pub(crate) fn sign_on(engine: &mut Engine, conn: ConnId, SignOn { id, sole, token }: SignOn) {
+    let clients = &mut engine.broker.clients;
+    let Some(open) = clients.conns.get(&conn) else { return };
+    let token = Arc::<str>::from(format!("{}\0{token}", open.client.user));
+    clients.tokens.forget(conn);
+    if let Some(&old) = clients.tokens.conns.get(&token) {
+        engine.disconnect(old);
+        let refusal = Refusal::new(Code::Stolen, id.clone(), "the client has connected again");
+        engine.storage().work.emit(Step(0), Effect::HangUp { conn: old, refusal });
+    }
+    let clients = &mut engine.broker.clients;
+    if sole && let Err(refusal) = clients.check_free(conn, &id) {
+        engine.disconnect(conn);
+        return engine.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
+    }
+    clients.tokens.conns.insert(Arc::clone(&token), conn);
+    clients.tokens.of.insert(conn, token);
+    if let Some(open) = clients.conns.get_mut(&conn) {
+        open.client.id = id;
+    }
+}
+
+/// A client has ended. Another connection may have its id as soon as it is told so.
+pub(crate) fn sign_off(broker: &mut Broker, conn: ConnId, link: LinkNo) {
+    broker.clients.tokens.forget(conn);
+    if let Some(open) = broker.clients.conns.get_mut(&conn) {
+        open.client.id.clear();
+    }
+    let work = &mut broker.storage.work;
+    work.emit(work.latest_step(), Effect::LinkClosed { conn, link });
+}

@@ -1,0 +1,74 @@
+//! Frames: a structure behind its length.
+
+use crate::field::{Field, Reader, Sink};
+use crate::{DecodeError, Structure};
+use bytes::{Buf, Bytes, BytesMut};
+
+/// Structures in one frame. A message has about ten.
+const MAX_STRUCTURES: usize = 1_024;
+/// Bodies of this many bytes and more are passed on as they are.
+const SHARE_FROM: usize = 2_048;
+
+/// Takes the first frame out of `bytes`; `None` while it is not whole. It may have `limit` bytes behind its length.
+///
+/// # Errors
+/// When the bytes are no frame. A length beyond the limit is refused at once.
+pub fn decode(bytes: &mut BytesMut, limit: usize) -> Result<Option<Structure>, DecodeError> {
+    let Some((length, behind)) = bytes.split_first_chunk() else { return Ok(None) };
+    let size = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
+    if size > limit {
+        return Err(DecodeError::TooLarge { size, limit });
+    }
+    if behind.len() < size {
+        return Ok(None);
+    }
+    bytes.advance(size_of::<u32>());
+    let frame = bytes.split_to(size).freeze();
+    let mut reader = Reader::new(&frame, MAX_STRUCTURES);
+    let structure = reader.read()?;
+    reader.finish()?;
+    Ok(Some(structure))
+}
+
+/// Frames that wait to be sent. Small ones lie side by side, so that one write takes many.
+#[derive(Debug, Default)]
+pub struct Frames {
+    chunks: Vec<Bytes>,
+    tail: BytesMut,
+}
+
+impl Frames {
+    /// Adds a frame; its bytes.
+    pub fn push(&mut self, structure: &Structure) -> usize {
+        let mut size = 0;
+        structure.write(&mut size);
+        self.put_length(size);
+        structure.write(self);
+        size + size_of::<u32>()
+    }
+
+    /// Whether nothing waits.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.chunks.is_empty() && self.tail.is_empty()
+    }
+
+    /// Takes all bytes, in their order.
+    pub fn take(&mut self) -> impl Iterator<Item = Bytes> + use<> {
+        let Self { chunks, tail } = std::mem::take(self);
+        chunks.into_iter().chain([tail.freeze()]).filter(|chunk| !chunk.is_empty())
+    }
+}
+
+impl Sink for Frames {
+    fn put(&mut self, bytes: &[u8]) {
+        self.tail.extend_from_slice(bytes);
+    }
+
+    fn share(&mut self, bytes: &Bytes) {
+        if bytes.len() < SHARE_FROM {
+            return self.put(bytes);
+        }
+        self.chunks.extend([self.tail.split().freeze(), bytes.clone()]);
+    }
+}

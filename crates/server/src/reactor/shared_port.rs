@@ -1,0 +1,86 @@
+//! A port for OpenWire that serves AMQP, too. The first byte tells them apart: a length begins with 0, AMQP's header with `A`.
+
+use bytes::BytesMut;
+use postroad_adapter::ProtocolAdapter;
+use postroad_engine::{Command, Effect};
+use postroad_model::login::{Farewell, Login, LoginRequest};
+use postroad_wire::Output;
+
+/// The adapter of a connection to such a port.
+#[derive(Debug)]
+pub(super) struct SharedPort {
+    chosen: Box<dyn ProtocolAdapter>,
+    /// Until the first byte has come.
+    amqp: Option<Box<dyn ProtocolAdapter>>,
+}
+
+impl SharedPort {
+    pub(super) fn new(openwire: Box<dyn ProtocolAdapter>, amqp: Box<dyn ProtocolAdapter>) -> Self {
+        Self { chosen: openwire, amqp: Some(amqp) }
+    }
+}
+
+impl ProtocolAdapter for SharedPort {
+    fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        if let Some(amqp) = self.amqp.take_if(|_| !bytes.is_empty()).filter(|_| bytes.starts_with(b"A")) {
+            self.chosen = amqp;
+        }
+        self.chosen.input(now_ms, bytes, commands);
+    }
+
+    fn certify(&mut self, user: &str) {
+        self.amqp.iter_mut().chain([&mut self.chosen]).for_each(|adapter| adapter.certify(user));
+    }
+
+    fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        self.chosen.effect(effect, commands);
+    }
+
+    fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+        self.chosen.output(out, commands);
+    }
+
+    fn is_clogged(&self) -> bool {
+        self.chosen.is_clogged()
+    }
+
+    fn note_life(&mut self, now_ms: u64) {
+        self.chosen.note_life(now_ms);
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.chosen.next_deadline()
+    }
+
+    fn deadline(&mut self, now_ms: u64, commands: &mut Vec<Command>) {
+        self.chosen.deadline(now_ms, commands);
+    }
+
+    fn poll_login(&mut self) -> Option<LoginRequest> {
+        self.chosen.poll_login()
+    }
+
+    fn login_result(&mut self, login: &Login, commands: &mut Vec<Command>) {
+        self.chosen.login_result(login, commands);
+    }
+
+    fn shut_down(&mut self, farewell: Farewell<'_>, commands: &mut Vec<Command>) {
+        self.chosen.shut_down(farewell, commands);
+    }
+
+    fn is_closed(&self) -> bool {
+        self.chosen.is_closed()
+    }
+
+    fn report_unread(&self, bytes: usize) {
+        self.chosen.report_unread(bytes);
+    }
+
+    fn note_end(&mut self, reason: &str) {
+        self.chosen.note_end(reason);
+    }
+
+    fn lost(&mut self, commands: &mut Vec<Command>) {
+        self.chosen.lost(commands);
+    }
+}

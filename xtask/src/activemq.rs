@@ -1,0 +1,100 @@
+//! ActiveMQ's own tests, unchanged from Maven Central, against the built broker. `interop/activemq` has the runner and the classes.
+//!
+//! A test that `differences.txt` names must fail, and all others must pass.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Mutex;
+
+use crate::interop::MAVEN;
+use crate::report::Report;
+use crate::workspace::Workspace;
+use crate::{run, rust};
+
+/// Classes that run at once, each with a broker of its own. They mostly wait for messages that must not come.
+const AT_ONCE: usize = 3;
+const JAVA: [&str; 6] = [
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-Djava.security.manager=allow",
+    "-Dactivemq.idgenerator.hostname=h",
+    "-Dactivemq.idgenerator.localport=1",
+    "-Dorg.apache.activemq.SERIALIZABLE_PACKAGES=java.lang,java.util,org.apache.activemq",
+];
+
+/// Runs the classes that have one of these words in their names, or all.
+pub(crate) fn run(workspace: &Workspace, words: &[String], report: &mut Report) -> Result<(), String> {
+    let sources = workspace.root().join("interop").join("activemq");
+    let output = workspace.output().join("interop").join("activemq");
+    let broker = rust::build(workspace, false)?.join("postroad");
+    run::must(Command::new("mvn").args(MAVEN).args(["--quiet", "compile"]).current_dir(&sources))?;
+    let (classes, differences) =
+        (read(&sources.join("classes.txt"))?, read(&sources.join("differences.txt"))?);
+    let is_wanted =
+        |line: &&str| words.is_empty() || words.iter().any(|word| class_of(line).contains(word.as_str()));
+    let left = Mutex::new(classes.lines().filter(is_wanted).collect::<Vec<_>>());
+    let next = || left.lock().ok()?.pop();
+    let work = || {
+        std::iter::from_fn(next).map(|line| run_class(line, &output, &broker)).collect::<Result<String, _>>()
+    };
+    let results: String = std::thread::scope(|scope| {
+        let workers = [(); AT_ONCE].map(|()| scope.spawn(work));
+        workers
+            .into_iter()
+            .map(|worker| worker.join().map_err(|_| "a runner has panicked")?)
+            .collect::<Result<_, String>>()
+    })?;
+    let (mut all, mut passed) = (0, 0);
+    for line in results.lines() {
+        let [class, test, verdict, _, why] = line.split('\t').collect::<Vec<_>>()[..] else {
+            return Err(format!("the runner wrote `{line}`"));
+        };
+        let method = test.split([' ', '[']).next().unwrap_or(test);
+        let differs = differences
+            .lines()
+            .any(|known| known == format!("{class} {test}") || known == format!("{class} {method}"));
+        let passes = verdict == "PASS";
+        if passes == differs {
+            println!(
+                "{class} {test}: {}",
+                if passes { "it passes, and differences.txt names it" } else { why }
+            );
+        }
+        report.step(&format!("{class} {test}"), passes != differs);
+        (all, passed) = (all + 1, passed + usize::from(passes));
+    }
+    println!("{passed} of {all} tests of ActiveMQ pass; the logs are in target/interop/activemq/runs");
+    if all == 0 { Err("no class has such a name".into()) } else { Ok(()) }
+}
+
+fn class_of(line: &str) -> &str {
+    line.split(' ').next().unwrap_or(line)
+}
+
+/// Runs a line of `classes.txt` in an empty folder; its results.
+fn run_class(line: &str, output: &Path, broker: &Path) -> Result<String, String> {
+    let folder = output.join("runs").join(class_of(line));
+    let failed = |error: std::io::Error| format!("{}: {error}", folder.display());
+    if folder.exists() {
+        std::fs::remove_dir_all(&folder).map_err(failed)?;
+    }
+    std::fs::create_dir_all(&folder).map_err(failed)?;
+    let log = File::create(folder.join("java.log")).map_err(failed)?;
+    // Our stand-in for ActiveMQ's broker comes first.
+    let places: [PathBuf; 2] = [output.join("classes"), output.join("dependency").join("*")];
+    let mut java = Command::new("java");
+    java.args(JAVA).arg("-cp").arg(std::env::join_paths(places).map_err(|error| error.to_string())?);
+    java.arg("postroad.suite.Outside").args(line.split(' ')).current_dir(&folder).env("POSTROAD_BIN", broker);
+    let has_ended =
+        java.stdout(log.try_clone().map_err(failed)?).stderr(log).status().map_err(failed)?.success();
+    let results = read(&folder.join("results.tsv"))?;
+    if results.is_empty() || !(has_ended || results.contains("\tFAIL\t")) {
+        return Err(format!("{} did not run to its end: see {}", class_of(line), folder.display()));
+    }
+    Ok(results)
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+}
