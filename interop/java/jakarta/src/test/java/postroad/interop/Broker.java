@@ -26,6 +26,7 @@ final class Broker {
     private final int port;
     private final int httpPort;
     private final int mqttPort;
+    final int stompPort;
     private final Path folder;
     private Process process;
 
@@ -35,14 +36,15 @@ final class Broker {
     }
 
     Broker(String name) throws IOException, InterruptedException {
-        this(name, "amqp");
+        this(name, "amqp", "");
     }
 
-    /** `protocol` is that of its first listener. One for OpenWire serves AMQP, too. */
-    Broker(String name, String protocol) throws IOException, InterruptedException {
+    /** `protocol` is that of its first listener. One for OpenWire serves AMQP, too. `more` follows that listener in the file. */
+    Broker(String name, String protocol, String more) throws IOException, InterruptedException {
         folder = Files.createTempDirectory("postroad-java-");
         try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
-                ServerSocket third = new ServerSocket(0)) {
+                ServerSocket third = new ServerSocket(0); ServerSocket fourth = new ServerSocket(0)) {
+            stompPort = fourth.getLocalPort();
             mqttPort = third.getLocalPort();
             port = first.getLocalPort();
             httpPort = second.getLocalPort();
@@ -56,13 +58,17 @@ final class Broker {
                 [[listener]]
                 protocol = "%s"
                 address = "127.0.0.1:%d"
+                %s
+                [[listener]]
+                protocol = "stomp"
+                address = "127.0.0.1:%d"
                 [[listener]]
                 protocol = "http"
                 address = "127.0.0.1:%d"
                 [[listener]]
                 protocol = "mqtt"
                 address = "127.0.0.1:%d"
-                """.formatted(name, protocol, port, httpPort, mqttPort));
+                """.formatted(name, protocol, port, more, stompPort, httpPort, mqttPort));
         start();
     }
 

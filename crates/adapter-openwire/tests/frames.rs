@@ -1,0 +1,326 @@
+//! The adapter with a real engine, whose disk answers when a test says so.
+
+#![cfg(test)]
+
+use bytes::{BufMut, Bytes, BytesMut};
+use postroad_adapter_openwire::{Adapter, AdapterConfig, ProtocolAdapter};
+use postroad_engine::{Command, ConnId, Effect, Engine, Now, Step};
+use postroad_model::settings::BrokerSettings;
+use postroad_openwire::*;
+use postroad_wire::{Budget, Output};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+const NOW: Now = Now { wall: 1_000, mono: 1_000 };
+const MAX_MESSAGE: usize = 1 << 16;
+const ASKS: Head = Head { id: 1, response_required: true };
+
+/// A broker with one client at a time.
+struct World {
+    engine: Engine,
+    adapter: Adapter,
+    conn: u64,
+    held: VecDeque<(Step, Effect)>,
+    written: Step,
+    durable: Step,
+    syncs: bool,
+    /// The messages that the present connection was sent.
+    delivered: Vec<Message>,
+}
+
+fn adapter(conn: u64) -> Adapter {
+    let config = AdapterConfig {
+        broker: "A".into(),
+        dead_letter_queue: "DLQ".into(),
+        anonymous: true,
+        open_timeout_ms: Some(10_000),
+        max_message: MAX_MESSAGE,
+        unfinished: Budget::new(1 << 20),
+    };
+    Adapter::new(ConnId(conn), Arc::new(config), "test".into(), NOW.mono)
+}
+
+fn written(frames: &[Structure]) -> BytesMut {
+    let mut out = Frames::default();
+    frames.iter().for_each(|frame| _ = out.push(frame));
+    out.take().collect()
+}
+
+fn format(version: i32) -> Structure {
+    let options = Some(encode_map(&[("MaxInactivityDuration".into(), Primitive::Long(3_000))]));
+    WireFormatInfo { magic: MAGIC, version, options }.into()
+}
+
+fn connection() -> ConnectionId {
+    ConnectionId { value: Some("c".into()) }
+}
+
+fn login() -> Structure {
+    ConnectionInfo { head: ASKS, connection: Some(connection()), fault_tolerant: true, ..Default::default() }.into()
+}
+
+fn queue(name: &str) -> Option<Destination> {
+    Some(Destination { name: name.into(), ..Destination::default() })
+}
+
+fn txn(value: Option<i64>) -> Option<Structure> {
+    value.map(|value| LocalTransactionId { value, connection: None }.into())
+}
+
+fn order(operation: u8, value: i64) -> Structure {
+    TransactionInfo { head: ASKS, transaction: txn(Some(value)), operation, connection: None }.into()
+}
+
+fn message(to: &str, sequence: i64) -> Message {
+    let producer = Some(ProducerId { connection: Some("c".into()), value: 1, session: 1 });
+    let id = Some(MessageId { producer: producer.clone(), sequence, ..MessageId::default() });
+    Message { head: ASKS, producer, id, destination: queue(to), persistent: true, ..Message::default() }
+}
+
+fn send(message: Message) -> Structure {
+    Structure::Message(MessageKind::Object, Box::new(message))
+}
+
+fn consumer_id(value: i64) -> ConsumerId {
+    ConsumerId { connection: Some("c".into()), session: 1, value }
+}
+
+fn consumer(value: i64, from: &str, prefetch: i32) -> ConsumerInfo {
+    ConsumerInfo { head: ASKS, consumer: Some(consumer_id(value)), destination: queue(from), prefetch, ..Default::default() }
+}
+
+fn ack(consumer: i64, kind: u8, id: Option<MessageId>) -> MessageAck {
+    MessageAck { head: ASKS, consumer: Some(consumer_id(consumer)), kind, last: id, count: 1, ..Default::default() }
+}
+
+fn remove(object: impl Into<Structure>) -> Structure {
+    RemoveInfo { head: ASKS, object: Some(object.into()), last_delivered: -1 }.into()
+}
+
+impl World {
+    fn new() -> Self {
+        let settings = BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::default() };
+        let mut engine = Engine::new(settings, [1; 16]);
+        engine.recovered(false);
+        engine.bootstrap(NOW.wall);
+        let (held, delivered) = Default::default();
+        let mut world =
+            Self { engine, adapter: adapter(0), conn: 0, held, written: Step(0), durable: Step(0), syncs: true, delivered };
+        world.reconnect();
+        world
+    }
+
+    /// The broker does not notice that the last connection is lost.
+    fn replace(&mut self) {
+        self.conn += 1;
+        (self.adapter, self.syncs, self.delivered) = (adapter(self.conn), true, Vec::new());
+    }
+
+    fn reconnect(&mut self) {
+        self.replace();
+        assert_eq!(self.say(&[format(12), login()]), ["WireFormatInfo", "BrokerInfo", "Response"]);
+    }
+
+    fn say(&mut self, frames: &[Structure]) -> Vec<String> {
+        self.say_bytes(written(frames))
+    }
+
+    /// Sends bytes in one write. The answers, each as its name, or as the text of its error.
+    fn say_bytes(&mut self, mut input: BytesMut) -> Vec<String> {
+        let (mut commands, mut answers) = (Vec::new(), BytesMut::new());
+        self.adapter.input(NOW.mono, &mut input, &mut commands);
+        let rests = (0..1_000).any(|_| {
+            let (busy, mut out) = (self.work(&mut commands), Output::new());
+            self.adapter.output(&mut out, &mut commands);
+            answers.put(out);
+            !busy && commands.is_empty()
+        });
+        assert!(rests);
+        let shown = |frame: Structure| match frame {
+            Structure::ExceptionResponse(refusal) => refusal.error.unwrap().message.unwrap(),
+            Structure::ConnectionError(refusal) => format!("unasked: {}", refusal.error.unwrap().message.unwrap()),
+            Structure::MessageDispatch(dispatch) => match dispatch.message {
+                Some(Structure::Message(_, message)) => {
+                    self.delivered.push(*message);
+                    "message".to_owned()
+                }
+                _ => "none".to_owned(),
+            },
+            other => other.name().to_owned(),
+        };
+        std::iter::from_fn(|| decode(&mut answers, usize::MAX).unwrap()).map(shown).collect()
+    }
+
+    /// One turn of the engine; whether something happened.
+    fn work(&mut self, commands: &mut Vec<Command>) -> bool {
+        commands.drain(..).for_each(|command| self.engine.handle(NOW, command));
+        let (mut busy, mut out) = (self.engine.run(NOW, 64), postroad_engine::Output::default());
+        self.engine.take_output(&mut out);
+        self.written = out.steps.last().map_or(self.written, |step| step.step);
+        if self.syncs && self.durable < self.written {
+            (self.durable, busy) = (self.written, true);
+            self.engine.became_durable(self.durable);
+        }
+        self.held.extend(out.effects);
+        while let Some((_, effect)) = self.held.pop_front_if(|(after, _)| *after <= self.durable) {
+            self.adapter.effect(effect, commands);
+            busy = true;
+        }
+        busy
+    }
+
+    /// The numbers of the messages in a queue, as a browser on a new connection sees them.
+    fn contents(&mut self, name: &str) -> Vec<i64> {
+        self.reconnect();
+        let answers = self.say(&[ConsumerInfo { browser: true, ..consumer(99, name, 10_000) }.into()]);
+        assert_eq!(answers.last().unwrap(), "none");
+        self.delivered.drain(..).map(|message| message.id.unwrap().sequence).collect()
+    }
+}
+
+#[test]
+fn the_responses_to_sends_commits_acknowledgements_and_a_close_wait_for_the_disk() {
+    let unanswered = Message { head: Head::default(), ..message("q", 2) };
+    for case in 0..6 {
+        let mut world = World::new();
+        world.say(&[send(message("q", 0)), send(message("r", 1)), consumer(1, "r", 1).into()]);
+        world.say(&[order(TransactionInfo::BEGIN, 1)]);
+        let ack = ack(1, MessageAck::STANDARD, world.delivered[0].id.clone());
+        let enlisted = MessageAck { head: Head::default(), transaction: txn(Some(1)), ..ack.clone() };
+        let frames = match case {
+            0 => vec![send(message("q", 2))],
+            1 => vec![send(message("q,r", 2))],
+            2 => vec![ack.into()],
+            3 => vec![send(Message { transaction: txn(Some(1)), ..unanswered.clone() }), order(TransactionInfo::COMMIT, 1)],
+            4 => vec![enlisted.into(), order(TransactionInfo::COMMIT, 1)],
+            _ => vec![send(unanswered.clone()), remove(connection())],
+        };
+        world.syncs = false;
+        assert!(world.say(&frames).is_empty(), "{case}");
+        world.syncs = true;
+        assert_eq!(world.say(&[]), ["Response"], "{case}");
+    }
+}
+
+#[test]
+fn a_send_that_comes_again_is_stored_once_unless_it_was_refused() {
+    let mut world = World::new();
+    world.say(&[send(message("q", 1)), send(message("q,r", 2))]);
+    world.reconnect();
+    world.syncs = false;
+    assert_eq!(world.say(&[send(message("q", 1)), send(message("q,r", 2))]), ["Response"; 2]);
+    assert!(world.say(&[send(message("q", 3)), send(message("q", 3))]).is_empty(), "the first is not on disk");
+    world.syncs = true;
+    assert_eq!(world.say(&[]), ["Response"; 2]);
+    assert_eq!(world.contents("r"), [2]);
+    world.engine.set_disk_full(true);
+    assert!(world.say(&[send(message("q", 4))])[0].starts_with("DISK_FULL"));
+    world.engine.set_disk_full(false);
+    world.say(&[send(message("q", 5)), send(message("q", 4)), send(message("q", 5))]);
+    assert_eq!(world.contents("q"), [1, 2, 3, 5, 4]);
+}
+
+#[test]
+fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
+    let compressed = |content: Vec<u8>| {
+        let content = Some(Bytes::from(content).into());
+        written(&[send(Message { compressed: true, content, ..message("q", 2) })])
+    };
+    let deep = (0..MAX_DEPTH).fold(connection().into(), |inner: Structure, _| remove(inner));
+    let nested = (0..MAX_DEPTH).fold(Primitive::Null, |inner, _| Primitive::List(vec![inner]));
+    let properties = Some(encode_map(&[("deep".into(), nested)]));
+    let nothing = Some(MessageId { broker_sequence: 77, ..MessageId::default() });
+    for (bytes, reason) in [
+        (BytesMut::from(&[0, 0, 0, 3, 23, 0, 0][..]), "ends before its last field"),
+        (BytesMut::from(&[0x7f, 0, 0, 0][..]), "and the limit is"),
+        (BytesMut::from(&[0, 0, 0, 1, 99][..]), "the type 99 is unknown"),
+        (written(&[deep]), "nested more than"),
+        (written(&[send(Message { properties, ..message("q", 2) })]), "nested more than"),
+        (compressed(miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 64 * MAX_MESSAGE], 6)), "max_message_size"),
+        (compressed(vec![1, 2, 3]), "is damaged"),
+        (written(&[ack(1, MessageAck::STANDARD, nothing.clone()).into()]), "never sent"),
+        (written(&[ack(1, 9, nothing).into()]), "no kind of acknowledgement"),
+        (written(&[ProducerAck::default().into()]), "no command of a client"),
+        (written(&[BrokerInfo::default().into()]), "network connector"),
+    ] {
+        let mut world = World::new();
+        world.say(&[send(message("q", 1)), consumer(1, "q", 1).into()]);
+        let answers = world.say_bytes(bytes);
+        assert!(answers.len() == 1 && answers[0].contains(reason), "{reason}: {answers:?}");
+        assert!(world.adapter.is_closed());
+        assert_eq!(world.contents("q"), [1]);
+    }
+    for (frames, reason) in [
+        (vec![format(9)], "speaks OpenWire 9"),
+        (vec![login()], "the first frame"),
+        (vec![format(12), send(message("q", 1))], "before the login"),
+    ] {
+        let mut world = World::new();
+        world.replace();
+        assert!(world.say(&frames).last().unwrap().contains(reason) && world.adapter.is_closed(), "{reason}");
+    }
+    postroad_testkit::proves("OW-12");
+}
+
+#[test]
+fn a_range_with_more_messages_than_the_program_had_finishes_none() {
+    let mut world = World::new();
+    world.say(&[send(message("q", 1)), send(message("q", 2)), send(message("q", 3)), consumer(1, "q", 5).into()]);
+    let [first, last] = [0, 2].map(|at| world.delivered[at].id.clone());
+    let answers = world.say(&[MessageAck { first, count: 2, ..ack(1, MessageAck::STANDARD, last) }.into()]);
+    assert!(answers[0].contains("a range that has 3"), "{answers:?}");
+    assert_eq!(world.contents("q"), [1, 2, 3]);
+}
+
+#[test]
+fn the_broker_shows_that_it_lives_and_gives_up_a_silent_client() {
+    let mut world = World::new();
+    let mut times = Vec::new();
+    while let Some(at) = world.adapter.next_deadline().filter(|_| times.len() < 99) {
+        world.adapter.deadline(at, &mut Vec::new());
+        times.push(at - NOW.mono);
+    }
+    assert_eq!(times, (1..=13).map(|seconds| seconds * 1_000).collect::<Vec<_>>());
+    let answers = world.say(&[]);
+    assert!(answers[..12] == ["KeepAliveInfo"; 12] && answers[12].contains("silent"), "{answers:?}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(0x61616), cases: 128, ..Default::default() })]
+
+    /// A message that was confirmed is in its queue once, unless an acknowledgement named it.
+    #[test]
+    fn any_commands_are_answered_and_lose_nothing(script in prop::collection::vec((0..12_u8, 0..3_i64, any::<u8>()), 1..60)) {
+        let mut world = World::new();
+        let (mut confirmed, mut acknowledged) = (BTreeSet::new(), BTreeSet::new());
+        for (sequence, (what, who, how)) in (1..).zip(script) {
+            let transaction = txn((how & 3 == 0).then_some(who));
+            let known = world.delivered.get(usize::from(how >> 2) % world.delivered.len().max(1)).and_then(|it| it.id.clone());
+            let frame = match what {
+                0..=2 => send(Message { transaction, ..message(["q", "q,r"][usize::from(how >> 7)], sequence) }),
+                3 => consumer(who, ["q", "q,r"][usize::from(how >> 7)], i32::from(how & 3)).into(),
+                4 => remove(consumer_id(who)),
+                5 | 6 if known.is_some() => {
+                    let kind = [MessageAck::INDIVIDUAL, MessageAck::DELIVERED][usize::from(how >> 7)];
+                    acknowledged.extend(known.iter().filter(|_| kind != MessageAck::DELIVERED).map(|id| id.sequence));
+                    MessageAck { transaction, ..ack(who, kind, known) }.into()
+                }
+                7 => MessagePull { head: ASKS, consumer: Some(consumer_id(who)), timeout: -i64::from(how & 1), ..Default::default() }.into(),
+                8 => ConsumerControl { head: ASKS, consumer: Some(consumer_id(who)), prefetch: i32::from(how & 1), ..Default::default() }.into(),
+                9 => order([TransactionInfo::COMMIT, TransactionInfo::ROLLBACK][usize::from(how & 1)], who),
+                _ => order(TransactionInfo::BEGIN, who),
+            };
+            let mut answers = world.say(&[frame]);
+            answers.retain(|answer| answer != "message" && answer != "none");
+            prop_assert!(answers.len() == 1 && !world.adapter.is_closed(), "{answers:?}");
+            confirmed.extend((what <= 2 && how & 3 != 0).then_some(sequence));
+        }
+        prop_assert_eq!(world.say(&[remove(connection())]), ["Response"]);
+        let left = world.contents("q");
+        let once: BTreeSet<i64> = left.iter().copied().collect();
+        prop_assert_eq!(once.len(), left.len());
+        prop_assert!(confirmed.difference(&acknowledged).all(|sequence| once.contains(sequence)));
+    }
+}
