@@ -119,6 +119,7 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         priority: priority(attach.properties.as_ref())?,
         exclusive: false,
         holds_many: false,
+        virtual_topic: None,
     };
     let mut reply = source.clone();
     reply.filter = Some(filters.honoured).filter(|filters| !filters.is_empty());

@@ -7,7 +7,7 @@ use crate::message::identity;
 use crate::transaction::TxnKey;
 use postroad_engine_api::{Command, ConsumerKey, LinkNo, Settlement};
 use postroad_model::refusal::Code;
-use postroad_openwire::{MessageAck, MessageId};
+use postroad_openwire::{MessageAck, MessageId, Throwable};
 
 /// Bytes of a client's reason for a dead letter.
 const MAX_REASON: usize = 1_024;
@@ -113,10 +113,12 @@ fn outcome_of(ack: &MessageAck) -> Result<Option<Settlement>, Fault> {
         MessageAck::DELIVERED | MessageAck::REDELIVERED => return Ok(None),
         MessageAck::STANDARD | MessageAck::INDIVIDUAL | MessageAck::UNMATCHED => Settlement::Accepted,
         MessageAck::POISON => {
-            let cause = ack.poison_cause.as_ref().and_then(|cause| cause.message.as_deref());
-            Settlement::Rejected {
-                reason: cause.map(|text| text[..text.floor_char_boundary(MAX_REASON)].to_owned()),
-            }
+            let reason = ack.poison_cause.as_ref().map(|Throwable { class, message }| {
+                let text =
+                    [class, message].into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(": ");
+                text[..text.floor_char_boundary(MAX_REASON)].to_owned()
+            });
+            Settlement::Rejected { reason }
         }
         // The broker's clock says when it expires. Until then this consumer is not offered it again.
         MessageAck::EXPIRED => {

@@ -2,7 +2,7 @@
 
 use crate::adapter::{Adapter, MAX_ID, Progress, Reply};
 use crate::deliver::Pull;
-use crate::destination::parts;
+use crate::destination::{parts, virtual_topic};
 use crate::fault::{Fault, required};
 use crate::temporary::is_advisory;
 use crate::transaction::TxnKey;
@@ -183,7 +183,8 @@ impl Adapter {
             priority: info.priority.into(),
             exclusive: info.exclusive,
             holds_many: true,
-            ..ConsumerSpec::new(ConsumerSource::Address(self.config.address_of(destination)?))
+            virtual_topic: virtual_topic(destination).map(str::to_owned),
+            ..ConsumerSpec::new(ConsumerSource::Address(self.config.source_of(destination)?))
         })
     }
 

@@ -6,6 +6,7 @@ use postroad_model::address::{Address, Kind, at_broker};
 use postroad_model::name::shorten;
 use postroad_model::refusal::Code;
 use postroad_openwire::Destination;
+use postroad_topics::DOTTED;
 
 /// What stands before the name of a temporary destination in its address.
 pub(crate) const TEMPORARY: &str = "$tmp.";
@@ -45,11 +46,26 @@ pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
 }
 
 /// Whether a name has ActiveMQ's wildcards.
-pub(crate) fn is_pattern(name: &str) -> bool {
+fn is_pattern(name: &str) -> bool {
     name.split('.').any(|level| matches!(level, "*" | ">"))
 }
 
+/// The topic whose publications the queue `Consumer.NAME.VirtualTopic.TOPIC` gets (OW-14).
+pub(crate) fn virtual_topic(queue: &Destination) -> Option<&str> {
+    let (_, topic) = queue.name.strip_prefix("Consumer.")?.split_once('.')?;
+    (topic.starts_with("VirtualTopic.") && !queue.is_topic && !queue.is_temporary).then_some(topic)
+}
+
 impl AdapterConfig {
+    /// The address from which a consumer takes. That of topics may have wildcards (OW-13).
+    pub(crate) fn source_of(&self, destination: &Destination) -> Result<Address, Fault> {
+        let Destination { name, is_topic, is_temporary } = destination;
+        if *is_topic && !is_temporary && is_pattern(name) && !name.starts_with(ADVISORY) {
+            return Ok(Address::parse(&format!("{DOTTED}{name}"), Some(Kind::Topic))?);
+        }
+        self.address_of(destination)
+    }
+
     /// The name that all protocols know a destination by.
     pub(crate) fn name_of(&self, destination: &Destination) -> String {
         match destination {
@@ -72,7 +88,7 @@ impl AdapterConfig {
         let name = shorten(&destination.name);
         if is_pattern(&destination.name) {
             let text = format!(
-                "'{name}' has wildcards of ActiveMQ: name the destinations, with commas between them"
+                "'{name}' has wildcards, which only subscribers of topics may write: name the destinations, with commas between them"
             );
             return Err(Fault::new(Code::NotSupported, text));
         }

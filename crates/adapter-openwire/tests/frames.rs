@@ -58,7 +58,8 @@ fn connection() -> ConnectionId {
 }
 
 fn login() -> Structure {
-    ConnectionInfo { head: ASKS, connection: Some(connection()), fault_tolerant: true, ..Default::default() }.into()
+    ConnectionInfo { head: ASKS, connection: Some(connection()), fault_tolerant: true, ..Default::default() }
+        .into()
 }
 
 fn queue(name: &str) -> Option<Destination> {
@@ -88,11 +89,24 @@ fn consumer_id(value: i64) -> ConsumerId {
 }
 
 fn consumer(value: i64, from: &str, prefetch: i32) -> ConsumerInfo {
-    ConsumerInfo { head: ASKS, consumer: Some(consumer_id(value)), destination: queue(from), prefetch, ..Default::default() }
+    ConsumerInfo {
+        head: ASKS,
+        consumer: Some(consumer_id(value)),
+        destination: queue(from),
+        prefetch,
+        ..Default::default()
+    }
 }
 
 fn ack(consumer: i64, kind: u8, id: Option<MessageId>) -> MessageAck {
-    MessageAck { head: ASKS, consumer: Some(consumer_id(consumer)), kind, last: id, count: 1, ..Default::default() }
+    MessageAck {
+        head: ASKS,
+        consumer: Some(consumer_id(consumer)),
+        kind,
+        last: id,
+        count: 1,
+        ..Default::default()
+    }
 }
 
 fn remove(object: impl Into<Structure>) -> Structure {
@@ -106,8 +120,16 @@ impl World {
         engine.recovered(false);
         engine.bootstrap(NOW.wall);
         let (held, delivered) = Default::default();
-        let mut world =
-            Self { engine, adapter: adapter(0), conn: 0, held, written: Step(0), durable: Step(0), syncs: true, delivered };
+        let mut world = Self {
+            engine,
+            adapter: adapter(0),
+            conn: 0,
+            held,
+            written: Step(0),
+            durable: Step(0),
+            syncs: true,
+            delivered,
+        };
         world.reconnect();
         world
     }
@@ -140,7 +162,9 @@ impl World {
         assert!(rests);
         let shown = |frame: Structure| match frame {
             Structure::ExceptionResponse(refusal) => refusal.error.unwrap().message.unwrap(),
-            Structure::ConnectionError(refusal) => format!("unasked: {}", refusal.error.unwrap().message.unwrap()),
+            Structure::ConnectionError(refusal) => {
+                format!("unasked: {}", refusal.error.unwrap().message.unwrap())
+            }
             Structure::MessageDispatch(dispatch) => match dispatch.message {
                 Some(Structure::Message(_, message)) => {
                     self.delivered.push(*message);
@@ -193,7 +217,10 @@ fn the_responses_to_sends_commits_acknowledgements_and_a_close_wait_for_the_disk
             0 => vec![send(message("q", 2))],
             1 => vec![send(message("q,r", 2))],
             2 => vec![ack.into()],
-            3 => vec![send(Message { transaction: txn(Some(1)), ..unanswered.clone() }), order(TransactionInfo::COMMIT, 1)],
+            3 => vec![
+                send(Message { transaction: txn(Some(1)), ..unanswered.clone() }),
+                order(TransactionInfo::COMMIT, 1),
+            ],
             4 => vec![enlisted.into(), order(TransactionInfo::COMMIT, 1)],
             _ => vec![send(unanswered.clone()), remove(connection())],
         };
@@ -211,7 +238,10 @@ fn a_send_that_comes_again_is_stored_once_unless_it_was_refused() {
     world.reconnect();
     world.syncs = false;
     assert_eq!(world.say(&[send(message("q", 1)), send(message("q,r", 2))]), ["Response"; 2]);
-    assert!(world.say(&[send(message("q", 3)), send(message("q", 3))]).is_empty(), "the first is not on disk");
+    assert!(
+        world.say(&[send(message("q", 3)), send(message("q", 3))]).is_empty(),
+        "the first is not on disk"
+    );
     world.syncs = true;
     assert_eq!(world.say(&[]), ["Response"; 2]);
     assert_eq!(world.contents("r"), [2]);
@@ -238,7 +268,10 @@ fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
         (BytesMut::from(&[0, 0, 0, 1, 99][..]), "the type 99 is unknown"),
         (written(&[deep]), "nested more than"),
         (written(&[send(Message { properties, ..message("q", 2) })]), "nested more than"),
-        (compressed(miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 64 * MAX_MESSAGE], 6)), "max_message_size"),
+        (
+            compressed(miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 64 * MAX_MESSAGE], 6)),
+            "max_message_size",
+        ),
         (compressed(vec![1, 2, 3]), "is damaged"),
         (written(&[ack(1, MessageAck::STANDARD, nothing.clone()).into()]), "never sent"),
         (written(&[ack(1, 9, nothing).into()]), "no kind of acknowledgement"),
@@ -267,7 +300,12 @@ fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
 #[test]
 fn a_range_with_more_messages_than_the_program_had_finishes_none() {
     let mut world = World::new();
-    world.say(&[send(message("q", 1)), send(message("q", 2)), send(message("q", 3)), consumer(1, "q", 5).into()]);
+    world.say(&[
+        send(message("q", 1)),
+        send(message("q", 2)),
+        send(message("q", 3)),
+        consumer(1, "q", 5).into(),
+    ]);
     let [first, last] = [0, 2].map(|at| world.delivered[at].id.clone());
     let answers = world.say(&[MessageAck { first, count: 2, ..ack(1, MessageAck::STANDARD, last) }.into()]);
     assert!(answers[0].contains("a range that has 3"), "{answers:?}");

@@ -157,6 +157,8 @@ pub struct ConsumerSpec {
     pub exclusive: bool,
     /// The client acknowledges seldom. It may hold as many deliveries as a transaction takes, whatever `max_window` says (OW-5).
     pub holds_many: bool,
+    /// The queue is to get the publications of this topic from now on, if nothing fills it yet (OW-14).
+    pub virtual_topic: Option<String>,
 }
 
 /// A subscription whose consumers compete for its messages (AM-4). It ends with the last of them, unless it is durable.
@@ -198,6 +200,7 @@ impl ConsumerSpec {
             priority: 0,
             exclusive: false,
             holds_many: false,
+            virtual_topic: None,
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The index of many filters over one stream of topics.
 
 use crate::shapes::Shapes;
-use crate::{ANY, ONE};
+use crate::{ANY, ONE, dotted};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 
 /// Many filters, each with the keys of those who have it.
 ///
@@ -27,6 +28,8 @@ pub struct Filters<K> {
     shapes: Shapes,
     /// Nodes that topics have visited since this was last asked.
     steps: Cell<u64>,
+    /// The filters with dots, while there are some: the same index, over topics whose dots have become slashes.
+    dotted: Option<Box<Self>>,
 }
 
 /// Its order is never seen.
@@ -149,6 +152,7 @@ impl<K: Ord + Copy> Filters<K> {
             len: 0,
             shapes: Shapes::default(),
             steps: Cell::new(0),
+            dotted: None,
         }
     }
 
@@ -157,6 +161,9 @@ impl<K: Ord + Copy> Filters<K> {
         reseed(&mut self.exact, seed);
         reseed(&mut self.levels, seed);
         reseed(&mut self.children, seed);
+        if let Some(dotted) = &mut self.dotted {
+            dotted.reseed(seed);
+        }
     }
 
     /// The number of pairs of a filter and a key.
@@ -175,12 +182,19 @@ impl<K: Ord + Copy> Filters<K> {
     /// filters have their wildcards, not with the number of filters.
     #[must_use]
     pub const fn most_steps(&self) -> u64 {
-        self.shapes.steps()
+        match &self.dotted {
+            Some(dotted) => self.shapes.steps() + dotted.shapes.steps(),
+            None => self.shapes.steps(),
+        }
     }
 
     /// How much a filter would add to [`Self::most_steps`]; 0 also for one that is too shallow to matter.
     #[must_use]
     pub fn steps_added_by(&self, filter: &str) -> u64 {
+        if let Some(filter) = dotted::filter(filter) {
+            let none = Shapes::default();
+            return self.dotted.as_ref().map_or(&none, |dotted| &dotted.shapes).added_by(&filter);
+        }
         if crate::has_wildcards(filter) { self.shapes.added_by(filter) } else { 0 }
     }
 
@@ -191,6 +205,14 @@ impl<K: Ord + Copy> Filters<K> {
 
     /// Adds the pair of `filter` and `key`; false if it was there already.
     pub fn insert(&mut self, filter: &str, key: K) -> bool {
+        let Some(filter) = dotted::filter(filter) else { return self.insert_levels(filter, key) };
+        let seed = self.exact.hasher().hash_one(0_u8);
+        let added = self.dotted.get_or_insert_with(|| Box::new(Self::new(seed))).insert_levels(&filter, key);
+        self.len += usize::from(added);
+        added
+    }
+
+    fn insert_levels(&mut self, filter: &str, key: K) -> bool {
         let added = if crate::has_wildcards(filter) {
             let node = self.make_node(filter);
             let keys = &mut self.nodes[node as usize].keys;
@@ -210,6 +232,14 @@ impl<K: Ord + Copy> Filters<K> {
 
     /// Removes the pair of `filter` and `key`; false if it was not there.
     pub fn remove(&mut self, filter: &str, key: &K) -> bool {
+        let Some(filter) = dotted::filter(filter) else { return self.remove_levels(filter, key) };
+        let removed = self.dotted.as_mut().is_some_and(|dotted| dotted.remove_levels(&filter, key));
+        self.dotted.take_if(|dotted| dotted.is_empty());
+        self.len -= usize::from(removed);
+        removed
+    }
+
+    fn remove_levels(&mut self, filter: &str, key: &K) -> bool {
         let removed = if crate::has_wildcards(filter) {
             self.remove_wild(filter, key)
         } else {
@@ -287,6 +317,18 @@ impl<K: Ord + Copy> Filters<K> {
 
     /// The same, until the count of steps is above a limit.
     fn search(&self, topic: &str, limit: u64, visit: &mut dyn FnMut(&Keys<K>) -> bool) {
+        if let Some(dotted) = &self.dotted {
+            let mut goes_on = true;
+            dotted.steps.set(self.steps.get());
+            dotted.search(&dotted::topic(topic), limit, &mut |keys| {
+                goes_on = visit(keys);
+                goes_on
+            });
+            self.steps.set(dotted.steps.get());
+            if !goes_on {
+                return;
+            }
+        }
         if let Some(keys) = self.exact.get(topic)
             && !visit(keys)
         {

@@ -8,6 +8,7 @@
 //!
 //! This crate must never know channels, settings or brokers.
 
+mod dotted;
 mod filters;
 mod map;
 mod shapes;
@@ -15,6 +16,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
+pub use dotted::DOTTED;
 pub use filters::Filters;
 pub use map::FilterMap;
 pub use shapes::effort;
@@ -35,6 +37,13 @@ pub fn has_wildcards(text: &str) -> bool {
 /// is a wildcard (TT-8).
 #[must_use]
 pub fn matches(filter: &str, topic: &str) -> bool {
+    match dotted::filter(filter) {
+        Some(filter) => matches_levels(&filter, &dotted::topic(topic)),
+        None => matches_levels(filter, topic),
+    }
+}
+
+fn matches_levels(filter: &str, topic: &str) -> bool {
     let mut wanted = filter.split('/');
     let mut levels = topic.split('/');
     if topic.starts_with('$') && matches!(wanted.clone().next(), Some(ONE | ANY)) {

@@ -187,3 +187,26 @@ fn an_object_and_a_text_make_a_topic() {
     }
     proves("TO-2");
 }
+
+#[test]
+fn filters_with_dots_match_as_in_activemq() {
+    let topics = ["a", "a.b", "a.b.c", "a/b", "a.b/c", "x.b", "$SYS.b", "a.*"];
+    let cases: [(&str, &[&str]); 6] = [
+        ("a.*", &["a.b", "a.b/c", "a.*"]),
+        ("a.>", &["a", "a.b", "a.b.c", "a.b/c", "a.*"]),
+        ("*.b", &["a.b", "x.b"]),
+        ("*.*.>.z", &["a.b", "a.b.c", "a.b/c", "x.b", "a.*"]),
+        ("*", &["a", "a/b"]),
+        ("#.*", &[]),
+    ];
+    let mut index = Filters::default();
+    for (pattern, wanted) in cases {
+        let filter = format!("{DOTTED}{pattern}");
+        assert!(has_wildcards(&filter) && index.insert(&filter, 1) && index.len() == 1);
+        for topic in topics {
+            let found = (matches(&filter, topic), index.any(topic));
+            assert_eq!(found, (wanted.contains(&topic), wanted.contains(&topic)), "{pattern} {topic}");
+        }
+        assert!(index.remove(&filter, &1) && index.is_empty());
+    }
+}

@@ -20,7 +20,7 @@ tls:
   caKey: ""
   clientCaKey: ""
 
-# Besides HTTP: amqp, mqtt, stomp. Each has its usual port.
+# Besides HTTP: amqp, mqtt, stomp, openwire. Each has its usual port.
 protocols: [amqp]
 
 # Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the broker.

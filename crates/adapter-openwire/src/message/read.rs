@@ -2,7 +2,8 @@
 
 use super::values::{Translator, is_nested};
 use super::{
-    COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, digest, id_text,
+    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, digest,
+    id_text,
 };
 use crate::adapter::AdapterConfig;
 use bytes::Bytes;
@@ -52,7 +53,8 @@ pub(crate) fn delivered(
         id: Some(id),
         destination: Some(topic.map_or_else(|| source.clone(), |topic| config.destination_of(topic, true))),
         original_destination: dead
-            .map(|dead| config.destination_of(properties.to.as_ref().unwrap_or(&dead.dest), was_topic)),
+            .map(|dead| config.destination_of(properties.to.as_ref().unwrap_or(&dead.dest), was_topic))
+            .or_else(|| composite(stored)),
         group: properties.group_id,
         group_sequence: properties.group_sequence.map_or(0, u32::cast_signed),
         correlation_id: properties.correlation_id.map(postroad_adapter::id_text),
@@ -78,6 +80,11 @@ pub(crate) fn delivered(
 
 fn annotation<'a>(stored: &'a Stored, name: &str) -> Option<ValueRef<'a>> {
     find_in_map(stored.annotations()?, name)
+}
+
+fn composite(stored: &Stored) -> Option<Destination> {
+    let (scheme, name) = annotation(stored, COMPOSITE)?.as_str()?.split_once("://")?;
+    Some(Destination { name: name.to_owned(), is_topic: scheme == "topic", is_temporary: false })
 }
 
 /// The id that a client of OpenWire prints as this text.

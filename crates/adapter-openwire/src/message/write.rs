@@ -1,7 +1,9 @@
 //! From a client's message to one that enters the broker.
 
 use super::values::{is_nested, to_amqp};
-use super::{COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, id_text};
+use super::{
+    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, id_text,
+};
 use crate::adapter::AdapterConfig;
 use crate::fault::{Fault, required};
 use bytes::{Bytes, BytesMut};
@@ -56,6 +58,10 @@ impl Stored {
         annotations.extend(message.reply_to.as_ref().map(|to| ("x-opt-jms-reply-to", kind_of(to))));
         let (application, others) = application_properties(message.properties.as_ref())?;
         annotations.extend(others.map(|others| (OTHER_PROPERTIES, Value::Binary(others))));
+        if let Some(to) = message.destination.as_ref().filter(|to| to.name.contains(',')) {
+            let scheme = if to.is_topic { "topic" } else { "queue" };
+            annotations.push((COMPOSITE, Value::String(format!("{scheme}://{}", to.name))));
+        }
         let priority = message.priority.clamp(0, 9).cast_unsigned();
         let header = Header { durable: message.persistent, priority, ..Header::default() };
         Ok(Self {
@@ -140,19 +146,30 @@ fn application_properties(marshalled: Option<&Bytes>) -> Result<(Application, Op
     Ok((simple, (!others.is_empty()).then(|| encode_map(&others))))
 }
 
-/// The content of a compressed message is zlib, for bytes behind their length.
+/// The content of a compressed message is zlib. That of bytes has their length before it, and Java compresses the whole buffer in
+/// which they lie.
 fn inflate(kind: MessageKind, content: &[u8], limit: usize) -> Result<Bytes, Fault> {
-    let zlib = if kind == MessageKind::Bytes {
-        content.get(size_of::<i32>()..).unwrap_or_default()
-    } else {
-        content
+    let too_large = || {
+        Fault::fatal(format_args!("a compressed body has more than {limit} bytes, which is max_message_size"))
     };
-    decompress_to_vec_zlib_with_limit(zlib, limit).map(Bytes::from).map_err(|error| match error.status {
-        TINFLStatus::HasMoreOutput => Fault::fatal(format_args!(
-            "a compressed body has more than {limit} bytes, which is max_message_size"
-        )),
-        _ => Fault::fatal("a compressed body is damaged"),
-    })
+    let damaged = || Fault::fatal("a compressed body is damaged");
+    if kind != MessageKind::Bytes {
+        let inflated = decompress_to_vec_zlib_with_limit(content, limit).map(Bytes::from);
+        return inflated.map_err(|error| {
+            if error.status == TINFLStatus::HasMoreOutput { too_large() } else { damaged() }
+        });
+    }
+    let (length, zlib) = content.split_first_chunk().ok_or_else(damaged)?;
+    let length = usize::try_from(u32::from_be_bytes(*length))
+        .ok()
+        .filter(|length| *length <= limit)
+        .ok_or_else(too_large)?;
+    let bytes = match decompress_to_vec_zlib_with_limit(zlib, length) {
+        Ok(bytes) => bytes,
+        Err(error) if error.status == TINFLStatus::HasMoreOutput => error.output,
+        Err(_) => return Err(damaged()),
+    };
+    if bytes.len() == length { Ok(bytes.into()) } else { Err(damaged()) }
 }
 
 /// `None` if the content has no form in AMQP from which it would come back the same.

@@ -105,6 +105,9 @@ impl Broker {
             )?),
             None => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
         };
+        if let (Place::Queue, Some(topic)) = (&place, &spec.virtual_topic) {
+            topic::virtual_topic::fill(self, conn, store, topic)?;
+        }
         let consumer = self.attach(conn, link, store, &place, spec, selector);
         let user = self.storage.state.knows_users().then(|| self.user_of(conn).into());
         if let Some(consumer) = self.clients.consumers.get_mut(consumer) {

@@ -16,6 +16,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::topic::virtual_topic;
 use crate::{report, session};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
@@ -86,7 +87,7 @@ impl Broker {
     /// Ends everything that refers to a store.
     pub(crate) fn isolate_store(&mut self, key: StoreKey) {
         let store = &self.storage.state.stores[key];
-        let name = store.name.to_string();
+        let (name, is_queue) = (store.name.to_string(), store.is_queue());
         let joins: Vec<JoinKey> = store.joins_out.iter().chain(&store.archives_out).copied().collect();
         // Temporary stores go by the thousand, and each look at all objects would take as long as there are any.
         let has_objects = store.channel().is_some_and(|channel| channel.readers.objects > 0);
@@ -100,6 +101,10 @@ impl Broker {
             for object in objects {
                 self.delete_object_now(object);
             }
+        }
+        if let Some(filling) = virtual_topic::subscription_of(&self.storage.state, &name).filter(|_| is_queue)
+        {
+            self.delete_object_now(filling);
         }
         self.announce_temporary(key, false);
         if let Some(store) = self.storage.state.store_mut(key) {

@@ -323,6 +323,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
     let spec = ConsumerSpec {
         exclusive: false,
         holds_many: false,
+        virtual_topic: None,
         skips_retained: false,
         source: ConsumerSource::Address(address),
         selector: option(rest, "selector").map(str::to_owned),

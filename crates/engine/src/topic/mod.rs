@@ -14,6 +14,7 @@ pub(crate) mod receipts;
 pub(crate) mod retained;
 pub(crate) mod settings;
 pub(crate) mod subscribe;
+pub(crate) mod virtual_topic;
 
 use crate::topic::abroad::Abroad;
 use postroad_model::id::{EventId, StoreKey};
@@ -29,7 +30,8 @@ const LEVEL_COST: u64 = 96;
 
 /// Bytes that the filter of a subscription takes.
 pub(crate) fn filter_cost(filter: &str) -> u64 {
-    let levels = if postroad_topics::has_wildcards(filter) { filter.split('/').count() } else { 0 };
+    let between: &[char] = if filter.starts_with(postroad_topics::DOTTED) { &['/', '.'] } else { &['/'] };
+    let levels = if postroad_topics::has_wildcards(filter) { filter.split(between).count() } else { 0 };
     FILTER_COPIES * filter.len() as u64 + LEVEL_COST * levels as u64
 }
 

@@ -5,9 +5,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{/* The port of each protocol that is served, as YAML. */}}
 {{- define "postroad.ports" -}}
-{{- $usual := ternary (dict "amqp" 5671 "mqtt" 8883 "stomp" 61614) (dict "amqp" 5672 "mqtt" 1883 "stomp" 61613) .Values.tls.enabled -}}
+{{- $usual := ternary (dict "amqp" 5671 "mqtt" 8883 "stomp" 61614 "openwire" 61617) (dict "amqp" 5672 "mqtt" 1883 "stomp" 61613 "openwire" 61616) .Values.tls.enabled -}}
 http: 8161
 {{- range .Values.protocols }}
-{{ . }}: {{ get $usual . | required (printf "unknown protocol '%s': write amqp, mqtt or stomp" .) }}
+{{ . }}: {{ get $usual . | required (printf "unknown protocol '%s': write amqp, mqtt, stomp or openwire" .) }}
 {{- end }}
 {{- end }}

@@ -108,6 +108,26 @@ class ActiveMqFrameworksTest extends ActiveMqBase {
         assertEquals(List.of((byte) -1, new ActiveMQTopic("up/7")), List.of(message.readByte(), message.getJMSDestination()));
     }
 
+    @Test
+    void aQuestionToASubscriberWithWildcardsAndItsAnswerCrossALink() throws Exception {
+        Broker other = new Broker("B", "openwire", "");
+        try (Connection far = new ActiveMQConnectionFactory(other.openWireAddress()).createConnection()) {
+            other.put("links", "A", "{\"to\": \"A\", \"address\": [\"" + broker.address() + "\"]}");
+            far.start();
+            Session answers = far.createSession(false, Session.AUTO_ACKNOWLEDGE);
+            MessageConsumer questions = answers.createConsumer(new ActiveMQTopic("ASK.*"));
+            broker.awaitDemand("+/$dots/ASK.*");
+            Session asks = session("");
+            TextMessage question = asks.createTextMessage("question");
+            question.setJMSReplyTo(asks.createTemporaryQueue());
+            asks.createProducer(new ActiveMQTopic("ASK.PRICE")).send(question);
+            send(answers, receive(questions).getJMSReplyTo(), "answer");
+            assertEquals("answer", text(receive(asks.createConsumer(question.getJMSReplyTo()))));
+        } finally {
+            other.end();
+        }
+    }
+
     private static String stompFrame(InputStream in) throws Exception {
         StringBuilder frame = new StringBuilder();
         for (int next = in.read(); next > 0; next = in.read()) {
@@ -156,6 +176,7 @@ class ActiveMqFrameworksTest extends ActiveMqBase {
                 [[user]]
                 name = "clerk"
                 password = "s3cret-enough"
+                groups = ["clerks"]
                 [[authority]]
                 who = "user:clerk"
                 queue = "ORDERS"

@@ -126,9 +126,9 @@ class ActiveMqTest extends ActiveMqBase {
         sent.setObjectProperty("nested", Map.of("list", List.of(1, 2L)));
         session.createProducer(queue).send(sent);
         Message got = receive(session.createConsumer(queue));
+        assertTrue(((ActiveMQMessage) got).isCompressed());
         assertEquals(List.of(text(sent), sent.getJMSMessageID()), List.of(text(got), got.getJMSMessageID()));
         assertEquals(Map.of("list", List.of(1, 2L)), got.getObjectProperty("nested"));
-        assertTrue(((ActiveMQMessage) got).isCompressed());
     }
 
     @Test
@@ -306,6 +306,39 @@ class ActiveMqTest extends ActiveMqBase {
     }
 
     @Test
+    void wildcardsStandBetweenDots() throws Exception {
+        Session session = session("jms.clientID=prices");
+        MessageConsumer one = session.createConsumer(new ActiveMQTopic("PRICE.*.IBM"));
+        session.createDurableSubscriber(new ActiveMQTopic("PRICE.>"), "all").close();
+        List<String> topics = List.of("PRICE", "PRICES.X.IBM", "PRICE.X.Y.IBM", "PRICE.X.IBM");
+        for (String topic : topics) {
+            send(session, new ActiveMQTopic(topic), topic);
+        }
+        assertEquals(new ActiveMQTopic("PRICE.X.IBM"), receive(one).getJMSDestination());
+        assertEquals(List.of("PRICE", "PRICE.X.Y.IBM", "PRICE.X.IBM"), texts(session.createDurableSubscriber(new ActiveMQTopic("PRICE.>"), "all"), 3));
+        Spec.proves("OW-13");
+    }
+
+    @Test
+    void eachQueueOfAVirtualTopicGetsOneCopy() throws Exception {
+        broker.put("channels", "VirtualTopic.orders", "{}");
+        broker.put("queues", "Consumer.joined.VirtualTopic.orders", "{}");
+        broker.join("{\"source\": \"VirtualTopic.orders\", \"destination\": \"Consumer.joined.VirtualTopic.orders\"}");
+        Session session = session("");
+        List<Queue> queues = List.of(new ActiveMQQueue("Consumer.new.VirtualTopic.orders"), new ActiveMQQueue("Consumer.joined.VirtualTopic.orders"));
+        for (Queue queue : queues) {
+            session.createConsumer(queue).close();
+            session.createConsumer(queue).close();
+        }
+        send(session, new ActiveMQTopic("VirtualTopic.orders"), "a", "b", "c");
+        for (Queue queue : queues) {
+            assertEquals(List.of("a", "b", "c"), texts(session.createConsumer(queue), 3));
+            assertEquals(3, broker.count("queues", queue.getQueueName(), "stored_total"));
+        }
+        Spec.proves("OW-14");
+    }
+
+    @Test
     void whatIsNotOfferedIsRefused() throws Exception {
         Session session = session("");
         for (var destination : List.of(new ActiveMQQueue("Q.>"), new ActiveMQTopic("ActiveMQ.Advisory.Connection"))) {
@@ -322,7 +355,8 @@ class ActiveMqTest extends ActiveMqBase {
 
     @Test
     void failoverLosesNoSendAndStoresNoneTwiceThroughFiveKills() throws Exception {
-        int total = 10_000;
+        // The broker does the same for both clients, so the older one sends less.
+        int total = Message.class.getName().startsWith("javax") ? 2_000 : 10_000;
         ActiveMQQueue queue = queue();
         ActiveMQQueue kept = queue();
         String url = "failover:(" + broker.openWireAddress() + ")?maxReconnectDelay=50";
@@ -363,7 +397,7 @@ class ActiveMqTest extends ActiveMqBase {
             int number = Integer.parseInt(text(message));
             assertTrue(!seen.get(number) || message.getJMSRedelivered(), "a message came twice without its flag: " + number);
             seen.set(number);
-            if (kills < 5 && seen.cardinality() > 700 * (kills + 1)) {
+            if (kills < 5 && seen.cardinality() > total / 14 * (kills + 1)) {
                 broker.crash();
                 kills++;
             }
