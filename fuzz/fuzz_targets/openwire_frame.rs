@@ -14,7 +14,7 @@ fuzz_target!(|data: &[u8]| {
         while let Ok(Some(frame)) = decode(&mut bytes, LIMIT) {
             let mut frames = Frames::default();
             frames.push(&frame);
-            let mut again: BytesMut = frames.take().collect();
+            let mut again: BytesMut = frames.take().flatten().collect();
             assert_eq!(decode(&mut again, usize::MAX), Ok(Some(frame)));
             assert!(again.is_empty());
         }

@@ -45,7 +45,7 @@ fn adapter(conn: u64) -> Adapter {
 fn written(frames: &[Structure]) -> BytesMut {
     let mut out = Frames::default();
     frames.iter().for_each(|frame| _ = out.push(frame));
-    out.take().collect()
+    out.take().flatten().collect()
 }
 
 fn format(version: i32) -> Structure {
@@ -236,8 +236,8 @@ fn a_send_that_comes_again_is_stored_once_unless_it_was_refused() {
     let mut world = World::new();
     world.say(&[send(message("q", 1)), send(message("q,r", 2))]);
     world.reconnect();
-    world.syncs = false;
     assert_eq!(world.say(&[send(message("q", 1)), send(message("q,r", 2))]), ["Response"; 2]);
+    world.syncs = false;
     assert!(
         world.say(&[send(message("q", 3)), send(message("q", 3))]).is_empty(),
         "the first is not on disk"

@@ -201,8 +201,8 @@ fn filters_with_dots_match_as_in_activemq() {
     ];
     let mut index = Filters::default();
     for (pattern, wanted) in cases {
-        let filter = format!("{DOTTED}{pattern}");
-        assert!(has_wildcards(&filter) && index.insert(&filter, 1) && index.len() == 1);
+        let filter = format!("{}{pattern}", crate::DOTTED);
+        assert!(crate::has_wildcards(&filter) && index.insert(&filter, 1) && index.len() == 1);
         for topic in topics {
             let found = (matches(&filter, topic), index.any(topic));
             assert_eq!(found, (wanted.contains(&topic), wanted.contains(&topic)), "{pattern} {topic}");

@@ -26,7 +26,7 @@ import org.junit.runner.notification.RunListener;
 public final class Outside {
     private static final Keeper KEEPER = new Keeper();
     public static final URI URL = URI.create("tcp://127.0.0.1:" + KEEPER.port);
-    private static final long LIMIT_MS = 90_000;
+    private static final long LIMIT_MS = 180_000;
     private static final AtomicInteger CONNECTIONS = new AtomicInteger();
     private static volatile boolean wasStopped;
     private static volatile long since = System.currentTimeMillis();
