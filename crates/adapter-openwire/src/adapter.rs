@@ -184,7 +184,7 @@ impl Adapter {
         }
         match required(info.object.as_ref(), "object")? {
             Structure::ProducerId(id) => {
-                self.close_producers((id.session, id.value)..=(id.session, id.value), commands)
+                self.close_producers((id.session, id.value)..=(id.session, id.value), commands);
             }
             Structure::ConsumerId(id) => {
                 self.close_consumers(
@@ -307,10 +307,10 @@ impl ProtocolAdapter for Adapter {
         match effect {
             Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
             Effect::Published { link: Transactions::LINK, first, outcome, .. } => {
-                self.transaction_ended(first, &outcome, commands)
+                self.transaction_ended(first, &outcome, commands);
             }
             Effect::Published { link, first, last, outcome, .. } => {
-                self.published(link, first..=last, &outcome)
+                self.published(link, first..=last, &outcome);
             }
             Effect::Settled { link, .. } => self.settled(link),
             Effect::Declared { tag, txn, .. } => self.declared(tag, txn, commands),
@@ -334,10 +334,10 @@ impl ProtocolAdapter for Adapter {
                 self.link_failed(link, &refusal, commands);
             }
             Effect::Temporary { name, is_topic, exists, .. } => {
-                self.temporary_changed(&name, is_topic, exists)
+                self.temporary_changed(&name, is_topic, exists);
             }
             Effect::ConnectRefused { refusal, .. } | Effect::HangUp { refusal, .. } => {
-                self.turn_away(&refusal, commands)
+                self.turn_away(&refusal, commands);
             }
             // Effects of requests that this protocol does not have.
             _ => {}

@@ -179,6 +179,7 @@ impl Adapter {
         match outlet.key {
             Some(producer) => commands.push(Command::CloseProducer { producer }),
             None => {
+                // One that a failover has restored goes on sending, and must get its window back.
                 self.sending
                     .producers
                     .retain(|_, producer| producer.outlet != Some(link) || producer.has_window);

@@ -229,8 +229,9 @@ impl Adapter {
                     .iter()
                     .flat_map(|&consumer| self.consumers.enlisted(consumer, key))
                     .collect();
-                let commit = Box::new(Commit { txn, accepted, number: transaction.number.take() });
-                commands.push(Command::Commit { conn, link, tag, commit });
+                let commit =
+                    Box::new(Commit { conn, link, tag, txn, accepted, number: transaction.number.take() });
+                commands.push(Command::Commit(commit));
             }
             State::Open(txn) => {
                 transaction.state = State::Ending;

@@ -240,6 +240,12 @@ pub enum TxnEnd {
 /// A commit with the outcomes that it makes final.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
+    /// On which connection.
+    pub conn: ConnId,
+    /// The link of its coordinator.
+    pub link: LinkNo,
+    /// The delivery that asks for it.
+    pub tag: u64,
     /// Which transaction.
     pub txn: TxnNo,
     /// Deliveries that are accepted: their consumer, the first number and the last.
@@ -503,16 +509,7 @@ pub enum Command {
     },
     /// A client commits a transaction together with outcomes. If it is refused, those deliveries stay with their consumers (OW-7).
     /// Answer: `Published`.
-    Commit {
-        /// On which connection.
-        conn: ConnId,
-        /// The link of its coordinator.
-        link: LinkNo,
-        /// The delivery that asks for it.
-        tag: u64,
-        /// What becomes true.
-        commit: Box<Commit>,
-    },
+    Commit(Box<Commit>),
     /// A message of a transaction was refused before the engine could see it, so the transaction can't be committed. Not
     /// answered.
     MarkRollbackOnly {

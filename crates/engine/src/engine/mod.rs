@@ -258,9 +258,7 @@ impl Engine {
             Command::PublishOnce { producer, tag, message, number } => {
                 self.broker.publish_once(producer, tag, *message, &number);
             }
-            Command::Commit { conn, link, tag, commit } => {
-                Coordinator::new(self).commit_with((conn, link), tag, *commit);
-            }
+            Command::Commit(commit) => Coordinator::new(self).commit_with(*commit),
             Command::OpenProducer { conn, link, target } => self.broker.open_producer(conn, link, &target),
             Command::Publish { producer, tag, message, settled, txn: None } => {
                 self.broker.publish(producer, tag, *message, settled);

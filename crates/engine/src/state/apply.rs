@@ -150,7 +150,7 @@ impl Storage {
             }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::SendsTaken { producer, first, last } => {
-                self.state.send_numbers.apply(&producer, first, last)
+                self.state.send_numbers.apply(&producer, first, last);
             }
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),

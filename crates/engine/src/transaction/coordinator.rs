@@ -336,8 +336,8 @@ impl<'a> Coordinator<'a> {
 
     /// Commits a transaction together with outcomes. They enter it only if it can become true with them: the client redelivers by
     /// itself, so nobody else may get the messages (OW-7).
-    pub(crate) fn commit_with(&mut self, (conn, link): (ConnId, LinkNo), tag: u64, commit: Commit) {
-        let Commit { txn, accepted, number } = commit;
+    pub(crate) fn commit_with(&mut self, commit: Commit) {
+        let Commit { conn, link, tag, txn, accepted, number } = commit;
         let number = number.map(|number| self.engine.broker.numbered(conn, &number));
         if number.as_ref().is_some_and(|number| self.engine.state().send_numbers.has(number)) {
             if let Ok(transaction) = self.engine.transactions.take(conn, txn) {

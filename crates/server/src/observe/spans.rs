@@ -179,7 +179,7 @@ impl Tracer {
                 self.came(*producer, *tag, message, *settled);
             }
             Command::PublishOnce { producer, tag, message, .. } => self.came(*producer, *tag, message, false),
-            Command::Commit { commit, .. } => {
+            Command::Commit(commit) => {
                 for &(consumer, first, last) in &commit.accepted {
                     if let Some(&place) = self.handles.get(&Handle::Consumer(consumer)) {
                         self.end(place, (first, last), Ok("in a transaction"));
