@@ -136,7 +136,7 @@ impl Importer<'_> {
             return missing("browsers reach MQTT over WebSocket at the listener for HTTP, path /mqtt");
         }
         let Some(Served { protocol, tls, port }) = served(scheme) else {
-            return missing("of ActiveMQ's protocols, this version speaks AMQP, MQTT and STOMP");
+            return missing("of ActiveMQ's protocols, this version speaks OpenWire, AMQP, MQTT and STOMP");
         };
         let Some((host, port)) = host_and_port(&uri.rest, port) else {
             return missing("it is left out: the address is not HOST:PORT");
@@ -161,13 +161,7 @@ impl Importer<'_> {
             self.is_reachable = true;
         }
         if scheme.starts_with("auto") {
-            notes.push("it speaks one protocol: add listeners for MQTT and STOMP".to_owned());
-        }
-        if !scheme.starts_with(protocol) {
-            let to = if tls { "amqps" } else { "amqp" };
-            notes.push(format!(
-                "a [[listener]] for AMQP 1.0: JMS programs change to Qpid JMS and {to}://HOST:{port}"
-            ));
+            notes.push("it speaks OpenWire and AMQP: add listeners for MQTT and STOMP".to_owned());
         }
         if tls {
             notes.push(CERTIFICATE.to_owned());
@@ -255,7 +249,7 @@ fn served(scheme: &str) -> Option<Served> {
         "amqp" => ("amqp", if tls { 5671 } else { 5672 }),
         "mqtt" => ("mqtt", if tls { 8883 } else { 1883 }),
         "stomp" => ("stomp", if tls { 61612 } else { 61613 }),
-        "tcp" | "nio" | "ssl" | "auto" | "openwire" => ("amqp", if tls { 61617 } else { 61616 }),
+        "tcp" | "nio" | "ssl" | "auto" | "openwire" => ("openwire", if tls { 61617 } else { 61616 }),
         _ => return None,
     };
     words.all(|word| matches!(word, "nio" | "ssl")).then_some(Served { protocol, tls, port })

@@ -115,7 +115,7 @@ name = "b1"
 dead_letter_queue = "ActiveMQ.DLQ"
 
 [[listener]]
-protocol = "amqp"
+protocol = "openwire"
 address = "0.0.0.0:61616"
 
 [[listener]]
@@ -127,7 +127,7 @@ protocol = "stomp"
 address = "0.0.0.0:61613"
 
 [[listener]]
-protocol = "amqp"
+protocol = "openwire"
 address = "0.0.0.0:61617"
 tls = true
 

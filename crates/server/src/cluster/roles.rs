@@ -12,6 +12,7 @@ use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, join};
 use crate::engine_loop::EngineLoopError;
 use crate::reactor::listener::Connections;
+use crate::reactor::protocols::amqp_listeners;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};
 use crate::startup::storage::{Storage, refused, start_writer};
@@ -118,7 +119,7 @@ impl Node<'_> {
         let mut info = MemberInfo::new(&self.config, address.clone());
         let of = |protocol| self.bound.iter().filter(move |bound| bound.protocol == protocol);
         let http = of(Protocol::Http).min_by_key(|bound| bound.loopback).map(|bound| bound.address.ip());
-        let amqp = of(Protocol::Amqp)
+        let amqp = of(amqp_listeners(&self.config))
             .filter(|bound| bound.address.ip().is_unspecified() || Some(bound.address.ip()) == http);
         info.amqp = amqp.map(|bound| (bound.address.port(), bound.tls)).collect();
         if !info.has_tls()

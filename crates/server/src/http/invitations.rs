@@ -14,6 +14,7 @@ use crate::auth::login::since_1970;
 use crate::auth::passwords::make;
 use crate::cluster::Amendment;
 use crate::handoff::admin::{AdminError, Change};
+use crate::reactor::protocols::amqp_listeners;
 use axum::Json;
 use axum::response::Response as HttpResponse;
 use base64::Engine as _;
@@ -52,11 +53,11 @@ pub(crate) struct Reach {
 impl Reach {
     /// Of a broker with these sockets.
     pub(crate) fn of(config: &Config, bound: &[(Protocol, SocketAddr)]) -> Self {
+        let protocol = amqp_listeners(config);
         let amqp = || {
             let listeners = config.listeners.iter().zip(bound);
-            listeners.filter(|(listener, _)| {
-                listener.protocol == Protocol::Amqp && !listener.options.proxy_protocol
-            })
+            listeners
+                .filter(|(listener, _)| listener.protocol == protocol && !listener.options.proxy_protocol)
         };
         // Listeners for this machine alone are of use only where there are no others.
         let (remote, safe) =

@@ -75,6 +75,12 @@ pub(crate) const PROTOCOLS: &[Row] = &[
 /// The protocol of links.
 pub(crate) const AMQP: &Row = &PROTOCOLS[0];
 
+/// The listeners that others are told to call for AMQP. Those for OpenWire serve it, too, and an imported file may have no others.
+pub(crate) fn amqp_listeners(config: &Config) -> Protocol {
+    let has_own = config.listeners.iter().any(|listener| listener.protocol == Protocol::Amqp);
+    if has_own { Protocol::Amqp } else { Protocol::Openwire }
+}
+
 /// A client that has just connected.
 pub(crate) struct Accepted<'a> {
     pub(crate) conn: ConnId,
