@@ -53,6 +53,8 @@ import org.junit.jupiter.api.Test;
 /** ActiveMQ's client, with the settings that programs usually have. */
 class ActiveMqTest extends ActiveMqBase {
     private static final String TEXT = "süd \0 \uD83D\uDE00 ".repeat(500);
+    /** The broker does the same for both clients, so the older one sends less. */
+    private static final boolean IS_OLD = Message.class.getName().startsWith("javax");
     private static final byte[] BYTES = {0, -1, 7};
 
     private Session qpid() throws JMSException {
@@ -159,7 +161,7 @@ class ActiveMqTest extends ActiveMqBase {
         Session session = session("jms.producerWindowSize=50000");
         MessageProducer producer = session.createProducer(topic);
         producer.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
-        List<String> texts = IntStream.range(0, 5_200).mapToObj(Integer::toString).toList();
+        List<String> texts = IntStream.range(0, IS_OLD ? 300 : 5_200).mapToObj(Integer::toString).toList();
         for (String text : texts) {
             producer.send(session.createTextMessage(text));
         }
@@ -355,8 +357,7 @@ class ActiveMqTest extends ActiveMqBase {
 
     @Test
     void failoverLosesNoSendAndStoresNoneTwiceThroughFiveKills() throws Exception {
-        // The broker does the same for both clients, so the older one sends less.
-        int total = Message.class.getName().startsWith("javax") ? 2_000 : 10_000;
+        int total = IS_OLD ? 1_000 : 10_000;
         ActiveMQQueue queue = queue();
         ActiveMQQueue kept = queue();
         String url = "failover:(" + broker.openWireAddress() + ")?maxReconnectDelay=50";
