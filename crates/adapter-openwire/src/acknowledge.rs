@@ -12,6 +12,8 @@ use postroad_openwire::{MessageAck, MessageId, Throwable};
 /// Bytes of a client's reason for a dead letter.
 const MAX_REASON: usize = 1_024;
 
+const NOT_HELD: &str = "it acknowledges a message that its consumer does not hold any more";
+
 impl Adapter {
     pub(crate) fn on_ack(
         &mut self,
@@ -36,7 +38,13 @@ impl Adapter {
             self.give_credit(link, commands);
             return Ok(Progress::Done);
         };
-        let range = match consumer.range_of(ack, last) {
+        // A range of the connection before says nothing of the messages that lie before its last one now.
+        let is_old = self.peer.has_failed_over
+            && ack.first.as_ref().is_some_and(|first| consumer.find(first).is_none());
+        if let Some(txn) = txn.filter(|_| is_old) {
+            self.transactions.spoil(txn, &Fault::new(Code::IllegalState, NOT_HELD));
+        }
+        let range = match if is_old { Ok(vec![last]) } else { consumer.range_of(ack, last) } {
             Ok(range) => range,
             Err(fault) => {
                 txn.inspect(|&txn| self.transactions.spoil(txn, &fault));
@@ -71,8 +79,7 @@ impl Adapter {
             return Err(Fault::fatal("the client acknowledges a message that it was never sent"));
         }
         if let Some(txn) = txn.filter(|_| !is_advisory) {
-            let text = "it acknowledges a message that its consumer does not hold any more";
-            self.transactions.spoil(txn, &Fault::new(Code::IllegalState, text));
+            self.transactions.spoil(txn, &Fault::new(Code::IllegalState, NOT_HELD));
         }
         Ok(Progress::Done)
     }

@@ -72,6 +72,8 @@ pub struct Adapter {
     /// The time of the latest input or deadline.
     pub(crate) now_ms: u64,
     unfinished: Share,
+    /// Bytes of a frame that has come in part.
+    undecoded: usize,
     /// Frames that are not carried out yet.
     waiting: VecDeque<Structure>,
     pub(crate) out: Frames,
@@ -97,6 +99,7 @@ impl Adapter {
             conn,
             beats: Beats::new(now_ms, config.open_timeout_ms),
             unfinished: Share::of(&config.unfinished),
+            undecoded: 0,
             config,
             peer: Peer::at(peer_address),
             stage: Stage::Fresh,
@@ -276,6 +279,16 @@ fn reply_to(frame: &Structure) -> Reply {
     })
 }
 
+impl Adapter {
+    /// Takes memory from the budget of all clients, or ends the connection. A small frame may have become a large message.
+    fn take_share(&mut self, commands: &mut Vec<Command>) {
+        if self.stage != Stage::Over && !self.unfinished.resize(self.undecoded + self.sending.excess()) {
+            let text = "unfinished messages of all clients fill their memory: send it again later";
+            self.fail(Reply(None), &Fault::new(Code::LimitReached, text), commands);
+        }
+    }
+}
+
 impl ProtocolAdapter for Adapter {
     fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
         self.now_ms = now_ms;
@@ -291,10 +304,8 @@ impl ProtocolAdapter for Adapter {
                 Err(error) => self.fail(Reply(None), &error.into(), commands),
             }
         }
-        if self.stage != Stage::Over && !self.unfinished.resize(bytes.len()) {
-            let text = "unfinished frames of all clients fill their memory: send it again later";
-            self.fail(Reply(None), &Fault::new(Code::LimitReached, text), commands);
-        }
+        self.undecoded = bytes.len();
+        self.take_share(commands);
         if self.stage == Stage::Over {
             bytes.clear();
         }
@@ -343,6 +354,7 @@ impl ProtocolAdapter for Adapter {
             _ => {}
         }
         self.proceed(commands);
+        self.take_share(commands);
     }
 
     fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {

@@ -33,6 +33,13 @@ pub(crate) struct Sending {
     unanswered: usize,
 }
 
+impl Sending {
+    /// Bytes of unanswered messages beyond those that each connection may have.
+    pub(crate) const fn excess(&self) -> usize {
+        self.unanswered.saturating_sub(MAX_UNANSWERED)
+    }
+}
+
 impl Default for Sending {
     fn default() -> Self {
         let (producers, outlets, lanes) = Default::default();
@@ -263,8 +270,9 @@ impl Adapter {
         }
         let stored = Stored::of(kind, message, &self.config)?;
         let parts = parts(required(message.destination.as_ref(), "destination")?)?;
-        let copies = stored.len().saturating_mul(parts.len());
-        if parts.len() > 1 && copies > self.config.max_message {
+        let first = parts.first().filter(|_| parts.len() > 1).map(|part| stored.sent_to(part, &self.config));
+        let copies = first.transpose()?.map_or(0, |first| first.message.len().saturating_mul(parts.len()));
+        if copies > self.config.max_message {
             let text = format!(
                 "the copies for a composite destination have {copies} bytes together, more than max_message_size"
             );

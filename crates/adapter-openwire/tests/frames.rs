@@ -313,6 +313,23 @@ fn a_range_with_more_messages_than_the_program_had_finishes_none() {
 }
 
 #[test]
+fn a_range_from_before_a_failover_finishes_no_message_that_it_does_not_name() {
+    let mut world = World::new();
+    world.say(&(1..=3).map(|sequence| send(message("q", sequence))).collect::<Vec<_>>());
+    world.replace();
+    let again = ConnectionInfo {
+        head: ASKS,
+        connection: Some(connection()),
+        failover_reconnect: true,
+        ..Default::default()
+    };
+    world.say(&[format(12), again.into(), consumer(1, "q", 5).into()]);
+    let (first, last) = (message("q", 77).id, world.delivered[2].id.clone());
+    world.say(&[MessageAck { first, count: 3, ..ack(1, MessageAck::STANDARD, last) }.into()]);
+    assert_eq!(world.contents("q"), [1, 2]);
+}
+
+#[test]
 fn the_broker_shows_that_it_lives_and_gives_up_a_silent_client() {
     let mut world = World::new();
     let mut times = Vec::new();

@@ -74,10 +74,6 @@ impl Stored {
         })
     }
 
-    pub(crate) const fn len(&self) -> usize {
-        self.length
-    }
-
     /// The message as it enters the broker. It is checked as one of an AMQP client is.
     pub(crate) fn sent_to(&self, to: &Destination, config: &AdapterConfig) -> Result<Incoming, Fault> {
         let mut out = BytesMut::with_capacity(self.length + 384);

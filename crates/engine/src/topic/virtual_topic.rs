@@ -28,18 +28,22 @@ pub(crate) fn subscription_of(state: &State, queue: &str) -> Option<ObjectKey> {
 pub(crate) fn fill(broker: &mut Broker, conn: ConnId, queue: StoreKey, topic: &str) -> Result<(), Refusal> {
     let (state, user) = (&broker.storage.state, broker.user_of(conn));
     let queue = state.stores[queue].name.to_string();
-    let is_filled = subscription_of(state, &queue).is_some()
-        || state.joins.values().any(|join| join.settings.destination == queue)
+    let subject = Subject::Topic(topic.to_owned());
+    let made = subscription_of(state, &queue).and_then(|made| state.objects[&made].settings.topics.as_ref());
+    // The subscription runs as its first consumer's user. A later one takes it over if that user has lost the right.
+    let is_withheld =
+        made.is_some_and(|made| state.check_right(&made.user, Right::Receive, &subject).is_err());
+    let is_filled = state.joins.values().any(|join| join.settings.destination == queue)
         || state
             .objects
             .values()
             .any(|object| object.settings.topics.as_ref().is_some_and(|topics| topics.to == queue));
-    if is_filled {
+    if is_filled && !is_withheld {
         return Ok(());
     }
     let name = format!("{PREFIX}{queue}");
     check_object_name(&name)?;
-    state.check_right(user, Right::Receive, &Subject::Topic(topic.to_owned()))?;
+    state.check_right(user, Right::Receive, &subject)?;
     settings::topics_to_subscribe(state, topic)?;
     state.check_disk(&name)?;
     broker.check_first_use(conn)?;

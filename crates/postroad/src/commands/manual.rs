@@ -116,6 +116,7 @@ fn settings(text: &mut String) {
     text.push_str("# Settings\n\n`postroad init` writes this file:\n\n```toml\n");
     text.push_str(postroad_config::example());
     text.push_str("```\n\nEvery setting has one name: in the file, as a flag (`--max-hops`), and in JSON (`max_hops`).\n");
+    text.push_str("[Limits](../limits.md) has the further keys of `[broker]`, and [Rights](../behaviour/rights.md) has `[[user_limits]]`.\n");
     text.push_str("A `[[template]]` has the settings of a queue.\n");
     settings_of::<QueueSettings>("[[queue]]", text);
     settings_of::<ChannelSettings>("[[channel]]", text);
