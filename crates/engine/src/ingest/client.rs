@@ -131,6 +131,7 @@ impl Broker {
             topic: admitted.topic.as_ref().map(|topic| &*topic.name),
             message_id: admitted.message_id.as_deref(),
             is_retained: admitted.retain,
+            extra: None,
         };
         self.find_room(admitted.store, source, &candidate)?;
         Ok(admitted)

@@ -23,6 +23,8 @@ use postroad_model::id::{BodyId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::PublisherDedupe;
+use postroad_record::Extra;
+use std::sync::Arc;
 
 /// Who brings a message to a store.
 #[derive(Clone, Copy, Debug)]
@@ -118,12 +120,22 @@ pub(crate) struct Candidate<'a> {
     pub(crate) topic: Option<&'a str>,
     pub(crate) message_id: Option<&'a str>,
     pub(crate) is_retained: bool,
+    /// The header of a dead letter, whose fields can be publish keys.
+    pub(crate) extra: Option<&'a Arc<Extra>>,
 }
 
 impl<'a> Candidate<'a> {
     /// A message that is to be stored now.
     pub(crate) const fn new(body: Body<'a>, facts: &'a Facts) -> Self {
-        Self { body, facts, fate: Fate::Stored, topic: None, message_id: None, is_retained: false }
+        Self {
+            body,
+            facts,
+            fate: Fate::Stored,
+            topic: None,
+            message_id: None,
+            is_retained: false,
+            extra: None,
+        }
     }
 }
 
@@ -200,7 +212,7 @@ impl Broker {
             state.check_schedule(store)?;
             Vec::new()
         } else {
-            message.map_or_else(Vec::new, |message| state.values_for_room(store, message, facts))
+            message.map_or_else(Vec::new, |message| state.values_for_room(store, message, candidate))
         };
         let durable = checks.disk && store.keeps_on_disk(facts.durable || facts.stays_on_disk);
         if let Some(conn) = checks.reserve {

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
 use crate::collections::ranges::push_id;
 use crate::hooks;
-use crate::ingest::event::Facts;
+use crate::ingest::Candidate;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -353,12 +353,13 @@ impl State {
         &self,
         store: &Store,
         message: &Message,
-        facts: &Facts,
+        candidate: &Candidate<'_>,
     ) -> Vec<(String, String)> {
         if !is_full(store) {
             return Vec::new();
         }
-        store.publish_key_values(&View { message, event: &self.event(store.next_id, BodyId(0), facts, None) })
+        let event = &self.event(store.next_id, BodyId(0), candidate.facts, candidate.extra.cloned());
+        store.publish_key_values(&View { message, event })
     }
 
     /// The oldest event has to make room, and nothing can take it: rather than losing it the new one is refused.

@@ -164,19 +164,17 @@ impl Broker {
         let origin = origin.map(|store| self.storage.state.source_of(store).origin_of(event));
         let before = event.extra.as_deref().cloned().unwrap_or_default();
         let dead = Some(Box::new(self.storage.state.header(event, dest, cause)));
-        let extra = Extra { origin: before.origin.or(origin), dead, ..before };
+        let extra = Arc::new(Extra { origin: before.origin.or(origin), dead, ..before });
         // A dead letter does not expire: evidence must not vanish (DLQ-4).
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body);
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
-        if self
-            .admit(dead_store, Source::DeadLetter, &Candidate::new(Body::Held(event.body), &facts))
-            .is_err()
-        {
+        let candidate = Candidate { extra: Some(&extra), ..Candidate::new(Body::Held(event.body), &facts) };
+        if self.admit(dead_store, Source::DeadLetter, &candidate).is_err() {
             return false;
         }
         // A neighbour gets the dead letter under its number here.
         self.storage.prove_identity(dead_store);
-        let copy = self.store_event(dead_store, event.body, &facts, Some(Arc::new(extra)));
+        let copy = self.store_event(dead_store, event.body, &facts, Some(extra));
         hooks::note_dead_letter(&mut self.storage);
         self.storage.copy_outcome_annotations(
             (source, event.id),
