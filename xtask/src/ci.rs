@@ -52,7 +52,6 @@ const TESTS: &[Lane] = &[
 
 /// Stages that no clock can disturb. Clippy is not the first of its lane: `cargo test` would wait for its lock on `target/debug`.
 const BACKGROUND: &[Lane] = &[
-    &[stage("instructions", |workspace, report| instructions::run(workspace, &[], report))],
     &[
         stage("lint", lint::run),
         stage("deny", rust::deny),
@@ -61,8 +60,9 @@ const BACKGROUND: &[Lane] = &[
     ],
 ];
 
-/// Stages of `--long`. They measure how long clients wait, so they run alone.
+/// Stages of `--long`. They need an optimised build or other programs, and some measure how long clients wait, so they run alone.
 const LONG: Lane = &[
+    stage("instructions", |workspace, report| instructions::run(workspace, &[], report)),
     stage("releases", releases::run),
     stage("imports", interop::imports),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),

@@ -62,8 +62,8 @@ usage: cargo xtask COMMAND
                     Lines of several loads run only when named, twice for each build and without a verdict
   instructions [--bless]
                     instructions of the hot paths against tools/hot-paths/instructions.toml (needs valgrind)
-  ci [--long]       setup, verify, lint, deny, instructions, interop and short soaks, beside each other. With `--long`
-                    also the tests of the last release, the attacks, and the soaks and the simulator at full length
+  ci [--long]       setup, verify, lint, deny, interop and short soaks, beside each other. With `--long`
+                    also instructions, the tests of the last release, the attacks, and the soaks and the simulator at full length
   ci --only STAGE   one stage of these, by the name that `ci` prints
 ";
 
