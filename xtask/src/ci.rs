@@ -51,14 +51,12 @@ const TESTS: &[Lane] = &[
 ];
 
 /// Stages that no clock can disturb. Clippy is not the first of its lane: `cargo test` would wait for its lock on `target/debug`.
-const BACKGROUND: &[Lane] = &[
-    &[
-        stage("lint", lint::run),
-        stage("deny", rust::deny),
-        stage("clippy", |workspace, report| rust::clippy(workspace, &[], report)),
-        stage("fuzz targets", fuzz::check),
-    ],
-];
+const BACKGROUND: &[Lane] = &[&[
+    stage("lint", lint::run),
+    stage("deny", rust::deny),
+    stage("clippy", |workspace, report| rust::clippy(workspace, &[], report)),
+    stage("fuzz targets", fuzz::check),
+]];
 
 /// Stages of `--long`. They need an optimised build or other programs, and some measure how long clients wait, so they run alone.
 const LONG: Lane = &[

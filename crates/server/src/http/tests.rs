@@ -38,8 +38,11 @@ struct Backend {
 
 impl Backend {
     fn new() -> Self {
-        let settings = BrokerSettings { name: String::from("A"), ..BrokerSettings::default() };
-        let mut engine = Engine::new(settings, [7; 16]);
+        Self::with(BrokerSettings::default())
+    }
+
+    fn with(settings: BrokerSettings) -> Self {
+        let mut engine = Engine::new(BrokerSettings { name: String::from("A"), ..settings }, [7; 16]);
         engine.recovered(false);
         Self { engine, now: 1_000, output: Output::default(), idle: false }
     }

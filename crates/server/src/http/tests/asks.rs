@@ -52,10 +52,10 @@ impl Asker {
         self.ask(ask::routes(q(), Vec::new()));
         self.ask(ask::explain(q(), Intent::Put));
         self.ask(ask::trace(q(), false));
-        self.ask(ask::delete_store(kind, q(), false, true, false));
+        self.ask(ask::delete_store(kind, q(), false, false, true));
         let number = self.ask(ask::list_deleted())[0].number;
         self.ask(ask::undelete(number, None));
-        self.ask(ask::delete_store(kind, q(), false, true, false));
+        self.ask(ask::delete_store(kind, q(), false, false, true));
         let number = self.ask(ask::list_deleted())[0].number;
         self.ask(ask::forget_deleted(number));
         self.ask(ask::put_queue(q(), QueueSettings::default(), false));
@@ -98,7 +98,9 @@ impl Asker {
 
     fn network(&mut self) {
         let b = || "B".to_owned();
-        self.ask(ask::put_definition(b(), LinkSettings::default().wrap()));
+        let link =
+            LinkSettings { to: b(), address: vec!["amqp://127.0.0.1:1".into()], ..LinkSettings::default() };
+        self.ask(ask::put_definition(b(), link.wrap()));
         self.ask(ask::show_definition(Noun::Link, b()));
         self.ask(ask::settings::<LinkSettings>(b()));
         self.ask(ask::list_definitions(Noun::Link, None, 5));
@@ -142,7 +144,9 @@ impl Asker {
 
 #[test]
 fn every_request_gets_the_answer_that_the_table_declares() {
-    let mut asker = Asker { backend: Backend::new(), asked: BTreeSet::new() };
+    let mut backend = Backend::with(BrokerSettings { keep_deleted: 60_000, ..BrokerSettings::default() });
+    backend.engine.bootstrap(0);
+    let mut asker = Asker { backend, asked: BTreeSet::new() };
     asker.stores();
     asker.channels();
     asker.network();
