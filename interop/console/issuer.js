@@ -46,9 +46,16 @@ export class Issuer {
   /** Publishes these keys, and signs with the first one. */
   use(keys) {
     this.keys = keys;
-    const program = (id) => ({ client_id: id, client_secret: SECRET, grant_types: ['client_credentials'], response_types: [] });
+    const program = (id) => ({
+      client_id: id,
+      client_secret: SECRET,
+      grant_types: ['client_credentials'],
+      response_types: [],
+    });
     const redirects = this.consoles.map((url) => `${url}/api/v1/session/openid/callback`);
-    const consoles = redirects.length ? [{ client_id: 'console', client_secret: SECRET, redirect_uris: redirects }] : [];
+    const consoles = redirects.length
+      ? [{ client_id: 'console', client_secret: SECRET, redirect_uris: redirects }]
+      : [];
     const provider = new Provider(this.url, {
       clients: [...Object.keys(GROUPS).map(program), ...consoles],
       jwks: { keys },
@@ -57,22 +64,34 @@ export class Issuer {
       claims: { openid: ['sub'], groups: ['groups'] },
       findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, groups: GROUPS[sub] }) }),
       extraTokenClaims: (_, token) => ({ groups: GROUPS[token.clientId] }),
-      ttl: { ClientCredentials: () => this.life, AccessToken: 600, IdToken: 600, Interaction: 600, Session: 600, Grant: 600 },
+      ttl: {
+        ClientCredentials: () => this.life,
+        AccessToken: 600,
+        IdToken: 600,
+        Interaction: 600,
+        Session: 600,
+        Grant: 600,
+      },
       features: {
         devInteractions: { enabled: false },
         clientCredentials: { enabled: true },
-        resourceIndicators: { getResourceServerInfo: (_, audience) => ({ audience, scope: '', accessTokenFormat: 'jwt' }) },
+        resourceIndicators: {
+          getResourceServerInfo: (_, audience) => ({ audience, scope: '', accessTokenFormat: 'jwt' }),
+        },
       },
     });
     const serve = provider.callback();
-    this.handle = (request, response) => (request.url.startsWith('/interaction/') ? interact(provider, request, response) : serve(request, response));
+    this.handle = (request, response) =>
+      request.url.startsWith('/interaction/') ? interact(provider, request, response) : serve(request, response);
   }
 
   /** An access token of a program. */
   async token(client, resource = AUDIENCE) {
     const authorization = `Basic ${btoa(`${client}:${encodeURIComponent(SECRET)}`)}`;
     const body = new URLSearchParams({ grant_type: 'client_credentials', resource });
-    const answer = await (await fetch(`${this.url}/token`, { method: 'POST', headers: { authorization }, body })).json();
+    const answer = await (
+      await fetch(`${this.url}/token`, { method: 'POST', headers: { authorization }, body })
+    ).json();
     if (!answer.access_token) throw new Error(JSON.stringify(answer));
     return answer.access_token;
   }
@@ -81,9 +100,15 @@ export class Issuer {
 /** The issuer's login page. The one that comes with the library loads a font from elsewhere. */
 async function interact(provider, request, response) {
   const answer = new URL(request.url, provider.issuer).searchParams.get('user');
-  if (answer === null) return response.setHeader('content-type', 'text/html').end('<form><input name="user"><button>Sign in</button></form>');
+  if (answer === null)
+    return response
+      .setHeader('content-type', 'text/html')
+      .end('<form><input name="user"><button>Sign in</button></form>');
   if (answer === '') return provider.interactionFinished(request, response, { error: 'access_denied' });
   const grant = new provider.Grant({ accountId: answer, clientId: 'console' });
   grant.addOIDCScope('openid groups');
-  return provider.interactionFinished(request, response, { login: { accountId: answer }, consent: { grantId: await grant.save() } });
+  return provider.interactionFinished(request, response, {
+    login: { accountId: answer },
+    consent: { grantId: await grant.save() },
+  });
 }

@@ -57,13 +57,20 @@ async function ask(broker, authorization, path = '/session') {
 const withToken = (broker, token, path) => ask(broker, `Bearer ${token}`, path);
 
 function amqp(t, broker, password) {
-  const connection = rhea.create_container().connect({ host: '127.0.0.1', port: broker.port, username: 'root', password, reconnect: false });
+  const connection = rhea
+    .create_container()
+    .connect({ host: '127.0.0.1', port: broker.port, username: 'root', password, reconnect: false });
   t.after(() => connection.close());
   return connection.on('disconnected', () => {});
 }
 
 async function device(t, broker, password) {
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker.mqttPort}`, { username: 'any', password, protocolVersion: 5, reconnectPeriod: 0 });
+  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker.mqttPort}`, {
+    username: 'any',
+    password,
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+  });
   t.after(() => client.end(true));
   return client;
 }
@@ -72,7 +79,9 @@ async function device(t, broker, password) {
 async function stomp(broker, passcode) {
   const [, port] = /serving STOMP.*127\.0\.0\.1:(\d+)/.exec(readFileSync(broker.logFile, 'utf8'));
   const socket = connect(port, '127.0.0.1').setEncoding('utf8');
-  socket.write(`CONNECT\naccept-version:1.2\nhost:x\nlogin:any\npasscode:${passcode}\n\n\0SEND\ndestination:/queue/orders\nreceipt:1\n\nx\0`);
+  socket.write(
+    `CONNECT\naccept-version:1.2\nhost:x\nlogin:any\npasscode:${passcode}\n\n\0SEND\ndestination:/queue/orders\nreceipt:1\n\nx\0`,
+  );
   let heard = '';
   for await (const piece of socket) {
     heard += piece;
@@ -83,7 +92,8 @@ async function stomp(broker, passcode) {
 
 const now = Math.floor(Date.now() / 1000);
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-const signedBy = (jwk) => (text) => sign('sha256', Buffer.from(text), createPrivateKey({ key: jwk, format: 'jwk' })).toString('base64url');
+const signedBy = (jwk) => (text) =>
+  sign('sha256', Buffer.from(text), createPrivateKey({ key: jwk, format: 'jwk' })).toString('base64url');
 
 /** A token that the issuer would not make: a good one with these changes. */
 function signedToken({ url, keys: [key] }, claims, alg = 'RS256', signature = signedBy(key)) {
@@ -92,7 +102,10 @@ function signedToken({ url, keys: [key] }, claims, alg = 'RS256', signature = si
 }
 
 test('a token is the password in every protocol, and its groups give rights', options, async (t) => {
-  const { issuer, broker } = await start(t, '[log]\nlevel = "trace"\n[[listener]]\nprotocol = "stomp"\naddress = "127.0.0.1:0"');
+  const { issuer, broker } = await start(
+    t,
+    '[log]\nlevel = "trace"\n[[listener]]\nprotocol = "stomp"\naddress = "127.0.0.1:0"',
+  );
   const [shop, olga, root] = await Promise.all(['shop', 'olga', 'root'].map((client) => issuer.token(client)));
   const sender = amqp(t, broker, shop).open_sender('orders');
   await once(sender, 'sendable');
@@ -101,12 +114,16 @@ test('a token is the password in every protocol, and its groups give rights', op
   await (await device(t, broker, shop)).publishAsync('$queue/orders', 'x', { qos: 1 });
   assert.match(await stomp(broker, shop), /RECEIPT/);
   const senders = [];
-  amqp(t, broker, olga).open_receiver('orders').on('message', ({ message }) => senders.push(message.message_annotations['x-opt-postroad-sender']));
+  amqp(t, broker, olga)
+    .open_receiver('orders')
+    .on('message', ({ message }) => senders.push(message.message_annotations['x-opt-postroad-sender']));
   await eventually('three messages', () => senders.length === 3);
   assert.deepEqual(senders, Array(3).fill('oauth:shop'));
   assert.equal((await withToken(broker, shop, '/queues/orders')).status, 200);
   // The last one has the name of a local administrator, and a group `admin`.
-  const statuses = await Promise.all([shop, olga, root].map(async (token) => (await withToken(broker, token, '/users')).status));
+  const statuses = await Promise.all(
+    [shop, olga, root].map(async (token) => (await withToken(broker, token, '/users')).status),
+  );
   assert.deepEqual(statuses, [403, 200, 403]);
   const shown = readFileSync(broker.logFile, 'utf8');
   for (const secret of [shop.split('.')[2], SECRET]) assert.ok(!shown.includes(secret));
@@ -131,7 +148,10 @@ test('a bad token is refused with its reason', options, async (t) => {
     [made({ at_hash: 'x' }), /no access token/],
     [made({ iat: now - 9, groups: ['operators'] }), /a newer token of this user has other groups/],
     [made({}, 'none', () => ''), /signed with a public key/],
-    [made({}, 'HS256', (text) => createHmac('sha256', key.n).update(text).digest('base64url')), /signed with a public key/],
+    [
+      made({}, 'HS256', (text) => createHmac('sha256', key.n).update(text).digest('base64url')),
+      /signed with a public key/,
+    ],
     [made({}, 'RS256', signedBy(newKey())), /no key of the issuer/],
     ['opaque', /no JWT/],
   ]) {
@@ -148,9 +168,15 @@ test('keys come over HTTPS only from a server that the named authority vouches f
   t.after(() => rmSync(folder, { recursive: true }));
   const made = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes';
   const server = '-CA ca.pem -CAkey ca.key -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE';
-  execSync(`${made} -subj /CN=ca -keyout ca.key -out ca.pem && ${made} -subj /CN=issuer -keyout key -out cert ${server}`, { cwd: folder, stdio: 'ignore' });
+  execSync(
+    `${made} -subj /CN=ca -keyout ca.key -out ca.pem && ${made} -subj /CN=issuer -keyout key -out cert ${server}`,
+    { cwd: folder, stdio: 'ignore' },
+  );
   const tls = { key: readFileSync(join(folder, 'key')), cert: readFileSync(join(folder, 'cert')) };
-  for (const [more, status] of [[`ca = "${join(folder, 'ca.pem')}"`, 200], ['', 503]]) {
+  for (const [more, status] of [
+    [`ca = "${join(folder, 'ca.pem')}"`, 200],
+    ['', 503],
+  ]) {
     const { issuer, broker } = await start(t, more, tls);
     assert.equal((await withToken(broker, signedToken(issuer, {}))).status, status);
   }
@@ -170,20 +196,24 @@ test('a connection ends when its token expires, unless the setting keeps it', op
   proves('LGN-2');
 });
 
-test('a new key counts at once, a withdrawn one after the next fetch, and strangers cause few fetches', options, async (t) => {
-  const { issuer, broker } = await start(t, 'refresh_keys = "1s"');
-  const old = await issuer.token('shop');
-  assert.equal((await withToken(broker, old)).status, 200);
-  issuer.use([newKey(), ...issuer.keys]);
-  const next = await issuer.token('shop');
-  assert.deepEqual([(await withToken(broker, next)).status, (await withToken(broker, old)).status], [200, 200]);
-  issuer.use(issuer.keys.slice(0, 1));
-  await eventually('the old key to end', async () => (await withToken(broker, old)).status === 401);
-  issuer.asked.length = 0;
-  await Promise.all(Array.from({ length: 20 }, () => withToken(broker, old)));
-  assert.ok(issuer.asked.filter((path) => path === '/jwks').length <= 3, `${issuer.asked}`);
-  proves('LGN-2');
-});
+test(
+  'a new key counts at once, a withdrawn one after the next fetch, and strangers cause few fetches',
+  options,
+  async (t) => {
+    const { issuer, broker } = await start(t, 'refresh_keys = "1s"');
+    const old = await issuer.token('shop');
+    assert.equal((await withToken(broker, old)).status, 200);
+    issuer.use([newKey(), ...issuer.keys]);
+    const next = await issuer.token('shop');
+    assert.deepEqual([(await withToken(broker, next)).status, (await withToken(broker, old)).status], [200, 200]);
+    issuer.use(issuer.keys.slice(0, 1));
+    await eventually('the old key to end', async () => (await withToken(broker, old)).status === 401);
+    issuer.asked.length = 0;
+    await Promise.all(Array.from({ length: 20 }, () => withToken(broker, old)));
+    assert.ok(issuer.asked.filter((path) => path === '/jwks').length <= 3, `${issuer.asked}`);
+    proves('LGN-2');
+  },
+);
 
 test('while the issuer is away, known keys and local users go on', options, async (t) => {
   const { issuer, broker } = await start(t, 'timeout = "1s"\nrefresh_keys = "1s"');
@@ -191,7 +221,10 @@ test('while the issuer is away, known keys and local users go on', options, asyn
   issuer.hangs = true;
   const began = Date.now();
   const [first, local] = await Promise.all([withToken(broker, known), ask(broker, ROOT)]);
-  assert.deepEqual([first.status, first.message, local.status], [503, 'login refused: the token issuer is not available: try again later', 200]);
+  assert.deepEqual(
+    [first.status, first.message, local.status],
+    [503, 'login refused: the token issuer is not available: try again later', 200],
+  );
   assert.ok(Date.now() - began < 5000);
   issuer.hangs = false;
   assert.equal((await withToken(broker, known)).status, 200);
@@ -232,7 +265,10 @@ test('the console logs in at the issuer, through a follower too', inBrowser, asy
   await signIn(page, follower.url, 'olga');
   await page.getByRole('button', { name: 'oauth:olga' }).waitFor();
   assert.equal(await session(), 200);
-  const sent = new URL(issuer.asked.findLast((path) => path.startsWith('/auth?')), issuer.url).searchParams;
+  const sent = new URL(
+    issuer.asked.findLast((path) => path.startsWith('/auth?')),
+    issuer.url,
+  ).searchParams;
   assert.ok(sent.get('state') && sent.get('nonce') && sent.get('code_challenge_method') === 'S256');
 
   // A fresh answer of the issuer logs in only the browser that asked, and only with the nonce that it sent.
@@ -240,7 +276,9 @@ test('the console logs in at the issuer, through a follower too', inBrowser, asy
   await page.getByRole('button', { name: 'oauth:olga' }).click();
   await page.getByRole('button', { name: 'Use your company account' }).waitFor();
   for (const wrong of [null, 'state', 'nonce']) {
-    const request = new URL(await page.evaluate(async () => (await (await fetch('/api/v1/session/openid', { method: 'POST' })).json()).url));
+    const request = new URL(
+      await page.evaluate(async () => (await (await fetch('/api/v1/session/openid', { method: 'POST' })).json()).url),
+    );
     if (wrong) request.searchParams.set(wrong, 'of-somebody-else');
     await page.goto(wrong ? request.href : used);
     await page.getByText('The company login failed').waitFor();
