@@ -116,23 +116,7 @@ impl Broker {
 
 impl State {
     /// Facts that the broker adds to a delivery (CH-3, DLQ-3, ARC-3).
-    #[inline]
     pub(crate) fn annotations(&self, store: &Store, event: &StoredEvent, from: DeliveredFrom) -> Annotations {
-        let source = self.source_of(store);
-        let is_plain = event.extra.is_none() && !source.is_hidden && !source.expose_origin();
-        match from {
-            DeliveredFrom::Queue { begins_group: false, .. } | DeliveredFrom::Volatile { .. } if is_plain => {
-                Annotations {
-                    channel: (!source.is_queue()).then(|| (source.name.clone(), event.id)),
-                    ..Annotations::default()
-                }
-            }
-            _ => self.all_annotations(store, event, from),
-        }
-    }
-
-    #[inline(never)]
-    fn all_annotations(&self, store: &Store, event: &StoredEvent, from: DeliveredFrom) -> Annotations {
         let extra = event.extra.as_deref();
         let store = self.source_of(store);
         if store.is_hidden {
