@@ -180,7 +180,7 @@ impl Adapter {
         }
     }
 
-    /// What is not known has ended before.
+    /// An unknown object has been removed already.
     fn on_remove(&mut self, info: &RemoveInfo, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         if self.consumers.are_opening() {
             return Ok(Progress::Later);
@@ -258,7 +258,7 @@ impl Adapter {
     }
 }
 
-/// Who waits for the response to a frame.
+/// The command number that a frame's response must carry, if the client wants one.
 fn reply_to(frame: &Structure) -> Reply {
     Reply::from(match frame {
         Structure::Message(_, command) => command.head,

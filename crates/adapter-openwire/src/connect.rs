@@ -36,7 +36,7 @@ pub(crate) enum Stage {
     Over,
 }
 
-/// What is known of the client.
+/// The client's address, login and options.
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
     /// Its network address, for people.

@@ -17,7 +17,7 @@ use std::ops::RangeInclusive;
 /// A producer or consumer of a client: the number of its session, and its own.
 pub(crate) type Key = (i64, i64);
 
-/// What a client says of the last message that its program was given, if there was none, and if it does not know.
+/// Values of a client's `lastDeliveredSequenceId`: its program got no message, or it does not know.
 const NONE_DELIVERED: i64 = -1;
 pub(crate) const NOT_KNOWN: i64 = -2;
 
@@ -251,7 +251,7 @@ impl Adapter {
         for part in consumer.parts.iter_mut().filter(|part| part.state == PartState::Open) {
             let Some(consumer) = part.key else { continue };
             part.state = PartState::Closing;
-            // What is on its way here never reaches the client.
+            // Deliveries still on their way to this adapter never reach the client.
             let (first, outcome) = (part.delivered, Settlement::Released);
             commands.push(Command::Settle {
                 consumer,

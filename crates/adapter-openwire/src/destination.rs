@@ -8,7 +8,7 @@ use postroad_model::refusal::Code;
 use postroad_openwire::Destination;
 use postroad_topics::DOTTED;
 
-/// What stands before the name of a temporary destination in its address.
+/// The prefix of a temporary destination's address.
 pub(crate) const TEMPORARY: &str = "$tmp.";
 pub(crate) const ADVISORY: &str = "ActiveMQ.Advisory.";
 /// ActiveMQ's name for the dead-letter queue.

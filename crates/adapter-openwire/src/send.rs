@@ -27,7 +27,7 @@ pub(crate) struct Sending {
     outlets: BTreeMap<LinkNo, Outlet>,
     /// The outlet for messages whose producer has none for their destination.
     pub(crate) relay: LinkNo,
-    /// What waits, by session. No list is empty.
+    /// Waiting sends and closes, by session. No list is empty.
     lanes: BTreeMap<i64, VecDeque<Waiting>>,
     /// Bytes of the messages that wait, here or in the engine.
     unanswered: usize,
@@ -67,7 +67,7 @@ struct Outlet {
     unanswered: BTreeMap<u64, Receipt>,
 }
 
-/// What is to be done when a message has its outcome.
+/// The answers that are due when a message has its outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Receipt {
     pub(crate) reply: Reply,

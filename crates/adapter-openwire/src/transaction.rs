@@ -36,13 +36,13 @@ struct Transaction {
     consumers: BTreeSet<LinkNo>,
     /// Why it can't be committed.
     failed: Option<Fault>,
-    /// What the client wants, and who waits for that.
+    /// The commit or rollback that the client asked for, and its pending answer.
     end: Option<(TxnEnd, Receipt)>,
     /// For one send to several destinations.
     number: Option<SendNumber>,
 }
 
-/// What the engine knows of a transaction.
+/// The state of a transaction in the engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     #[default]

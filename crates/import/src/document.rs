@@ -276,11 +276,11 @@ fn written(value: &Value) -> String {
     }
 }
 
-/// What is left to do at a listener with TLS.
+/// The advice for a listener with TLS.
 pub(crate) const CERTIFICATE: &str =
     "put the certificate into tls/broker.pem and its key into tls/broker.key";
 
-/// What is left to do at a link with TLS.
+/// The advice for a link with TLS.
 pub(crate) const DISABLED_FOR_TLS: &str =
     "the link is disabled: name the neighbour's authority in its ca, then write enabled = true";
 

@@ -149,7 +149,7 @@ parts! {
         content: Option<Content>,
         /// For [`crate::decode_map`].
         properties: Option<Bytes>,
-        /// What an advisory is about.
+        /// The subject of an advisory.
         data_structure: Option<Structure>,
         target_consumer: Option<ConsumerId>,
         compressed: bool,
@@ -385,7 +385,7 @@ structures! {
 
     /// The identity of a message is its producer and its number there.
     110 MessageId {
-        /// What programs are shown instead.
+        /// The text that programs are shown instead.
         text: Option<String>,
         producer: Option<ProducerId>,
         sequence: i64,

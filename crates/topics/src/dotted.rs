@@ -5,7 +5,7 @@
 
 use crate::{ANY, ONE};
 
-/// What stands before a filter with dots.
+/// The prefix of a filter with dots.
 pub const DOTTED: &str = "+/$dots/";
 
 /// A topic with its dots as the slashes between levels. Its own slashes become NUL, which no topic has.

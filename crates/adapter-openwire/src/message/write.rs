@@ -98,7 +98,7 @@ impl Stored {
     }
 }
 
-/// What JMS programs are told of the kind of a destination.
+/// The kind of a destination, as the annotation for JMS programs.
 fn kind_of(destination: &Destination) -> Value {
     Value::Byte(i8::from(destination.is_topic) + 2 * i8::from(destination.is_temporary))
 }

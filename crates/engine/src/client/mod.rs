@@ -42,7 +42,7 @@ pub(crate) struct Clients {
     by_user: BTreeMap<String, BTreeSet<ConnId>>,
     /// Those that have signed on.
     tokens: sign_on::Tokens,
-    /// Who watches the temporary destinations that clients have named.
+    /// The watchers of temporary destinations that clients have named.
     pub(crate) watchers: Watchers,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,

@@ -44,7 +44,7 @@ pub(crate) struct Admitted {
     retain: bool,
 }
 
-/// Who sent a message.
+/// The sender of a message.
 #[derive(Clone, Copy)]
 pub(crate) enum Sender<'a> {
     /// The client of this connection.

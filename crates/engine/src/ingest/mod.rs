@@ -26,7 +26,7 @@ use postroad_model::settings::PublisherDedupe;
 use postroad_record::Extra;
 use std::sync::Arc;
 
-/// Who brings a message to a store.
+/// The source of a message that enters a store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Source {
     /// A producer, or an operator who sends.
@@ -101,7 +101,7 @@ pub(crate) enum Body<'a> {
     Held(BodyId),
 }
 
-/// What becomes of a message that is admitted.
+/// The fate of an admitted message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Stored,

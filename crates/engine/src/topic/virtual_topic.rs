@@ -13,7 +13,7 @@ use postroad_model::refusal::Refusal;
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::{MadeBy, Owner};
 
-/// What stands before the name of the queue in that of its subscription.
+/// The prefix of a subscription's name, before that of its queue.
 const PREFIX: &str = "virtual:";
 
 /// The subscription that was made for a queue.

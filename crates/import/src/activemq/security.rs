@@ -68,7 +68,7 @@ pub(super) fn has_passwords(broker: Element<'_>) -> bool {
     plugins(broker).any(|plugin| tag(plugin) == "simpleAuthenticationPlugin")
 }
 
-/// What to do about a password that is not written into the result.
+/// The advice for a password that is not written into the result.
 pub(super) fn password_advice(password: Option<&str>, file: &str) -> String {
     let why = password.filter(|password| password.trim().starts_with("ENC(")).and_then(unknown);
     format!("{}write the password into {file}", why.map(|why| format!("{why}: ")).unwrap_or_default())
