@@ -15,6 +15,7 @@ use crate::store::dead_letter::Cause;
 use crate::store::event_log::Hold;
 use crate::store::origins::{Origins, Verdict};
 use crate::topic::kept::{AT_ONCE, REPEAT_QUEUE, Rescue, kept_for, kept_queue, topic_of};
+use crate::topic::mark::Mark;
 use crate::topic::{distant, kept};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
@@ -226,6 +227,8 @@ fn redirect(
         Reason::Publication if kept::is_wanted_at(&broker.storage.state, heir, event) => {
             let kept = kept::keep_for(&mut broker.storage, heir);
             kept::copy_publication(broker, event, kept, None);
+            let origin = broker.storage.state.stores[queue].origin_of(event);
+            Mark::Redirected.set(&mut broker.storage, kept, origin);
             broker.take_out(queue, &[event.id], Removal::Forwarded);
             broker.storage.state.topics.receipts.note_cut(heir);
             true

@@ -191,15 +191,60 @@ fn the_backlog_of_a_deleted_link_is_rescued_in_pieces() {
 
 #[test]
 fn the_backlog_of_a_deleted_link_becomes_dead_letters_where_the_new_one_bars_it() {
-    let mut net = with_backlog(2);
-    at(&mut net, 0, "publish topic://t/y 3");
-    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
-    let exclude = serde_json::from_str(r#"[{"kind": "topic", "match": "t/x"}]"#).unwrap();
-    net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
-    pass(&mut net, 10);
-    at(&mut net, 0, "publish topic://t/x 4\npublish topic://t/y 5");
-    pass(&mut net, 10);
-    at(&mut net, 1, "got S = 3 5");
+    for restarts in [false, true] {
+        let mut net = with_backlog(2);
+        at(&mut net, 0, "publish topic://t/y 3");
+        net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
+        if restarts {
+            net.settle();
+            net.crash(0);
+        }
+        let exclude = serde_json::from_str(r#"[{"kind": "topic", "match": "t/x"}]"#).unwrap();
+        net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
+        pass(&mut net, 10);
+        at(&mut net, 0, "publish topic://t/x 4\npublish topic://t/y 5");
+        pass(&mut net, 10);
+        at(&mut net, 1, "got S = 3 5");
+        at(&mut net, 0, "stored DLQ = 1 2");
+    }
+}
+
+/// The broker `c` behind the hub `b` is retired at `a` and `b`, with two publications waiting. Its subscriber has moved to `successor`.
+fn retired_in_favour_of(successor: usize) -> Network {
+    let names = ["a", "b", "c", "d"];
+    let mut net = Network::new(&names);
+    [0, 2, 3].into_iter().for_each(|spoke| net.link(spoke, "b", 1, LinkSettings::default()));
+    at(&mut net, 2, SUBSCRIBE);
+    pass(&mut net, 2);
+    enable(&mut net.brokers[2], "b", false);
+    pass(&mut net, 70);
+    at(&mut net, 0, "publish topic://t/x 1 2");
+    at(&mut net, successor, SUBSCRIBE);
+    pass(&mut net, 2);
+    for broker in [1, 0].into_iter().filter(|broker| *broker != successor) {
+        let disposal = Some(Disposal::Redirect(names[successor].into()));
+        let order = Retirement { name: "c".into(), disposal, only_here: true };
+        let done = net.brokers[broker].ask(Request::Network(NetworkRequest::Retire(Box::new(order))));
+        assert_eq!(view_of(done.unwrap()).redirected, 2);
+        pass(&mut net, 10);
+    }
+    net
+}
+
+#[test]
+fn a_publication_that_two_brokers_redirect_reaches_the_successor_once_and_is_no_dead_letter() {
+    let mut net = retired_in_favour_of(3);
+    at(&mut net, 3, "got S = 1 2");
+    for broker in &net.brokers {
+        let state = broker.engine.state();
+        assert!(state.queues.get("DLQ").is_none_or(|letters| state.stores[*letters].log.len() == 0));
+    }
+}
+
+#[test]
+fn a_redirected_publication_that_the_successor_has_had_before_becomes_a_dead_letter() {
+    let mut net = retired_in_favour_of(1);
+    at(&mut net, 1, "got S =");
     at(&mut net, 0, "stored DLQ = 1 2");
 }
 

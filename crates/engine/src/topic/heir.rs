@@ -8,20 +8,20 @@ use crate::channel::reader::{ReaderKey, Who};
 use crate::command::ConnId;
 use crate::link::peer::connect::Link;
 use crate::state::State;
+use crate::topic::mark::Mark;
 use postroad_model::id::{Origin, StoreKey};
 use postroad_record::StoredEvent;
 use std::sync::Arc;
 
-/// Names for [`Origin::under_name`]. No topic has a wildcard.
-const PASSED: &str = "#passed";
+/// The name for [`Origin::under_name`] of the second origin.
 const LATE: &str = "#late";
 
 /// Why a publication has no durable subscriber here yet.
 pub(crate) enum Early {
     /// Nobody else gets it from here.
     Unwanted,
-    /// Others get it. This is its mark.
-    Passes(Origin),
+    /// Others get it.
+    Passes,
 }
 
 /// Whether a publication that a neighbour brings may be for a durable subscriber that is not back yet.
@@ -49,12 +49,12 @@ pub(crate) fn comes_early(
     if readers.iter().all(passes_over) {
         return Some(Early::Unwanted);
     }
-    Some(Early::Passes(extra.origin?.under_name(PASSED))).filter(|_| !readers.iter().any(is_durable))
+    (!readers.iter().any(is_durable)).then_some(Early::Passes)
 }
 
 /// The origin under which the durable subscribers here get a publication, if it has passed before they were back.
 pub(super) fn late_origin(state: &State, origin: Origin) -> Option<Origin> {
-    (state.links.rosters.had_predecessor && state.has_publication(origin.under_name(PASSED)))
+    (state.links.rosters.had_predecessor && Mark::Passed.is_set_here(state, origin))
         .then(|| origin.under_name(LATE))
 }
 

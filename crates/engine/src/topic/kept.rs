@@ -16,6 +16,7 @@ use crate::store::Store;
 use crate::store::origins::{Origins, Verdict};
 use crate::topic::distant;
 use crate::topic::distant::join_name;
+use crate::topic::mark::Mark;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
@@ -215,15 +216,17 @@ pub(crate) fn rescue(here: &mut Broker, queue: StoreKey, rescue: &mut Rescue) ->
     }
     for (broker, kept) in all {
         for event in &events {
-            let state = &here.storage.state;
-            let verdict = rescue.kept[&broker].1.judge(state.stores[queue].origin_of(event));
-            if verdict != Verdict::Duplicate && is_wanted_at(state, broker, event) {
-                copy_publication(here, event, kept, None);
-                here.storage.work.end_long_step();
+            if !is_wanted_at(&here.storage.state, broker, event) {
+                continue;
             }
+            let origin = here.storage.state.stores[queue].origin_of(event);
+            if rescue.kept[&broker].1.judge(origin) != Verdict::Duplicate {
+                copy_publication(here, event, kept, None);
+            }
+            Mark::Rescued.set(&mut here.storage, kept, origin);
+            here.storage.work.end_long_step();
         }
-        let last = here.storage.state.stores[kept].last_id();
-        here.storage.state.topics.receipts.note_rescued(broker, last);
+        here.storage.state.topics.receipts.note_cut(broker);
     }
     rescue.next = last + 1;
     events.len() == AT_ONCE

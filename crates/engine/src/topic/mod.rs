@@ -8,6 +8,7 @@ pub(crate) mod distant;
 pub(crate) mod heir;
 pub(crate) mod kept;
 pub(crate) mod look;
+pub(crate) mod mark;
 pub(crate) mod mq;
 pub(crate) mod publish;
 pub(crate) mod receipts;

@@ -15,6 +15,7 @@ use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::store::origins::Verdict;
 use crate::topic::kept::{REPEAT_QUEUE, topic_of};
+use crate::topic::mark::Mark;
 use crate::topic::{abroad, heir, kept, settings};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Code;
@@ -51,6 +52,8 @@ pub(crate) struct Question {
     stores: Vec<StoreUid>,
     /// The publications: the places of their topic and of their origin store, the first event id there, and how many follow in a row.
     runs: Vec<(usize, usize, EventId, u16)>,
+    /// The places of the publications that were meant for a retired broker.
+    redirected: BTreeSet<usize>,
     /// Publications wait for a link on the way.
     behind: bool,
 }
@@ -64,11 +67,20 @@ pub(crate) struct Receipt {
     path: Vec<BrokerId>,
     /// The publications that are missing, by their places in the question: the first, and how many follow in a row.
     lacks: Vec<(usize, usize)>,
-    /// Likewise those that no open way lets pass.
+    /// Likewise those that can't reach its subscribers: no open way lets them pass, or they are redirected and it has had them before.
     barred: Vec<(usize, usize)>,
     behind: bool,
     /// A broker on the way gives no receipts, so nobody knows what is missing.
     blind: bool,
+}
+
+/// The answer of a broker about one publication.
+enum Arrival {
+    /// It has not arrived, though a subscriber here may want it.
+    Lacking,
+    /// It came over the ways, perhaps before some of today's subscriptions were made; or nobody wants it.
+    Earlier,
+    Repeated,
 }
 
 /// A question without a receipt.
@@ -89,8 +101,6 @@ struct Progress {
     ripe: (EventId, EventId),
     /// Missing publications up to this one are repeated without waiting.
     repeat_up_to: EventId,
-    /// Publications up to this one may have been taken from the way of a link that is gone.
-    rescued_up_to: EventId,
     /// The oldest missing publication, and since when it is that.
     missing: (EventId, u64),
     /// The latest receipt settled nothing, or all that was ripe: the next question waits for a tick.
@@ -118,21 +128,10 @@ impl Receipts {
         self.all.entry(broker).and_modify(|progress| progress.is_unbroken = false);
     }
 
-    /// The same, and what a way held lies among the kept publications up to this one.
-    pub(crate) fn note_rescued(&mut self, broker: BrokerId, id: EventId) {
-        let progress = self.all.entry(broker).or_default();
-        (progress.is_unbroken, progress.rescued_up_to) = (false, id);
-    }
-
     /// The last link is deleted, and with it the ticks that would notice that all brokers are away.
     pub(crate) fn note_no_links(&mut self) {
         for progress in self.all.values_mut() {
-            *progress = Progress {
-                rescued_up_to: progress.rescued_up_to,
-                is_away: true,
-                rests: true,
-                ..Progress::default()
-            };
+            *progress = Progress { is_away: true, rests: true, ..Progress::default() };
         }
     }
 
@@ -176,13 +175,17 @@ impl Question {
     }
 
     /// The receipt, by what `lacks` says of each publication that is not barred.
-    fn receipt(self, blind: bool, lacks: impl Fn(&str, Origin) -> bool) -> Receipt {
+    fn receipt(self, blind: bool, arrival: impl Fn(&str, Origin) -> Arrival) -> Receipt {
         let (mut missing, mut barred) = (Vec::new(), Vec::new());
         for (at, publication) in self.publications().enumerate() {
             let runs: &mut Vec<(usize, usize)> = match publication {
                 Some((topic, _)) if self.barred.contains(&topic) => &mut barred,
-                Some((topic, origin)) if !lacks(&self.topics[topic], origin) => continue,
-                _ => &mut missing,
+                Some((topic, origin)) => match arrival(&self.topics[topic], origin) {
+                    Arrival::Lacking => &mut missing,
+                    Arrival::Earlier if self.redirected.contains(&at) => &mut barred,
+                    Arrival::Earlier | Arrival::Repeated => continue,
+                },
+                None => &mut missing,
             };
             match runs.last_mut() {
                 Some((first, count)) if *first + *count == at => *count += 1,
@@ -227,15 +230,22 @@ fn next_for_topic(state: &mut State, broker: BrokerId, topic: &str) -> Option<St
         .then_some(neighbour)
 }
 
-/// Whether a publication has not arrived, though a subscriber here may want it. Its topic is empty if it is not known.
-fn lacks(state: &State, topic: &str, origin: Origin) -> bool {
+/// Whether and how a publication has arrived. Its topic is empty if it is not known.
+fn arrival_of(state: &State, topic: &str, origin: Origin) -> Arrival {
+    let is_repeated = Mark::Repeated.is_set_here(state, origin);
     let (here, origin) =
         (state.topics.abroad.inward(topic), heir::late_origin(state, origin).unwrap_or(origin));
     let channel = state.channels.get(&here).and_then(|key| state.store(*key));
     let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
     let is_wanted = topic.is_empty() || channel.is_some() || state.fanout.may_match(&here);
     let is_in_channel = channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
-    is_wanted && !state.has_publication(origin) && (!is_in_channel || state.fanout.may_match(&here))
+    if is_wanted && !state.has_publication(origin) && (!is_in_channel || state.fanout.may_match(&here)) {
+        Arrival::Lacking
+    } else if is_repeated {
+        Arrival::Repeated
+    } else {
+        Arrival::Earlier
+    }
 }
 
 /// A neighbour asks about publications, for itself or for a broker behind it.
@@ -254,7 +264,7 @@ pub(crate) fn hear_about_publications(storage: &mut Storage, conn: ConnId, mut q
         }
     }
     let receipt = if question.to == BrokerId(storage.state.broker_id) {
-        Some(question.receipt(false, |topic, origin| lacks(&storage.state, topic, origin)))
+        Some(question.receipt(false, |topic, origin| arrival_of(&storage.state, topic, origin)))
     } else {
         pass_question(storage, question)
     };
@@ -284,7 +294,7 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
         hearsay::say(storage, conn, &Word::Question(question));
         return None;
     }
-    state.links.network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| true))
+    state.links.network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| Arrival::Lacking))
 }
 
 /// Sends a receipt to the next broker on its way back, once all that it confirms is on disk.
@@ -374,8 +384,7 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     settled.extend(later.into_iter().filter(|_| is_trusted));
     let barred =
         receipt.barred.iter().take(ids.len()).flat_map(|&(first, count)| ids.iter().skip(first).take(count));
-    let rescued_up_to = progress.rescued_up_to;
-    let barred: BTreeSet<EventId> = barred.copied().filter(|id| *id <= rescued_up_to).collect();
+    let barred: BTreeSet<EventId> = barred.copied().collect();
     settled.retain(|id| state.stores[queue].log.get(*id).is_some());
     settled.retain(|id| !barred.contains(id) || dead_letter_barred(here, queue, *id, receipt.to));
     settled.sort_unstable();
@@ -384,15 +393,24 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     here.storage.work.schedule(Task::Talk);
 }
 
-/// A publication was on its way over a link that is gone, and no other way lets it pass. False if its dead letter has no room.
+/// Makes a dead letter of a publication that can't reach a broker's subscribers, if it was owed to them. False if that has no room.
 fn dead_letter_barred(here: &mut Broker, queue: StoreKey, id: EventId, to: BrokerId) -> bool {
     let state = &here.storage.state;
     let Some(event) = kept::event_in(state, queue, id) else { return true };
     let topic = topic_of(&event).map(|topic| state.topics.abroad.inward(topic)).unwrap_or_default();
     let name = state.links.rosters.name_of(to);
-    let text = format!("its link is gone, and no other way to broker '{name}' lets this topic pass");
+    let has = |mark: Mark| mark.is_set(state, queue, state.stores[queue].origin_of(&event));
+    let (code, text) = if has(Mark::Redirected) {
+        let why = "has had it before, or no way lets this topic pass: a subscription made there since then lacks it";
+        (Code::BrokerRetired, format!("its broker was retired, and the successor '{name}' {why}"))
+    } else if has(Mark::Rescued) {
+        let text = format!("its link is gone, and no other way to broker '{name}' lets this topic pass");
+        (Code::UnknownBroker, text)
+    } else {
+        return true;
+    };
     let component = format!("broker:{name}");
-    let cause = Cause { code: Code::UnknownBroker, text, component, named_object: None, annotations: None };
+    let cause = Cause { code, text, component, named_object: None, annotations: None };
     let letters = here.storage.dead_letter_queue();
     here.store_dead_letter(letters, queue, &event, &format!("topic://{topic}"), &cause)
 }
@@ -465,7 +483,9 @@ fn question_for(
             question.topics.push(topic.to_string());
             question.topics.len() - 1
         });
-        question.add(at, store.origin_of(&entry.event));
+        let origin = store.origin_of(&entry.event);
+        question.add(at, origin);
+        question.redirected.extend(Mark::Redirected.is_set(state, queue, origin).then_some(ids.len()));
         ids.push(entry.event.id);
         if bytes >= TOPIC_BYTES {
             break;

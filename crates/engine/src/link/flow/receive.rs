@@ -23,6 +23,7 @@ use crate::store::dead_letter::Cause;
 use crate::store::origins::MAX_STORES;
 use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
+use crate::topic::mark::Mark;
 use crate::topic::{heir, kept, publish};
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
@@ -201,8 +202,9 @@ impl Intake<'_> {
             self.broker.storage.state.bodies.release(event.body, false);
             return Ok(());
         }
-        match repeated {
-            Some(topic) if self.target != Some(store) => return self.keep_repeated(store, event, &topic),
+        let origin = event.extra.as_ref().and_then(|extra| extra.origin);
+        match &repeated {
+            Some(topic) if self.target != Some(store) => return self.keep_repeated(store, event, topic),
             Some(_) => heir::renew_passed(self.state(), &mut event),
             None => {}
         }
@@ -220,9 +222,9 @@ impl Intake<'_> {
         } else {
             self.broker.arrive(store, &mut event)
         };
-        if let (Arrival::Stored(_), Some(Early::Passes(origin))) = (&arrival, early) {
-            let at = self.state().now.wall;
-            self.broker.storage.record(Record::OriginTaken { store, origin, at }, true);
+        if let (Arrival::Stored(_), Some(origin), Some(log)) = (&arrival, origin, self.state().fanout.log) {
+            let marks = [early.map(|_| Mark::Passed), repeated.map(|_| Mark::Repeated)];
+            marks.into_iter().flatten().for_each(|mark| mark.set(&mut self.broker.storage, log, origin));
         }
         let taken = match arrival {
             Arrival::Stored(_) => Ok(()),

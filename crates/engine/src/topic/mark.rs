@@ -1,0 +1,47 @@
+//! Marks: durable facts about single publications. A mark is an origin under another name, so it lies among the origins of a store,
+//! and is checkpointed and forgotten with them.
+
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::origins::Verdict;
+use postroad_model::id::{Origin, StoreKey};
+use postroad_record::Record;
+
+/// A fact about a publication.
+#[derive(Clone, Copy)]
+pub(crate) enum Mark {
+    /// In `$topics`: it went on to others before a durable subscriber was back (`heir`).
+    Passed,
+    /// In `$topics`: it came as a repeat, and so reached the durable subscriptions of that time.
+    Repeated,
+    /// In a queue of kept publications: it was on its way over a link that is gone.
+    Rescued,
+    /// In a queue of kept publications: it was meant for a broker that is retired.
+    Redirected,
+}
+
+impl Mark {
+    fn on(self, origin: Origin) -> Origin {
+        // No topic has a wildcard, so no copy of a publication has such a name.
+        origin.under_name(match self {
+            Self::Passed => "#passed",
+            Self::Repeated => "#repeated",
+            Self::Rescued => "#rescued",
+            Self::Redirected => "#redirected",
+        })
+    }
+
+    pub(crate) fn set(self, storage: &mut Storage, store: StoreKey, origin: Origin) {
+        let (origin, at) = (self.on(origin), storage.state.now.wall);
+        storage.record(Record::OriginTaken { store, origin, at }, true);
+    }
+
+    pub(crate) fn is_set(self, state: &State, store: StoreKey, origin: Origin) -> bool {
+        state.store(store).is_some_and(|store| store.origins.judge(self.on(origin)) == Verdict::Duplicate)
+    }
+
+    /// Whether `$topics` has the mark.
+    pub(crate) fn is_set_here(self, state: &State, origin: Origin) -> bool {
+        state.has_publication(self.on(origin))
+    }
+}
