@@ -8,12 +8,12 @@ import fcntl
 import itertools
 import os
 import socket
-import tempfile
 
 FIRST, END, BLOCK = 12_000, 32_000, 50
 # After so many blocks a process begins with its first one again. Its brokers of that time have ended.
 MOST_BLOCKS = 20
-LOCKS = os.open(os.path.join(tempfile.gettempdir(), f"postroad-test-ports-{os.getuid()}"), os.O_RDWR | os.O_CREAT, 0o600)
+# Ports belong to the machine, so runs with different temporary folders share this file.
+LOCKS = os.open(f"/tmp/postroad-test-ports-{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
 
 
 def _blocks():
