@@ -302,6 +302,7 @@ impl Adapter {
             id: open.container_id.clone(),
             user: self.user.clone(),
             address: self.peer_address.clone(),
+            protocol: "amqp",
             sole: self.sole,
         };
         commands.push(Command::Connect { conn: self.conn, client });

@@ -113,8 +113,13 @@ impl Adapter {
         if is_nameless {
             self.client = format!("auto-{:x}-{:x}", self.config.seed, self.conn.0);
         }
-        let client =
-            Client { id: self.client.clone(), user, address: self.peer_address.clone(), sole: false };
+        let client = Client {
+            id: self.client.clone(),
+            user,
+            address: self.peer_address.clone(),
+            protocol: "mqtt",
+            sole: false,
+        };
         commands.push(Command::Connect { conn: self.conn, client });
         Publishing::open(self.conn, commands);
         let open =

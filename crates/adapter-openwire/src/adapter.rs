@@ -139,7 +139,9 @@ impl Adapter {
                 Ok(Progress::Later) => return self.waiting.push_front(frame),
                 Ok(Progress::Asked) => {}
                 Ok(Progress::Done) => self.respond(reply),
-                Err(fault) if matches!(fault.class, Class::Jms(_)) => self.refuse(reply, &fault),
+                Err(fault) if matches!(fault.class, Class::Jms(_) | Class::Xa(_)) => {
+                    self.refuse(reply, &fault);
+                }
                 Err(fault) => self.fail(reply, &fault, commands),
             }
         }
@@ -324,6 +326,10 @@ impl ProtocolAdapter for Adapter {
                 self.published(link, first..=last, &outcome);
             }
             Effect::Settled { link, .. } => self.settled(link),
+            Effect::Xa { tag, answer, .. } => self.xa_answered(tag, *answer, commands),
+            Effect::SignedOn { broker, .. } => {
+                self.introduce(format!("{:032x}", u128::from_be_bytes(broker)));
+            }
             Effect::Declared { tag, txn, .. } => self.declared(tag, txn, commands),
             Effect::ProducerOpened { link, producer, credit, .. } => {
                 if link == self.sending.relay {

@@ -130,14 +130,16 @@ impl Adapter {
                 "the client speaks OpenWire {version}, and this broker {first} to {last}: use a newer client"
             )));
         }
-        let name = Some(self.config.broker.clone());
-        self.send(BrokerInfo {
-            broker: Some(BrokerId { value: name.clone() }),
-            name,
-            ..BrokerInfo::default()
-        });
+        self.introduce(self.config.broker.clone());
         self.stage = Stage::Greeted;
         Ok(Progress::Done)
+    }
+
+    /// Transaction managers prepare only one of two connections whose brokers have the same id. Two brokers may have the same name,
+    /// so the real id follows after the login.
+    pub(crate) fn introduce(&mut self, id: String) {
+        let (broker, name) = (Some(BrokerId { value: Some(id) }), Some(self.config.broker.clone()));
+        self.send(BrokerInfo { broker, name, ..BrokerInfo::default() });
     }
 
     pub(crate) fn on_connection(
@@ -177,8 +179,13 @@ impl Adapter {
         self.peer.user = Some(user.clone());
         self.beats.heard = self.now_ms;
         self.beats.patience = self.beats.agreed.map(|agreed| agreed + FIRST_SILENCE_MS);
-        let client =
-            Client { id: self.peer.client_id.clone(), user, address: self.peer.address.clone(), sole: false };
+        let client = Client {
+            id: self.peer.client_id.clone(),
+            user,
+            address: self.peer.address.clone(),
+            protocol: "openwire",
+            sole: false,
+        };
         commands.push(Command::Connect { conn: self.conn, client });
         self.sign_on(commands)
     }

@@ -1,5 +1,6 @@
 //! Reasons to refuse a command, as the exceptions that a client throws.
 
+use postroad_engine_api::XaError;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{DecodeError, Throwable};
 use std::fmt::Display;
@@ -9,6 +10,8 @@ use std::fmt::Display;
 pub(crate) enum Class {
     /// One of JMS, by its name without the package.
     Jms(&'static str),
+    /// `XAException`, with its error code.
+    Xa(XaError),
     /// The login is refused.
     Login,
     /// The connection ends.
@@ -26,6 +29,10 @@ impl Fault {
     /// The client breaks the protocol.
     pub(crate) fn fatal(text: impl Display) -> Self {
         Self { class: Class::Fatal, text: text.to_string() }
+    }
+
+    pub(crate) fn xa(error: XaError, text: impl Display) -> Self {
+        Self { class: Class::Xa(error), text: text.to_string() }
     }
 
     pub(crate) fn login(text: impl Display) -> Self {
@@ -62,6 +69,11 @@ impl Fault {
     pub(crate) fn throwable(&self, jms: &str) -> Throwable {
         let class = match self.class {
             Class::Jms(name) => format!("{jms}.{name}"),
+            Class::Xa(error) => {
+                // The wire has no field for the code. Clients read it from the end of the text.
+                let message = Some(format!("{} xaErrorCode:{}", self.text, error as i32));
+                return Throwable { class: Some("javax.transaction.xa.XAException".to_owned()), message };
+            }
             Class::Login => "java.lang.SecurityException".to_owned(),
             Class::Fatal => "java.io.IOException".to_owned(),
         };

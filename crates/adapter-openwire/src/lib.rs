@@ -4,7 +4,7 @@
 //!
 //! - `adapter`: the connection, and who gets which frame and effect;
 //! - `connect`: versions, login, signs of life, the end;
-//! - `send`: producers and their messages; `transaction`: local transactions;
+//! - `send`: producers and their messages; `transaction`: transactions; `xa`: the orders of transaction managers;
 //! - `consume`: the begin and the end of consumers; `deliver`: credit, pulls and browsing; `acknowledge`: outcomes;
 //! - `destination`: names; `temporary`: temporary destinations and their advisories;
 //! - `message`: from a client's message to a stored one, and back;
@@ -28,6 +28,7 @@ mod message;
 mod send;
 mod temporary;
 mod transaction;
+mod xa;
 
 pub use adapter::{Adapter, AdapterConfig, BESIDE_MESSAGE};
 pub use destination::DEAD_LETTERS;

@@ -1,4 +1,4 @@
-//! Local transactions (OW-7).
+//! Transactions (OW-7), also those that are parts of XA branches.
 //!
 //! After a rollback the client gives its messages to the program again, and the broker must not. So acknowledgements stay here until
 //! the commit. The engine hears of a transaction with its first message, or with its commit.
@@ -6,8 +6,11 @@
 use crate::adapter::{Adapter, Progress, Reply};
 use crate::fault::{Fault, required};
 use crate::send::Receipt;
-use postroad_engine_api::{Command, Commit, LinkNo, Publication, SendNumber, TxnEnd, TxnNo};
-use postroad_model::refusal::Code;
+use crate::xa::{Order, xid_of};
+use postroad_engine_api::{
+    Command, Commit, LinkNo, Publication, SendNumber, TxnEnd, TxnNo, XaAnswer, XaError, XaOrder, Xid,
+};
+use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{Structure, TransactionInfo};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +19,22 @@ const MAX_OPEN: usize = 1_000;
 
 /// The adapter's number of a transaction, and the tag of its orders to the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TxnKey(u64);
+pub(crate) struct TxnKey(pub(crate) u64);
+
+/// The client's name for a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Name {
+    Local(i64),
+    Xa(Xid),
+}
 
 /// The transactions of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     all: BTreeMap<TxnKey, Transaction>,
-    /// Those that the client has begun and not ended, by its numbers.
-    named: BTreeMap<i64, TxnKey>,
+    /// Those that the client has begun and not ended, by its names.
+    pub(crate) named: BTreeMap<Name, TxnKey>,
+    pub(crate) orders: BTreeMap<TxnKey, Order>,
     last: u64,
 }
 
@@ -40,6 +51,10 @@ struct Transaction {
     end: Option<(TxnEnd, Receipt)>,
     /// For one send to several destinations.
     number: Option<SendNumber>,
+    /// The branch of which it is a part. Its commit only hands it over.
+    xid: Option<Xid>,
+    /// Further sessions that work for that branch.
+    joined: usize,
 }
 
 /// The state of a transaction in the engine.
@@ -49,6 +64,8 @@ enum State {
     Unknown,
     Beginning,
     Open(TxnNo),
+    /// The engine has it as a part of a branch.
+    HandedOver(TxnNo),
     Ending,
 }
 
@@ -69,13 +86,53 @@ impl Transactions {
 
     /// The transaction that a message or an acknowledgement names, if it names one.
     pub(crate) fn find(&self, id: Option<&Structure>) -> Result<Option<TxnKey>, Fault> {
-        id.map(|id| self.named.get(&local(id)?).copied().ok_or_else(unknown)).transpose()
+        id.map(|id| self.named.get(&name_of(id)?).copied().ok_or_else(unknown)).transpose()
+    }
+
+    pub(crate) const fn next_key(&mut self) -> TxnKey {
+        self.last += 1;
+        TxnKey(self.last)
     }
 
     fn begin(&mut self, transaction: Transaction) -> TxnKey {
-        self.last += 1;
-        self.all.insert(TxnKey(self.last), transaction);
-        TxnKey(self.last)
+        let key = self.next_key();
+        self.all.insert(key, transaction);
+        key
+    }
+
+    pub(crate) fn begin_named(&mut self, name: Name) -> Result<(), Fault> {
+        let xid = if let Name::Xa(xid) = &name { Some(xid.clone()) } else { None };
+        match self.named.get(&name).and_then(|key| self.all.get_mut(key)) {
+            Some(begun) if xid.is_some() => begun.joined += 1,
+            Some(_) => return Err(Fault::new(Code::IllegalState, "the transaction was begun before")),
+            None if self.named.len() >= MAX_OPEN => {
+                let text = format_args!("the connection has {MAX_OPEN} open transactions: end some first");
+                // The client waits for no answer. Without this transaction the others of its branch must not be committed.
+                return Err(if xid.is_some() {
+                    Fault::fatal(text)
+                } else {
+                    Fault::new(Code::LimitReached, text)
+                });
+            }
+            None => {
+                let txn = self.begin(Transaction { xid, ..Transaction::default() });
+                self.named.insert(name, txn);
+            }
+        }
+        Ok(())
+    }
+
+    /// A session ends its work for a branch; the transaction, if that session was the last one.
+    pub(crate) fn leave(&mut self, name: &Name) -> Option<TxnKey> {
+        let transaction = self.all.get_mut(self.named.get(name)?)?;
+        let Some(others) = transaction.joined.checked_sub(1) else { return self.named.remove(name) };
+        transaction.joined = others;
+        None
+    }
+
+    /// Whether a part of a branch is still on its way to the engine.
+    pub(crate) fn is_ending(&self, xid: &Xid) -> bool {
+        self.all.values().any(|it| it.xid.as_ref() == Some(xid) && !matches!(it.state, State::HandedOver(_)))
     }
 
     /// One that the client does not know. It commits when its messages are sent.
@@ -102,14 +159,10 @@ impl Transactions {
     }
 }
 
-/// The client's number of a transaction.
-fn local(id: &Structure) -> Result<i64, Fault> {
+fn name_of(id: &Structure) -> Result<Name, Fault> {
     match id {
-        Structure::LocalTransactionId(id) => Ok(id.value),
-        Structure::XaTransactionId(_) => Err(Fault::new(
-            Code::NotSupported,
-            "this broker has no XA transactions: use a transacted session",
-        )),
+        Structure::LocalTransactionId(id) => Ok(Name::Local(id.value)),
+        Structure::XaTransactionId(id) => xid_of(id).map(Name::Xa),
         other => Err(Fault::fatal(format_args!("{} is no id of a transaction", other.name()))),
     }
 }
@@ -124,34 +177,23 @@ impl Adapter {
         info: &TransactionInfo,
         commands: &mut Vec<Command>,
     ) -> Result<Progress, Fault> {
+        let name = match info.transaction.as_ref().map(name_of).transpose()? {
+            Some(Name::Xa(xid)) => return self.on_xa(info, Some(xid), commands),
+            _ if info.operation == TransactionInfo::RECOVER => return self.on_xa(info, None, commands),
+            name => required(name, "transaction id")?,
+        };
         let end = match info.operation {
-            TransactionInfo::BEGIN => None,
-            TransactionInfo::COMMIT => Some(TxnEnd::Commit),
-            TransactionInfo::ROLLBACK => Some(TxnEnd::RollBack),
+            TransactionInfo::BEGIN => return self.transactions.begin_named(name).map(|()| Progress::Done),
+            TransactionInfo::COMMIT => TxnEnd::Commit,
+            TransactionInfo::ROLLBACK => TxnEnd::RollBack,
             _ => {
-                return Err(Fault::new(
-                    Code::NotSupported,
-                    "this broker has no XA transactions: use a transacted session",
+                return Err(Fault::xa(
+                    XaError::Protocol,
+                    "a local transaction has only a commit and a rollback",
                 ));
             }
         };
-        let (name, transactions) =
-            (local(required(info.transaction.as_ref(), "transaction id")?)?, &mut self.transactions);
-        let Some(end) = end else {
-            if transactions.named.contains_key(&name) {
-                return Err(Fault::new(Code::IllegalState, "the transaction was begun before"));
-            }
-            if transactions.named.len() >= MAX_OPEN {
-                return Err(Fault::new(
-                    Code::LimitReached,
-                    format_args!("the connection has {MAX_OPEN} open transactions: end some first"),
-                ));
-            }
-            let txn = transactions.begin(Transaction::default());
-            transactions.named.insert(name, txn);
-            return Ok(Progress::Done);
-        };
-        match transactions.named.remove(&name) {
+        match self.transactions.named.remove(&name) {
             Some(txn) => self.end_transaction(txn, end, info.head.into(), commands),
             // It was lost with the client's last connection.
             None if end == TxnEnd::RollBack => return Ok(Progress::Done),
@@ -160,13 +202,24 @@ impl Adapter {
         Ok(Progress::Asked)
     }
 
+    /// A part that the engine has prepared is no transaction of this connection there, so it stays.
     pub(crate) fn roll_back_all(&mut self, commands: &mut Vec<Command>) {
-        for txn in std::mem::take(&mut self.transactions.named).into_values() {
+        let Transactions { all, named, .. } = &mut self.transactions;
+        let parts = all.iter().filter(|(_, it)| matches!(it.state, State::HandedOver(_)) && it.end.is_none());
+        let open: Vec<TxnKey> =
+            parts.map(|(key, _)| *key).chain(std::mem::take(named).into_values()).collect();
+        for txn in open {
             self.end_transaction(txn, TxnEnd::RollBack, Reply(None), commands);
         }
     }
 
-    fn end_transaction(&mut self, txn: TxnKey, end: TxnEnd, reply: Reply, commands: &mut Vec<Command>) {
+    pub(crate) fn end_transaction(
+        &mut self,
+        txn: TxnKey,
+        end: TxnEnd,
+        reply: Reply,
+        commands: &mut Vec<Command>,
+    ) {
         let Some(transaction) = self.transactions.all.get_mut(&txn) else { return };
         transaction.end = Some((end, reply.into()));
         let has_waiting = transaction.waiting > 0;
@@ -186,7 +239,7 @@ impl Adapter {
         match (&transaction.failed, transaction.state) {
             (Some(fault), _) => Readiness::Failed(fault.clone()),
             (None, State::Open(txn)) => Readiness::Open(txn),
-            (None, State::Ending) => Readiness::Failed(unknown()),
+            (None, State::Ending | State::HandedOver(_)) => Readiness::Failed(unknown()),
             (None, State::Beginning) => Readiness::Beginning,
             (None, State::Unknown) => {
                 transaction.state = State::Beginning;
@@ -215,12 +268,17 @@ impl Adapter {
     fn try_end(&mut self, key: TxnKey, commands: &mut Vec<Command>) {
         let Some(transaction) = self.transactions.all.get_mut(&key) else { return };
         let Some((end, _)) = transaction.end else { return };
-        let commits = end == TxnEnd::Commit && transaction.failed.is_none();
+        // A part that has failed goes to the engine, too, so that its branch is not committed without it.
+        let commits = end == TxnEnd::Commit && (transaction.failed.is_none() || transaction.xid.is_some());
         let (conn, link, tag) = (self.conn, Transactions::LINK, key.0);
         match transaction.state {
             State::Beginning | State::Ending => {}
+            State::HandedOver(_) if commits => {}
             _ if commits && transaction.waiting > 0 => {}
-            State::Unknown if commits => drop(self.prepare(key, commands)),
+            State::Unknown if commits => {
+                transaction.state = State::Beginning;
+                commands.push(Command::Declare { conn, link, tag });
+            }
             State::Unknown => self.conclude(key, None, commands),
             State::Open(txn) if commits => {
                 transaction.state = State::Ending;
@@ -229,11 +287,20 @@ impl Adapter {
                     .iter()
                     .flat_map(|&consumer| self.consumers.enlisted(consumer, key))
                     .collect();
+                if let Some(xid) = transaction.xid.clone() {
+                    transaction.state = State::HandedOver(txn);
+                    if let Some(Fault { text, .. }) = transaction.failed.take() {
+                        let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
+                        commands.push(Command::MarkRollbackOnly { conn, txn, refusal });
+                    }
+                    let order = Box::new(XaOrder::End { xid, txn, accepted });
+                    return commands.push(Command::Xa { conn, tag, order });
+                }
                 let commit =
                     Box::new(Commit { conn, link, tag, txn, accepted, number: transaction.number.take() });
                 commands.push(Command::Commit(commit));
             }
-            State::Open(txn) => {
+            State::Open(txn) | State::HandedOver(txn) => {
                 transaction.state = State::Ending;
                 commands.push(Command::Discharge { conn, link, tag, txn, end: TxnEnd::RollBack });
             }
@@ -248,11 +315,30 @@ impl Adapter {
         match (self.transactions.all.get_mut(&key), fault) {
             (Some(transaction), Some(fault)) if transaction.state == State::Beginning => {
                 transaction.state = State::Unknown;
-                self.transactions.spoil(key, &fault);
-                self.try_end(key, commands);
+                if transaction.xid.is_some() && transaction.end.is_some() {
+                    transaction.failed = None;
+                    self.conclude(key, Some(Fault::xa(XaError::RolledBack, &fault.text)), commands);
+                } else {
+                    self.transactions.spoil(key, &fault);
+                    self.try_end(key, commands);
+                }
                 self.advance_all(commands);
             }
             (_, fault) => self.conclude(key, fault, commands),
+        }
+    }
+
+    /// The engine has taken a part or refused it, or its branch has ended.
+    pub(crate) fn part_answered(&mut self, key: TxnKey, answer: XaAnswer, commands: &mut Vec<Command>) {
+        let Some(part) = self.transactions.all.get_mut(&key) else { return };
+        match answer {
+            XaAnswer::Failed(error, text) => self.conclude(key, Some(Fault::xa(error, text)), commands),
+            XaAnswer::PartEnded { are_back } => {
+                part.end =
+                    Some((if are_back { TxnEnd::RollBack } else { TxnEnd::Commit }, Receipt::default()));
+                self.conclude(key, None, commands);
+            }
+            _ => part.end.take().into_iter().for_each(|(_, receipt)| self.finish(receipt, None)),
         }
     }
 

@@ -110,8 +110,13 @@ impl Adapter {
         if self.is_nameless {
             self.client = format!("stomp-{:x}-{:x}", self.config.seed, self.conn.0);
         }
-        let client =
-            Client { id: self.client.clone(), user, address: self.peer_address.clone(), sole: false };
+        let client = Client {
+            id: self.client.clone(),
+            user,
+            address: self.peer_address.clone(),
+            protocol: "stomp",
+            sole: false,
+        };
         commands.push(Command::Connect { conn: self.conn, client });
         let (conn, link, target) = (self.conn, Sending::LINK, ProducerTarget::PerMessage);
         commands.push(Command::OpenProducer { conn, link, target });

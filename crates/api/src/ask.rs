@@ -8,7 +8,7 @@ use crate::{
     JoinView, LinkOrder, MatchView, NetworkRequest, ObjectChange, ObjectView, Page, PublicationView, Purged,
     Request, Resent, Response, RestingView, Retirement, RetirementView, RightOn, RightView, RouteView,
     ScheduledView, SearchPlace, Selection, SettingsView, StatusView, StoreCount, StoreKind, StoreView,
-    TopicRequest, TopicView, Topology, Written,
+    TopicRequest, TopicView, Topology, TransactionRequest, TransactionView, Written,
 };
 use bytes::Bytes;
 use postroad_model::definition::{Definition, Noun, Plain, Right};
@@ -80,6 +80,13 @@ table! {
     }
     Vec<DeletedView> = Response::Kept { items } => items, {
         list_deleted() => Console(ConsoleRequest::Deleted(DeletedRequest::List));
+    }
+    Vec<TransactionView> = Response::Transactions { items } => items, {
+        list_transactions() => Console(ConsoleRequest::Transactions(TransactionRequest::List));
+    }
+    TransactionView = Response::Transactions { items } => items.into_iter().next()?, {
+        decide_transaction(id: String, is_commit: bool) =>
+            Console(ConsoleRequest::Transactions(TransactionRequest::Decide { id, is_commit }));
     }
     Purged = Response::Purged { purged } => Purged { purged }, {
         purge_store(kind: StoreKind, name: String, selection: Selection) => PurgeStore { kind, name, selection };

@@ -81,6 +81,8 @@ pub struct ClientCount {
     pub user: String,
     /// Its network address.
     pub address: String,
+    /// `amqp`, `mqtt`, `stomp` or `openwire`.
+    pub protocol: &'static str,
     /// Queues and channels that the client sends to or consumes from: the first [`MAX_ENDS`].
     pub ends: Vec<EndCount>,
     /// Number of all of them.

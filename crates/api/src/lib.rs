@@ -14,6 +14,7 @@ mod rest;
 mod shown;
 mod states;
 mod topics;
+mod transactions;
 mod view;
 mod written;
 
@@ -33,6 +34,7 @@ pub use rest::{
 };
 pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
+pub use transactions::{TransactionRequest, TransactionView};
 pub use view::{
     ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView, FlowView, JobView, JoinCounters,
     JoinView, LinkView, NeighbourView, NetworkBrokerView, NetworkLinkView, ObjectView, Response, RightView,

@@ -453,6 +453,8 @@ pub enum ConsoleRequest {
     },
     /// Asks about deleted stores.
     Deleted(crate::DeletedRequest),
+    /// Asks about prepared XA transactions.
+    Transactions(crate::TransactionRequest),
     /// Asks for figures that change all the time.
     Count(CountRequest),
     /// Closes a client's connection.

@@ -206,6 +206,8 @@ pub struct ClientRow {
     pub name: String,
     pub user: String,
     pub address: String,
+    /// `amqp`, `mqtt`, `stomp` or `openwire`.
+    pub protocol: String,
     /// Since when it is connected, in wall-clock milliseconds.
     pub since: u64,
     /// Its action, in words.

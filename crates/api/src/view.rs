@@ -196,6 +196,11 @@ pub enum Response {
         /// Where the search goes on; `None` at its end.
         next: Option<crate::SearchPlace>,
     },
+    /// Prepared XA transactions, or the one that was decided.
+    Transactions {
+        /// The oldest first.
+        items: Vec<crate::TransactionView>,
+    },
     /// Deleted stores that can be brought back.
     Kept {
         /// In the order of their deletion.
@@ -740,6 +745,8 @@ pub struct StatusView {
     pub unserved: Vec<String>,
     /// Brokers that are away, for whose subscribers messages wait here.
     pub absent: Vec<AbsentView>,
+    /// XA transactions that were prepared more than a minute ago.
+    pub in_doubt: u64,
     /// Named objects.
     pub named_objects: usize,
     /// Events stored in all stores.

@@ -2,6 +2,7 @@
 //! no state that the engine has.
 
 use crate::session::SessionRequest;
+use crate::xa::XaOrder;
 use bytes::Bytes;
 use postroad_api as admin;
 use postroad_model::address::Address;
@@ -52,6 +53,8 @@ pub struct Client {
     pub user: String,
     /// The peer's network address, for people.
     pub address: String,
+    /// Its protocol, as a listener names it; empty for the broker's own clients.
+    pub protocol: &'static str,
     /// A second connection with the same client id is to be refused (AM-2).
     pub sole: bool,
 }
@@ -392,7 +395,7 @@ pub enum Command {
         /// Its number.
         conn: ConnId,
     },
-    /// A client begins on a connection. Answer: none, or `ConnectRefused`.
+    /// A client begins on a connection. Answer: `SignedOn` or `ConnectRefused`.
     SignOn {
         /// Which connection.
         conn: ConnId,
@@ -510,6 +513,15 @@ pub enum Command {
     /// A client commits a transaction together with outcomes. If it is refused, those deliveries stay with their consumers (OW-7).
     /// Answer: `Published`.
     Commit(Box<Commit>),
+    /// A transaction manager gives an order. Answer: `Xa`.
+    Xa {
+        /// On which connection.
+        conn: ConnId,
+        /// Goes into the answer.
+        tag: u64,
+        /// The order.
+        order: Box<XaOrder>,
+    },
     /// A message of a transaction was refused before the engine could see it, so the transaction can't be committed. Not
     /// answered.
     MarkRollbackOnly {

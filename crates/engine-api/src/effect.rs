@@ -5,6 +5,7 @@
 
 use crate::command::{Call, ConnId, ConsumerKey, FlowAttach, LinkNo, ProducerKey, Settlement, TxnNo};
 use crate::session::SessionEvent;
+use crate::xa::XaAnswer;
 use bytes::Bytes;
 use postroad_api as admin;
 use postroad_model::definition::LinkSettings;
@@ -245,6 +246,22 @@ pub enum Effect {
         /// Its number.
         txn: TxnNo,
     },
+    /// The answer to a transaction manager.
+    Xa {
+        /// The connection.
+        conn: ConnId,
+        /// The tag of the order.
+        tag: u64,
+        /// The answer.
+        answer: Box<XaAnswer>,
+    },
+    /// A client may begin.
+    SignedOn {
+        /// The connection.
+        conn: ConnId,
+        /// The broker's id, by which transaction managers tell it from others.
+        broker: [u8; 16],
+    },
     /// Nothing more can be sent now to a consumer that drains.
     Drained {
         /// The connection.
@@ -407,6 +424,8 @@ impl Effect {
             | Self::LinkRefused { conn, .. }
             | Self::Settled { conn, .. }
             | Self::Declared { conn, .. }
+            | Self::Xa { conn, .. }
+            | Self::SignedOn { conn, .. }
             | Self::Drained { conn, .. }
             | Self::LinkClosed { conn, .. }
             | Self::DetachLink { conn, .. }

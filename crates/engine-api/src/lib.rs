@@ -6,8 +6,10 @@
 pub mod command;
 pub mod effect;
 mod session;
+mod xa;
 
 pub use command::*;
 pub use effect::*;
 pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
 pub use session::*;
+pub use xa::{XaAnswer, XaError, XaOrder, Xid};

@@ -383,6 +383,20 @@ structures! {
         error: Option<Throwable>,
     }
 
+    /// A command was carried out, and has a list as its result.
+    33 DataArrayResponse {
+        head: Head,
+        command: i32,
+        data: Option<Vec<Structure>>,
+    }
+
+    /// A command was carried out, and has a number as its result.
+    34 IntegerResponse {
+        head: Head,
+        command: i32,
+        result: i32,
+    }
+
     /// The identity of a message is its producer and its number there.
     110 MessageId {
         /// The text that programs are shown instead.
@@ -443,8 +457,14 @@ pub const MAGIC: [u8; 8] = *b"ActiveMQ";
 /// Values of `operation`. The others belong to XA.
 impl TransactionInfo {
     pub const BEGIN: u8 = 0;
+    pub const PREPARE: u8 = 1;
+    /// In one phase.
     pub const COMMIT: u8 = 2;
+    pub const COMMIT_PREPARED: u8 = 3;
     pub const ROLLBACK: u8 = 4;
+    pub const RECOVER: u8 = 5;
+    pub const FORGET: u8 = 6;
+    pub const END: u8 = 7;
 }
 
 /// Values of `kind`.

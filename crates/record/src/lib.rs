@@ -18,6 +18,7 @@ mod format_1;
 mod kept;
 mod origins;
 mod pages;
+mod prepared;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub use pages::{
     BodyPlace, FramePlace, PAGE, PageError, PagedEvent, StoredBody, first_event, put_bodies, put_events,
     take_bodies, take_events, take_lengths,
 };
+pub use prepared::{Decision, PreparedAcks, PreparedBranch, PreparedSend, Xid};
 pub use session::{FilterOptions, SessionChange, SessionKey, Will};
 
 use bytes::Bytes;
@@ -775,6 +777,20 @@ pub enum Record {
         /// The last number.
         last: u64,
     },
+    /// A branch of an XA transaction was prepared. It holds its messages until it is resolved.
+    Prepared {
+        /// Which branch.
+        xid: Xid,
+        /// Its work.
+        branch: Box<PreparedBranch>,
+    },
+    /// A branch is prepared no more. The records of its commit stand in the same step.
+    Resolved {
+        /// Which branch.
+        xid: Xid,
+        /// The decision, if it is to be remembered. `None` also forgets an earlier one.
+        decision: Option<Decision>,
+    },
 }
 
 impl Record {
@@ -792,6 +808,8 @@ impl Record {
             | Self::FilterKept { .. }
             | Self::CompanyUser { .. }
             | Self::MayAnswer { .. }
+            | Self::Prepared { .. }
+            | Self::Resolved { .. }
             | Self::SendsTaken { .. } => 2,
             _ => 0,
         }

@@ -132,7 +132,13 @@ impl Bench {
             let settings = ChannelSettings { retention: Retention::Interest, ..ChannelSettings::default() };
             bench.ask(Request::PutChannel { name: (*name).into(), settings });
         }
-        let client = Client { id: "bench".into(), user: "bench".into(), address: "here".into(), sole: false };
+        let client = Client {
+            id: "bench".into(),
+            user: "bench".into(),
+            address: "here".into(),
+            protocol: "amqp",
+            sole: false,
+        };
         bench.engine.handle(NOW, Command::Connect { conn: CONN, client });
         bench.work();
         bench

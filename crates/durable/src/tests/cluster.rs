@@ -161,7 +161,13 @@ impl Member {
         let mut engine = follower.lead(&setup(0, LEVEL).broker, now.wall);
         let conn = ConnIds::default().take();
         engine.register(conn, ());
-        let client = Client { id: "c".into(), user: "u".into(), address: "pipe".into(), sole: false };
+        let client = Client {
+            id: "c".into(),
+            user: "u".into(),
+            address: "pipe".into(),
+            protocol: "amqp",
+            sole: false,
+        };
         engine.handle(now, Command::Connect { conn, client });
         let address = || Address::parse("q", None).unwrap();
         let target = ProducerTarget::Address(address());

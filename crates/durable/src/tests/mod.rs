@@ -205,8 +205,13 @@ impl Broker {
     fn connect(&mut self, route: u32) -> ConnId {
         let conn = self.ids.take();
         self.engine.register(conn, route);
-        let client =
-            Client { id: format!("c{route}"), user: "u".into(), address: "pipe".into(), sole: false };
+        let client = Client {
+            id: format!("c{route}"),
+            user: "u".into(),
+            address: "pipe".into(),
+            protocol: "amqp",
+            sole: false,
+        };
         self.engine.handle(self.now, Command::Connect { conn, client });
         conn
     }

@@ -181,6 +181,16 @@ impl Consumer {
         self.open.take(first, last)
     }
 
+    /// A delivery has no outcome after all.
+    pub(crate) fn reopen(&mut self, tag: u64, event: EventId) {
+        let (at, open) = (self.open.find(tag), &mut self.open);
+        match open.entries.get_mut(at).filter(|(there, _)| *there == tag) {
+            Some((_, hole)) => *hole = Some(event),
+            None => open.entries.insert(at, (tag, Some(event))),
+        }
+        open.count += 1;
+    }
+
     /// Every delivery without outcome, oldest first; none is open afterwards.
     pub(crate) fn close_all(&mut self) -> Vec<(u64, EventId)> {
         self.open.take(0, u64::MAX)

@@ -56,6 +56,8 @@ pub(crate) fn sign_on(engine: &mut Engine, conn: ConnId, SignOn { id, sole, toke
     if let Some(open) = clients.conns.get_mut(&conn) {
         open.client.id = id;
     }
+    let broker = engine.state().broker_id;
+    engine.storage().work.emit(Step(0), Effect::SignedOn { conn, broker });
 }
 
 /// A client has ended. Another connection may have its id as soon as it is told so.

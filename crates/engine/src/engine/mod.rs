@@ -248,6 +248,7 @@ impl Engine {
         &mut self.broker.storage
     }
 
+    #[expect(clippy::too_many_lines, reason = "it names every command, so that none is forgotten")]
     fn perform(&mut self, command: Command) {
         match command {
             Command::Connect { conn, client } => self.connect(conn, client),
@@ -259,6 +260,7 @@ impl Engine {
                 self.broker.publish_once(producer, tag, *message, &number);
             }
             Command::Commit(commit) => Coordinator::new(self).commit_with(*commit),
+            Command::Xa { conn, tag, order } => Coordinator::new(self).xa(conn, tag, *order),
             Command::OpenProducer { conn, link, target } => self.broker.open_producer(conn, link, &target),
             Command::Publish { producer, tag, message, settled, txn: None } => {
                 self.broker.publish(producer, tag, *message, settled);

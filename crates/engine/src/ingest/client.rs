@@ -14,13 +14,13 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::Options;
-use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
+use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::PublisherDedupe;
 use postroad_model::transit::Transit;
-use postroad_record::Extra;
+use postroad_record::{Extra, PreparedSend, StoredEvent};
 use std::sync::Arc;
 
 /// A message that its store takes, without its bytes.
@@ -79,6 +79,47 @@ impl Admitted {
         self.message_id.as_ref().map_or(0, String::len)
             + envelope.map_or(0, |to| to.store.len() + to.broker.len())
             + self.topic.as_ref().map_or(0, |topic| topic.name.len())
+    }
+
+    /// Its topic, or its queue at another broker, if its store has another name.
+    pub(crate) fn destination(&self) -> Option<&str> {
+        let away = || Some(self.envelope.as_ref()?.destination.as_ref()?.store.as_str());
+        self.topic.as_ref().map(|topic| &*topic.name).or_else(away)
+    }
+
+    /// The form in which a prepared transaction records it.
+    pub(crate) fn prepared(&self, uid: StoreUid, body: BodyId, arrived: WallMs) -> PreparedSend {
+        let extra = Extra {
+            message_id: self.message_id.clone(),
+            transit: self.envelope.clone(),
+            topic: self.topic.as_ref().map(|topic| topic.name.clone()),
+            report: self.report,
+            ..Extra::default()
+        };
+        let Facts { durable, priority, expires, .. } = self.facts;
+        let extra = (!extra.is_empty()).then(|| Arc::new(extra));
+        let event = StoredEvent { id: 0, body, arrived, expires, priority, durable, extra };
+        let due = self.due.unwrap_or(0);
+        PreparedSend { store: self.store, uid, event, due, retain: self.retain, message: None }
+    }
+}
+
+impl From<&PreparedSend> for Admitted {
+    fn from(send: &PreparedSend) -> Self {
+        let Extra { message_id, transit, topic, report, .. } =
+            send.event.extra.as_deref().cloned().unwrap_or_default();
+        Self {
+            store: send.store,
+            envelope: transit,
+            facts: Facts::of(&send.event),
+            due: (send.due > 0).then_some(send.due),
+            message_id,
+            report,
+            repeats: None,
+            // The topic's settings were applied when the message was admitted.
+            topic: topic.map(|name| Arc::new(TopicPlace { name, max_expiry: 0, content_type: None })),
+            retain: send.retain,
+        }
     }
 }
 

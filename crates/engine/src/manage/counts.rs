@@ -106,6 +106,7 @@ fn count_client(broker: &Broker, id: ConnId, conn: &Conn) -> ClientCount {
         id: conn.client.id.clone(),
         user: conn.client.user.clone(),
         address: conn.client.address.clone(),
+        protocol: conn.client.protocol,
         ends,
         ends_total,
         sent: producers.map(|producer| producer.received()).sum(),

@@ -34,6 +34,7 @@ use crate::manage::rules::Rules;
 use crate::scheduler::Task;
 use crate::store::Store;
 use crate::topic::look;
+use crate::transaction::xa;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
 use postroad_record::MadeBy;
@@ -56,6 +57,7 @@ impl Engine {
             links_warned: self.state().links.named_where(|link| !link.warnings.is_empty()),
             unserved: network::unserved_queues(self.state()),
             absent: retire::absent_brokers(self.state()),
+            in_doubt: xa::count_in_doubt(self),
             named_objects: self.state().objects.len(),
             events: self
                 .state()
@@ -253,6 +255,7 @@ fn serve_console(
         }
         ConsoleRequest::Publications { filter, from } => publications::search(engine, filter, from)?,
         ConsoleRequest::Deleted(request) => deleted::answer(engine, request)?,
+        ConsoleRequest::Transactions(request) => xa::answer(engine, request)?,
         ConsoleRequest::Count(request) => counts::count(&engine.broker, request),
         ConsoleRequest::CloseClient { number, by } => counts::close_client(&mut engine.broker, number, &by)?,
         ConsoleRequest::AskBroker { broker, text } => {

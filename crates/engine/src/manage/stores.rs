@@ -272,6 +272,13 @@ fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
         true => (Code::QueueNotEmpty, Noun::Queue, "message"),
         false => (Code::ChannelNotEmpty, Noun::Channel, "event"),
     };
+    if count == 0 && state.prepared.sends_to(store) {
+        let text = format!(
+            "a prepared XA transaction has messages for {}: end it first, or discard them",
+            noun.named(name)
+        );
+        return Err(Refusal::new(code, name.to_string(), text));
+    }
     if count == 0 {
         return Ok(());
     }

@@ -14,6 +14,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, Store};
 use crate::topic::abroad;
+use crate::transaction::prepared;
 use crate::{link, session};
 use postroad_model::id::{BodyId, EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::PublishKey;
@@ -88,6 +89,7 @@ impl Engine {
             }
         }
         self.broker.storage.state.crashed = !continues;
+        prepared::resume(self);
         self.storage().resume_after_replay();
         self.storage().measure_indexes();
     }
@@ -152,6 +154,8 @@ impl Storage {
             Record::SendsTaken { producer, first, last } => {
                 self.state.send_numbers.apply(&producer, first, last);
             }
+            Record::Prepared { xid, branch } => prepared::apply_prepared(&mut self.state, xid, *branch),
+            Record::Resolved { xid, decision } => prepared::apply_resolved(&mut self.state, xid, decision),
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
             Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
             Record::Session { session, change } => {
@@ -321,11 +325,15 @@ impl Storage {
                 object.settings = Arc::new(settings);
             }
             Record::ObjectSet { object, name, settings, low, done } => {
+                self.state.prepared.forget_object(object);
                 self.set_object(object, name, settings, low, done);
             }
             Record::ObjectBound { object, selector, from } => self.apply_object_bound(object, selector, from),
             Record::ObjectOwes { object, event } => self.state.apply_owes(object, event),
-            Record::ObjectDeleted { object } => self.drop_object(object),
+            Record::ObjectDeleted { object } => {
+                self.state.prepared.forget_object(object);
+                self.drop_object(object);
+            }
             Record::ObjectMoved { object, low, done } => self.apply_object_moved(object, low, done),
             Record::ObjectSkipped { object, total } => {
                 if let Some(object) = self.state.objects.get_mut(&object) {

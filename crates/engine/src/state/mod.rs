@@ -32,6 +32,7 @@ use crate::store::key_memory::KeyMemory;
 use crate::store::stores::{Peek, Stores};
 use crate::store::unused::Unused;
 use crate::topic::Topics;
+use crate::transaction::prepared::Prepared;
 use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
@@ -85,6 +86,8 @@ pub(crate) struct State {
     pub(crate) sessions: Sessions,
     /// The latest messages of producers that send again after a lost connection.
     pub(crate) send_numbers: SendNumbers,
+    /// XA transactions that wait for their managers.
+    pub(crate) prepared: Prepared,
     /// Rises when an address may mean something else than before.
     pub(crate) definitions_changed: u64,
     pub(crate) joins: Table<JoinKey, Join>,
@@ -148,6 +151,7 @@ impl State {
             topics: Topics::default(),
             sessions: Sessions::default(),
             send_numbers: SendNumbers::default(),
+            prepared: Prepared::default(),
             definitions_changed: 0,
             joins: Table::default(),
             join_names: BTreeMap::new(),

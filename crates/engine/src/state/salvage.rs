@@ -284,6 +284,7 @@ impl Mending {
         for &key in keys.iter().filter(|_| !unreadable.is_empty()) {
             self.remove_unreadable(key, &unreadable);
         }
+        self.mend_prepared(&unreadable);
         if self.gaps > 0 {
             self.engine.storage().state.forget_said(lost_state);
         }
@@ -292,6 +293,23 @@ impl Mending {
         self.engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
         let stores = keys.into_iter().filter_map(|key| self.salvaged(key)).collect();
         Mended { pieces, stores, lost: self.lost.into_iter().collect() }
+    }
+
+    /// Takes the messages that can't be read out of prepared transactions.
+    fn mend_prepared(&mut self, unreadable: &BTreeSet<BodyId>) {
+        for (xid, mut branch) in self.engine.state().prepared.branches.clone() {
+            let before = branch.sends.len();
+            branch
+                .sends
+                .retain(|send| self.has_body(send.event.body) && !unreadable.contains(&send.event.body));
+            if branch.sends.len() < before {
+                self.lost.insert(format!(
+                    "{} messages of the prepared transaction {xid}",
+                    before - branch.sends.len()
+                ));
+                self.apply(Record::Prepared { xid, branch: Box::new(branch) });
+            }
+        }
     }
 
     /// Ends the readers of channels that are gone. The queue of a subscription that is lost becomes a queue of its own.

@@ -150,6 +150,7 @@ impl State {
         for object in self.objects.values().filter(|object| object.settings.persistent) {
             self.visit_object(object, form, read, visit);
         }
+        self.prepared.visit(visit);
     }
 
     /// The flows to neighbours and from them. What was given may be with a neighbour, and is nobody else's.

@@ -550,6 +550,7 @@ impl Broker {
             // A client named `USER@ID` has logged in.
             user: client.split_once('@').map_or("anonymous", |(user, _)| user).into(),
             address: format!("10.0.0.1:{conn}"),
+            protocol: "amqp",
             sole: false,
         };
         self.send(Command::Connect { conn: ConnId(conn), client });

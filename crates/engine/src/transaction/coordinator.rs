@@ -10,11 +10,13 @@ use crate::engine::Engine;
 use crate::ingest;
 use crate::ingest::client::{Sender, Sent};
 use crate::scheduler::Task;
+use crate::store::Store;
 use crate::transaction::{Enlisted, MAX_TOGETHER, Put, Taken, Transaction, rolled_back};
 use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_record::Record;
 use std::sync::Arc;
 
 /// Bytes that the commit takes in the journal for a message, besides what its own names take.
@@ -362,7 +364,7 @@ impl<'a> Coordinator<'a> {
     }
 
     /// Whether a transaction can take these deliveries as accepted, and then be committed.
-    fn check_outcomes(
+    pub(super) fn check_outcomes(
         &self,
         conn: ConnId,
         txn: TxnNo,
@@ -395,6 +397,11 @@ impl<'a> Coordinator<'a> {
             self.undo(transaction, Return::Failed);
             return Err(rolled_back(&reason));
         }
+        Ok(self.make_true(transaction, None))
+    }
+
+    /// The same for a transaction that was checked. The record `with` stands in the same step.
+    pub(super) fn make_true(&mut self, transaction: Transaction, with: Option<Record>) -> Step {
         let mut refused = Vec::new();
         self.engine.storage().work.begin_whole_step();
         for enlisted in transaction.outcomes {
@@ -405,12 +412,19 @@ impl<'a> Coordinator<'a> {
         for put in transaction.puts {
             earlier = earlier.max(self.let_in(&transaction.client, put));
         }
+        with.into_iter().for_each(|record| self.engine.storage().record(record, true));
         self.engine.storage().work.end_whole_step();
         // As without a transaction: outcomes hold, and who adds annotations that can't be kept is told.
         for (consumer, refusal) in refused {
             self.engine.broker.throw_out(consumer, refusal);
         }
-        Ok(earlier)
+        earlier
+    }
+
+    /// The store of a message, unless that was deleted.
+    pub(super) fn store_of(&self, put: &Put) -> Option<&Store> {
+        let store = self.engine.state().store(put.admitted.store);
+        store.filter(|store| !store.deleted && store.was_identity(put.uid))
     }
 
     /// Whether all of a transaction can become true (TX-3). An event that is gone needs no outcome any more.
@@ -419,9 +433,7 @@ impl<'a> Coordinator<'a> {
             return Err(reason.clone());
         }
         for put in &transaction.puts {
-            let store = self.engine.state().store(put.admitted.store);
-            let store = store.filter(|store| !store.deleted && store.was_identity(put.uid));
-            let store = store.ok_or_else(|| gone(&put.name))?;
+            let store = self.store_of(put).ok_or_else(|| gone(&put.name))?;
             if put.admitted.is_durable(store) {
                 self.engine.state().check_disk(&store.name)?;
             }

@@ -6,7 +6,9 @@
 //! that come again.
 
 pub(crate) mod coordinator;
+pub(crate) mod prepared;
 mod undo;
+pub(crate) mod xa;
 
 use crate::channel::reader::ReaderKey;
 use crate::client::consumer::Source;
@@ -15,6 +17,7 @@ use crate::ingest::client::Admitted;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_record::Xid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -37,6 +40,9 @@ pub(crate) struct Transactions {
     open: BTreeMap<TxnNo, Transaction>,
     /// The same by the connections that may use them.
     by_conn: BTreeSet<(ConnId, TxnNo)>,
+    /// The branches of XA transactions that are not prepared, and those that are.
+    branches: BTreeMap<Xid, xa::Branch>,
+    held: BTreeMap<Xid, xa::Held>,
     /// The latest number given.
     last: u64,
     /// Bytes of messages that are in memory for transactions alone.
@@ -126,19 +132,7 @@ impl Transactions {
             return Err(Refusal::new(Code::LimitReached, "transaction", text));
         }
         self.last += 1;
-        let transaction = Transaction {
-            conn,
-            link,
-            client: client.clone(),
-            puts: Vec::new(),
-            outcomes: Vec::new(),
-            operations: 0,
-            cost: 0,
-            searched: 0,
-            failed: None,
-            is_over: false,
-            last_use: now,
-        };
+        let transaction = Transaction::new((conn, link), client.clone(), now);
         self.open.insert(TxnNo(self.last), transaction);
         self.by_conn.insert((conn, TxnNo(self.last)));
         Ok(TxnNo(self.last))
@@ -190,6 +184,36 @@ impl Transactions {
 }
 
 impl Transaction {
+    const fn new((conn, link): (ConnId, LinkNo), client: Client, now: u64) -> Self {
+        Self {
+            conn,
+            link,
+            client,
+            puts: Vec::new(),
+            outcomes: Vec::new(),
+            operations: 0,
+            cost: 0,
+            searched: 0,
+            failed: None,
+            is_over: false,
+            last_use: now,
+        }
+    }
+
+    /// Takes over the work of another one.
+    fn absorb(&mut self, other: Self) {
+        self.puts.extend(other.puts);
+        self.outcomes.extend(other.outcomes);
+        self.operations += other.operations;
+        self.cost += other.cost;
+        self.failed = self.failed.take().or(other.failed);
+    }
+
+    /// The deliveries that it finishes.
+    fn acknowledgements(&self) -> usize {
+        self.outcomes.iter().map(|enlisted| enlisted.closed.len()).sum()
+    }
+
     /// Refuses what would make it larger than it may be.
     fn check_limit(&self) -> Result<(), Refusal> {
         self.check_limit_with(0, 0)

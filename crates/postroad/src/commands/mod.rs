@@ -36,6 +36,7 @@ pub(crate) mod status;
 pub(crate) mod stores;
 pub(crate) mod target;
 pub(crate) mod topics;
+pub(crate) mod transactions;
 pub(crate) mod undelete;
 pub(crate) mod users;
 pub(crate) mod values;

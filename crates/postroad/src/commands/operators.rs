@@ -22,6 +22,7 @@ use super::retire::BrokerCommand;
 use super::status::StatusCommand;
 use super::stores::{ChannelCommand, QueueCommand};
 use super::topics::{StreamCommand, SubscriptionCommand, TopicCommand};
+use super::transactions::TransactionCommand;
 use super::undelete::UndeleteCommand;
 use super::users::UserCommand;
 use clap::Subcommand;
@@ -51,6 +52,7 @@ pub(crate) enum OperatorCommand {
     Broker(BrokerCommand),
     Member(MemberCommand),
     Dlq(DeadLetterCommand),
+    Transaction(TransactionCommand),
     Config(ConfigCommand),
     Check(CheckCommand),
     Backup(BackupCommand),
@@ -94,6 +96,7 @@ impl OperatorCommand {
             Self::Check(command) => command.run(),
             Self::Backup(command) => command.run(),
             Self::Restore(command) => command.run(),
+            Self::Transaction(command) => command.run(),
             Self::Undelete(command) => command.run(),
             Self::Upgrade(command) => command.run(),
             Self::Journal(command) => command.run(),

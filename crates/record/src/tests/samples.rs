@@ -104,6 +104,8 @@ names! {
     CompanyUser,
     MayAnswer,
     SendsTaken,
+    Prepared,
+    Resolved,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -214,7 +216,35 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::CompanyUser { user: "u".into(), groups: Some(vec!["g".into()]), at: 5, issued: 4 });
     records.push(Record::MayAnswer { key: "t@B\0u".into() });
     records.push(Record::SendsTaken { producer: "u\0p".into(), first: 1, last: 2 });
+    records.extend(branches());
     records
+}
+
+fn branches() -> [Record; 2] {
+    let xid = crate::Xid { format: 1, global: vec![2], branch: vec![3] };
+    let event = StoredEvent {
+        id: 0,
+        body: BodyId(4),
+        arrived: 5,
+        expires: 0,
+        priority: 4,
+        durable: true,
+        extra: None,
+    };
+    let message = Some((0, Bytes::from_static(b"m")));
+    let sends = vec![crate::PreparedSend { store: STORE, uid: UID, event, due: 6, retain: false, message }];
+    let acks = vec![crate::PreparedAcks {
+        store: STORE,
+        uid: UID,
+        object: Some(ObjectKey(7)),
+        events: vec![(8, 9)],
+    }];
+    let branch = crate::PreparedBranch { user: "u".into(), client: "c".into(), at: 5, stamp: 9, sends, acks };
+    let decision = crate::Decision { user: "u".into(), stamp: 9, is_commit: true, is_heuristic: false };
+    [
+        Record::Prepared { xid: xid.clone(), branch: Box::new(branch) },
+        Record::Resolved { xid, decision: Some(decision) },
+    ]
 }
 
 fn sessions() -> Vec<Record> {

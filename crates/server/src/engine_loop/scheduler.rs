@@ -331,8 +331,13 @@ mod tests {
         intake.end(&mut bench, ConnId(1));
         for conn in [3, 5, 2].map(ConnId) {
             let id = bench.client_of(conn).unwrap().to_owned();
-            let client =
-                postroad_engine::Client { id, user: String::new(), address: String::new(), sole: true };
+            let client = postroad_engine::Client {
+                id,
+                user: String::new(),
+                address: String::new(),
+                protocol: "",
+                sole: true,
+            };
             intake.take(&mut bench, conn, vec![Command::Connect { conn, client }], mailbox().1.brake());
         }
         finish(&mut intake, &mut bench);

@@ -26,6 +26,7 @@ fn row(table: &Table, alarms: &BTreeMap<&str, &Alarm>, line: &ClientLine) -> Cli
         name: line.name().to_owned(),
         user: line.count.user.clone(),
         address: line.count.address.clone(),
+        protocol: line.count.protocol.to_owned(),
         since: line.since,
         does: what_it_does(&line.count.ends, line.count.ends_total),
         rate: line.messages.rate(),

@@ -91,6 +91,9 @@ const OBJECTS: &[Family<ObjectView>] = &[
 
 const BROKER: &[Family<StatusView>] = &[
     ("connections", false, "Connections", |b| b.connections as i128),
+    ("transactions_in_doubt", false, "XA transactions prepared more than a minute ago", |b| {
+        b.in_doubt.into()
+    }),
     ("channels", false, "Channels defined", |b| b.channels as i128),
     ("queues", false, "Queues defined", |b| b.queues as i128),
     ("joins", false, "Joins defined", |b| b.joins as i128),
@@ -253,6 +256,11 @@ impl Page {
                 &[("kind", kind_word(count.kind)), ("name", &count.name)],
                 age,
             );
+        }
+        self.family("clients", "gauge", "Connections of clients, by their protocol");
+        for protocol in ["amqp", "mqtt", "stomp", "openwire"] {
+            let count = table.clients().filter(|client| client.count.protocol == protocol).count();
+            self.sample("clients", &[("protocol", protocol)], count);
         }
         self.family("alarms", "gauge", "Alarms of this broker, by their code");
         for code in CODES {

@@ -48,6 +48,7 @@ mod stores;
 mod streams;
 mod topics;
 mod trace;
+mod transactions;
 mod upgrade;
 mod users;
 mod warnings;

@@ -9,7 +9,7 @@ use super::rights::Subject;
 use super::{
     AdminHandle, ServerInfo, backups, busy, causes, clients, configuration, dead_letters, definitions,
     deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
-    scheduled, send, session, status, stores, streams, topics, trace, users,
+    scheduled, send, session, status, stores, streams, topics, trace, transactions, users,
 };
 use crate::auth::login::Caller;
 use axum::Json;
@@ -102,6 +102,7 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     ];
     routes.extend(of_network());
     routes.extend(of_files());
+    routes.extend(of_transactions());
     routes.extend(of_links());
     routes.extend(stores_of(app, StoreKind::Queue, "queue"));
     routes.extend(stores_of(app, StoreKind::Channel, "channel"));
@@ -178,6 +179,24 @@ fn of_network() -> Vec<Route> {
         change("POST", "/network/brokers/{name}/retire", "Retire broker {name}", post(network::retire)),
         look("/network/resting", "Messages that can't reach their consumers", get(network::resting))
             .in_turns(),
+    ]
+}
+
+fn of_transactions() -> [Route; 3] {
+    [
+        look("/transactions", "XA transactions that are prepared", get(transactions::list)).in_turns(),
+        change(
+            "POST",
+            "/transactions/{id}/commit",
+            "Commit prepared transaction {id}",
+            post(transactions::commit),
+        ),
+        change(
+            "POST",
+            "/transactions/{id}/rollback",
+            "Roll back prepared transaction {id}",
+            post(transactions::roll_back),
+        ),
     ]
 }
 

@@ -71,7 +71,13 @@ impl Backend {
 
     fn producer(&mut self, address: &str) -> ProducerKey {
         let conn = ConnId(1);
-        let client = Client { id: "c".into(), user: "u".into(), address: "test".into(), sole: false };
+        let client = Client {
+            id: "c".into(),
+            user: "u".into(),
+            address: "test".into(),
+            protocol: "amqp",
+            sole: false,
+        };
         self.perform(Command::Connect { conn, client });
         let target = ProducerTarget::Address(Address::parse(address, None).unwrap());
         let effects = self.perform(Command::OpenProducer { conn, link: LinkNo(0), target });
@@ -521,7 +527,13 @@ fn subscriptions_are_found_by_their_owner() {
     api.must("PUT /channels/c", json!({}));
     api.must("PUT /channels/c/named-objects/native", json!({}));
     let (conn, link) = (ConnId(9), LinkNo(0));
-    let client = Client { id: "cid/1".into(), user: "u".into(), address: "test".into(), sole: false };
+    let client = Client {
+        id: "cid/1".into(),
+        user: "u".into(),
+        address: "test".into(),
+        protocol: "amqp",
+        sole: false,
+    };
     api.backend.perform(Command::Connect { conn, client });
     let spec = Box::new(postroad_engine::ConsumerSpec {
         durable: Some("S".into()),

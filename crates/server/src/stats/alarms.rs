@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 20] = [
+pub(crate) const CODES: [&str; 21] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -24,6 +24,7 @@ pub(crate) const CODES: [&str; 20] = [
     "XMITQ_UNSERVED",
     "BROKER_ABSENT",
     "JOIN_WAITS",
+    "TRANSACTION_IN_DOUBT",
     "CLIENT_STUCK",
     "MESSAGES_REFUSED",
     "DEAD_LETTERS",
@@ -66,6 +67,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
         table.status().into_iter().flat_map(|status| &status.absent).filter_map(|broker| absent(broker, now)),
     );
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
+    alarms.extend(table.status().and_then(|status| in_doubt(status.in_doubt, now)));
     alarms.extend(table.clients().filter_map(|client| stuck(client, now)));
     alarms.extend(table.stores().filter_map(|store| of_store(table, store, now)));
     alarms
@@ -85,6 +87,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "CLIENT_STUCK" => alarm.what.replace("stands still", "goes on, or has left"),
         "MESSAGES_REFUSED" => format!("{object} takes messages again"),
         "QUEUE_UNATTENDED" => format!("{object} has a consumer again, or is empty"),
+        "TRANSACTION_IN_DOUBT" => "No transaction is in doubt any more".to_owned(),
         "DEAD_LETTERS" => "No dead letters are left".to_owned(),
         "CERTIFICATE_EXPIRES" => "The certificate is renewed".to_owned(),
         "CERTIFICATE_UNUSABLE" => "The certificate files can be used again".to_owned(),
@@ -301,6 +304,20 @@ fn waits(join: &JoinLine, now: WallMs) -> Option<Alarm> {
         what: format!("Join {} waits", view.name),
         why: format!("{}. {} of {} wait.", capital(reason), events(view.lag_events), view.settings.source),
         count: view.lag_events,
+        ..Alarm::default()
+    })
+}
+
+fn in_doubt(count: u64, now: WallMs) -> Option<Alarm> {
+    let subject = if count == 1 { "transaction is" } else { "transactions are" };
+    (count > 0).then(|| Alarm {
+        code: "TRANSACTION_IN_DOUBT".into(),
+        severity: Severity::Warn,
+        noun: "broker".into(),
+        since: now,
+        what: format!("{} XA {subject} in doubt", grouped(count)),
+        why: "Their messages are held until the transaction manager decides. Start it, or see 'postroad transaction list'.".to_owned(),
+        count,
         ..Alarm::default()
     })
 }

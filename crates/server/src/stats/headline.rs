@@ -37,6 +37,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("JOIN_WAITS", |(count, _), _| {
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),
+    ("TRANSACTION_IN_DOUBT", |_, _| "XA transactions are in doubt.".to_owned()),
     ("CERTIFICATE_EXPIRES", |(count, _), _| {
         counted(count, "certificate", "certificates", "must be renewed.")
     }),

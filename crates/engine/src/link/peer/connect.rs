@@ -349,6 +349,7 @@ fn connect_link(engine: &mut Engine, key: LinkKey, conn: ConnId, neighbour: Neig
         id: neighbour.hello.name.clone(),
         user: neighbour.user.clone(),
         address: neighbour.address.clone(),
+        protocol: "amqp",
         sole: false,
     };
     engine.broker.clients.admit(conn, Conn::of_neighbour(client));

@@ -124,6 +124,23 @@ impl Asker {
         self.read(&answer, answerer);
     }
 
+    fn transactions(&mut self) {
+        use postroad_engine::{TxnNo, XaOrder, Xid};
+        self.ask(ask::put_queue("xa".into(), QueueSettings::default(), false));
+        let (producer, conn) = (self.backend.producer("xa"), ConnId(1));
+        let (txn, xid) = (TxnNo(1), Xid { format: 1, global: vec![2], branch: vec![3] });
+        let message = Box::new(postroad_model::message::Incoming::parse(&encoded("m")).unwrap());
+        self.backend.perform(Command::Declare { conn, link: LinkNo(7), tag: 0 });
+        self.backend.perform(Command::Publish { producer, tag: 0, message, settled: true, txn: Some(txn) });
+        for order in
+            [XaOrder::End { xid: xid.clone(), txn, accepted: Vec::new() }, XaOrder::Prepare { xid, stamp: 0 }]
+        {
+            self.backend.perform(Command::Xa { conn, tag: 1, order: Box::new(order) });
+        }
+        assert_eq!(self.ask(ask::list_transactions())[0].id, "1:02:03");
+        assert_eq!(self.ask(ask::decide_transaction("1:02:03".into(), true)).sends, 1);
+    }
+
     fn broker(&mut self) {
         self.ask(ask::applying(false));
         self.ask(ask::set_broker(BrokerSettings { name: "A".into(), ..BrokerSettings::default() }));
@@ -150,6 +167,7 @@ fn every_request_gets_the_answer_that_the_table_declares() {
     asker.stores();
     asker.channels();
     asker.network();
+    asker.transactions();
     asker.broker();
     assert_eq!(asker.asked, ask::ALL.iter().copied().collect());
 }

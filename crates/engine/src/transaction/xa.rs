@@ -1,0 +1,388 @@
+//! XA: a transaction manager prepares a branch, and later commits it or rolls it back, over any connection (OW-15 to OW-17).
+//!
+//! Each connection that works for a branch has a transaction of its own, a *part*. The prepare makes one transaction of the parts.
+//! That one belongs to no connection and has no timeout.
+
+use crate::access::Subject;
+use crate::admin::{Response, TransactionRequest, TransactionView};
+use crate::channel::reader::Pending;
+use crate::client::redelivery::Return;
+use crate::command::{ConnId, ConsumerKey, Settlement, TxnNo};
+use crate::effect::{Effect, Step};
+use crate::engine::Engine;
+use crate::transaction::coordinator::Coordinator;
+use crate::transaction::{Enlisted, Taken, Transaction, Transactions, prepared, rolled_back};
+use postroad_engine_api::{XaAnswer, XaError, XaOrder};
+use postroad_model::definition::Right;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_record::{Decision, PreparedBranch, Record, Xid};
+use std::collections::BTreeSet;
+
+/// Branches that are not prepared. Those whose parts were lost count until there are so many.
+const MAX_BRANCHES: usize = 100_000;
+/// Parts of one branch.
+const MAX_PARTS: usize = 1_000;
+/// Milliseconds after which a prepared branch is an alarm.
+const IN_DOUBT_AFTER: u64 = 60_000;
+/// Destinations that operators are shown of one branch.
+const SHOWN: usize = 8;
+
+/// A branch that is not prepared. It outlives a lost part, so that the other parts are not committed without it.
+#[derive(Debug)]
+pub(super) struct Branch {
+    user: String,
+    parts: Vec<Part>,
+}
+
+#[derive(Debug)]
+struct Part {
+    asker: Asker,
+    txn: TxnNo,
+    accepted: Vec<(ConsumerKey, u64, u64)>,
+}
+
+/// A prepared branch, with the connections that wait for its end.
+#[derive(Debug)]
+pub(super) struct Held {
+    transaction: Transaction,
+    askers: Vec<Asker>,
+}
+
+/// A connection, and the tag of its order.
+type Asker = (ConnId, u64);
+type Answer = Result<XaAnswer, (XaError, String)>;
+
+impl Transactions {
+    /// Keeps a prepared transaction. It counts against the limits of all together.
+    pub(super) fn hold(&mut self, xid: Xid, transaction: Transaction, askers: Vec<Asker>) {
+        self.operations += transaction.operations;
+        self.cost += transaction.cost;
+        self.held.insert(xid, Held { transaction, askers });
+    }
+}
+
+fn unknown(xid: &Xid) -> (XaError, String) {
+    (XaError::Unknown, format!("the transaction {xid} has ended, or was never begun"))
+}
+
+fn duplicate(xid: &Xid) -> (XaError, String) {
+    (XaError::Duplicate, format!("another transaction has the id {xid}"))
+}
+
+fn refused(reason: &Refusal) -> (XaError, String) {
+    (XaError::RolledBack, rolled_back(reason).message)
+}
+
+impl Coordinator<'_> {
+    /// Carries out a manager's order. The answer waits for all that the engine has recorded: it may tell of an earlier step.
+    pub(crate) fn xa(&mut self, conn: ConnId, tag: u64, order: XaOrder) {
+        let Ok(user) = self.engine.broker.clients.open(conn).map(|open| open.client.user.clone()) else {
+            return;
+        };
+        let is_end = matches!(order, XaOrder::End { .. });
+        let answer = match order {
+            XaOrder::End { xid, txn, accepted } => {
+                self.add_part(user, xid, Part { asker: (conn, tag), txn, accepted })
+            }
+            XaOrder::Recover => Ok(XaAnswer::InDoubt(self.in_doubt_for(&user))),
+            XaOrder::Prepare { xid, .. }
+            | XaOrder::Commit { xid, .. }
+            | XaOrder::RollBack(xid)
+            | XaOrder::Forget(xid)
+                if self.owner_of(&xid).is_none_or(|owner| !self.may_decide(&user, owner)) =>
+            {
+                Err(unknown(&xid))
+            }
+            XaOrder::Prepare { xid, stamp } => self.prepare(xid, stamp),
+            XaOrder::Commit { xid, one_phase } => self.commit_branch(xid, one_phase),
+            XaOrder::RollBack(xid) => self.roll_back_branch(xid),
+            XaOrder::Forget(xid) => self.forget_decision(xid),
+        };
+        let answer = Box::new(answer.unwrap_or_else(|(error, text)| XaAnswer::Failed(error, text)));
+        let work = &mut self.engine.storage().work;
+        work.emit(if is_end { Step(0) } else { work.latest_step() }, Effect::Xa { conn, tag, answer });
+    }
+
+    fn owner_of(&self, xid: &Xid) -> Option<&str> {
+        let prepared = &self.engine.state().prepared;
+        let user = prepared.branches.get(xid).map(|branch| &branch.user);
+        let user = user.or_else(|| self.engine.transactions.branches.get(xid).map(|branch| &branch.user));
+        user.or_else(|| prepared.decision(xid).map(|decision| &decision.user)).map(String::as_str)
+    }
+
+    /// Application servers may recover as another user than their programs.
+    fn may_decide(&self, user: &str, owner: &str) -> bool {
+        user == owner || self.engine.state().verdict(user, Right::Manage, &Subject::Broker).allowed
+    }
+
+    fn in_doubt_for(&self, user: &str) -> Vec<Xid> {
+        let prepared = &self.engine.state().prepared;
+        let all = prepared.branches.iter().map(|(xid, branch)| (xid, branch.user.as_str()));
+        let visible = all.chain(prepared.heuristic()).filter(|(_, owner)| self.may_decide(user, owner));
+        visible.map(|(xid, _)| xid.clone()).collect()
+    }
+
+    /// Two users have two branches, because each decides only its own.
+    fn add_part(&mut self, user: String, xid: Xid, part: Part) -> Answer {
+        let is_foreign = self.owner_of(&xid).is_some_and(|owner| owner != user);
+        let Transactions { branches, open, .. } = &mut self.engine.transactions;
+        if branches.len() >= MAX_BRANCHES {
+            branches.retain(|_, branch| branch.parts.iter().any(|part| open.contains_key(&part.txn)));
+        }
+        let is_full =
+            branches.get(&xid).map_or(branches.len() >= MAX_BRANCHES, |it| it.parts.len() >= MAX_PARTS);
+        let refusal = if is_foreign {
+            (XaError::Duplicate, format!("the transaction {xid} belongs to another user"))
+        } else if is_full {
+            let text =
+                format!("the limit is {MAX_BRANCHES} open XA transactions, each started {MAX_PARTS} times");
+            (XaError::RolledBack, text)
+        } else {
+            branches.entry(xid).or_insert(Branch { user, parts: Vec::new() }).parts.push(part);
+            return Ok(XaAnswer::Done);
+        };
+        self.drop_part(&part);
+        Err(refusal)
+    }
+
+    fn drop_part(&mut self, part: &Part) {
+        if let Ok(transaction) = self.engine.transactions.take(part.asker.0, part.txn) {
+            self.undo(transaction, Return::Failed);
+        }
+    }
+
+    /// Rolls back a branch that is not prepared; whether there was one. Its deliveries have never left their consumers.
+    fn drop_branch(&mut self, xid: &Xid) -> bool {
+        let Some(branch) = self.engine.transactions.branches.remove(xid) else { return false };
+        branch.parts.iter().for_each(|part| self.drop_part(part));
+        self.tell_parts(branch.parts.iter().map(|part| part.asker), true);
+        true
+    }
+
+    fn tell_parts(&mut self, askers: impl IntoIterator<Item = Asker>, are_back: bool) {
+        let work = &mut self.engine.storage().work;
+        for (conn, tag) in askers {
+            let answer = Box::new(XaAnswer::PartEnded { are_back });
+            work.emit(work.step_under_way(), Effect::Xa { conn, tag, answer });
+        }
+    }
+
+    /// Makes one transaction of the parts of a branch, if all of it can be committed. Else the branch is rolled back.
+    fn gather(&mut self, xid: &Xid) -> Result<Held, (XaError, String)> {
+        let parts = &self.engine.transactions.branches.get(xid).ok_or_else(|| unknown(xid))?.parts;
+        let check = |part: &Part| {
+            if !self.engine.transactions.open.contains_key(&part.txn) {
+                let text = "a connection of the transaction was closed before the prepare";
+                return Err(Refusal::new(Code::TxnUnknown, "transaction", text));
+            }
+            self.check_outcomes(part.asker.0, part.txn, &part.accepted)
+        };
+        if let Err(reason) = parts.iter().try_for_each(check).and_then(|()| self.check_sum(parts)) {
+            self.drop_branch(xid);
+            return Err(refused(&reason));
+        }
+        let (mut whole, mut askers) = (None::<Transaction>, Vec::new());
+        for part in self.engine.transactions.branches.remove(xid).into_iter().flat_map(|branch| branch.parts)
+        {
+            for (consumer, first, last) in part.accepted {
+                self.settle(consumer, (first, last), Settlement::Accepted, false, part.txn);
+            }
+            askers.push(part.asker);
+            if let Ok(transaction) = self.engine.transactions.take(part.asker.0, part.txn) {
+                match &mut whole {
+                    Some(whole) => whole.absorb(transaction),
+                    None => whole = Some(transaction),
+                }
+            }
+        }
+        let mut held = Held { transaction: whole.ok_or_else(|| unknown(xid))?, askers };
+        match held.transaction.failed.take() {
+            None => Ok(held),
+            Some(reason) => {
+                self.undo_held(held, true);
+                Err(refused(&reason))
+            }
+        }
+    }
+
+    /// The limits of one transaction hold for all parts together (TX-6).
+    fn check_sum(&self, parts: &[Part]) -> Result<(), Refusal> {
+        let mut all = parts.iter().filter_map(|part| self.engine.transactions.open.get(&part.txn));
+        let Some(first) = all.next().filter(|_| parts.len() > 1) else { return Ok(()) };
+        let (operations, cost) = all.fold((0, 0), |sum, it| (sum.0 + it.operations, sum.1 + it.cost));
+        first.check_limit_with(operations, cost)
+    }
+
+    fn prepare(&mut self, xid: Xid, stamp: u64) -> Answer {
+        let prepared = &self.engine.state().prepared;
+        let held = prepared.branches.get(&xid).map(|branch| branch.stamp);
+        let earlier = held.or_else(|| prepared.decision(&xid).map(|decision| decision.stamp));
+        // After a lost connection the client repeats the whole branch, up to the order that was not answered.
+        let is_repeated = stamp != 0 && earlier == Some(stamp);
+        if is_repeated || held.is_some() {
+            let has_work = self.drop_branch(&xid);
+            return if has_work && !is_repeated { Err(duplicate(&xid)) } else { Ok(XaAnswer::Done) };
+        }
+        let held = self.gather(&xid)?;
+        if held.transaction.operations == 0 {
+            self.tell_parts(held.askers, false);
+            return Ok(XaAnswer::ReadOnly);
+        }
+        let branch = Box::new(prepared::durable_part(self.engine.storage(), &held.transaction, stamp));
+        let record = Record::Prepared { xid: xid.clone(), branch };
+        if record.level() > self.engine.level() {
+            self.undo_held(held, true);
+            let text = format!("XA needs level {}: upgrade all members of the cluster first", record.level());
+            return Err((XaError::RolledBack, text));
+        }
+        self.engine.storage().record(record, true);
+        self.engine.transactions.hold(xid, held.transaction, held.askers);
+        Ok(XaAnswer::Done)
+    }
+
+    fn commit_branch(&mut self, xid: Xid, one_phase: bool) -> Answer {
+        if self.resolve(&xid, true, false) {
+            return Ok(XaAnswer::Done);
+        }
+        if one_phase && self.engine.transactions.branches.contains_key(&xid) {
+            let Held { transaction, askers } = self.gather(&xid)?;
+            self.make_true(transaction, None);
+            self.tell_parts(askers, false);
+            return Ok(XaAnswer::Done);
+        }
+        if self.engine.state().prepared.decision(&xid).is_none() {
+            return Err((XaError::Protocol, format!("the transaction {xid} is not prepared")));
+        }
+        self.drop_branch(&xid);
+        self.agree(xid, true)
+    }
+
+    fn roll_back_branch(&mut self, xid: Xid) -> Answer {
+        let is_heuristic = self.engine.state().prepared.decision(&xid).is_some_and(|it| it.is_heuristic);
+        if self.resolve(&xid, false, false) || (self.drop_branch(&xid) && !is_heuristic) {
+            return Ok(XaAnswer::Done);
+        }
+        self.agree(xid, false)
+    }
+
+    /// A manager decides a branch that was decided before.
+    fn agree(&mut self, xid: Xid, is_commit: bool) -> Answer {
+        let earlier = self.engine.state().prepared.decision(&xid).map(|it| (it.is_heuristic, it.is_commit));
+        match (earlier, is_commit) {
+            (Some((false, true)), true) => Ok(XaAnswer::Done),
+            (Some((true, earlier)), _) if earlier == is_commit => self.forget_decision(xid),
+            (Some((true, true)), _) => {
+                Err((XaError::HeuristicCommit, format!("an operator has committed the transaction {xid}")))
+            }
+            (Some((true, false)), _) => Err((
+                XaError::HeuristicRollback,
+                format!("an operator has rolled back the transaction {xid}"),
+            )),
+            _ => Err(unknown(&xid)),
+        }
+    }
+
+    fn forget_decision(&mut self, xid: Xid) -> Answer {
+        if !self.engine.state().prepared.decision(&xid).is_some_and(|decision| decision.is_heuristic) {
+            return Err((XaError::Protocol, format!("no operator has decided the transaction {xid}")));
+        }
+        self.engine.storage().record(Record::Resolved { xid, decision: None }, true);
+        Ok(XaAnswer::Done)
+    }
+
+    /// Ends a prepared branch; whether there was one. Nothing refuses that.
+    fn resolve(&mut self, xid: &Xid, is_commit: bool, is_heuristic: bool) -> bool {
+        let Some(mut held) = self.engine.transactions.held.remove(xid) else { return false };
+        self.engine.transactions.operations -= held.transaction.operations;
+        self.engine.transactions.cost -= held.transaction.cost;
+        self.drop_branch(xid);
+        let PreparedBranch { user, stamp, .. } = &self.engine.state().prepared.branches[xid];
+        let decision = Decision { user: user.clone(), stamp: *stamp, is_commit, is_heuristic };
+        let decision = (is_heuristic || (is_commit && *stamp != 0)).then_some(decision);
+        let record = Record::Resolved { xid: xid.clone(), decision };
+        if !is_commit {
+            self.engine.storage().record(record, true);
+            // After an operator's rollback the client does not redeliver by itself.
+            self.undo_held(held, !is_heuristic);
+            return true;
+        }
+        let puts = std::mem::take(&mut held.transaction.puts);
+        let (puts, orphans): (Vec<_>, Vec<_>) =
+            puts.into_iter().partition(|put| self.store_of(put).is_some());
+        if let Some(store) = orphans.first().map(|put| &put.name) {
+            let messages = orphans.len();
+            tracing::warn!(%xid, %store, messages, "messages of a prepared transaction are dropped: their queue or channel was deleted");
+        }
+        self.forget_puts(orphans);
+        self.make_true(Transaction { puts, ..held.transaction }, Some(record));
+        self.tell_parts(held.askers, false);
+        true
+    }
+
+    /// Rolls back a branch that has taken deliveries from their consumers.
+    fn undo_held(&mut self, Held { mut transaction, askers }: Held, to_consumers: bool) {
+        if to_consumers {
+            transaction.outcomes.retain(|enlisted| !self.reopen(enlisted));
+        }
+        self.undo(transaction, Return::Failed);
+        self.tell_parts(askers, to_consumers);
+    }
+
+    /// Makes deliveries open at their consumer again; false if that is gone.
+    fn reopen(&mut self, enlisted: &Enlisted) -> bool {
+        let broker = &mut self.engine.broker;
+        let Some(consumer) = broker.clients.consumers.get_mut(enlisted.consumer) else { return false };
+        for &(tag, id) in &enlisted.closed {
+            if let Taken::Reader(reader) = enlisted.source {
+                let Some(reader) = broker.storage.state.readers.get_mut(reader) else { continue };
+                if reader.pending().get(&id) != Some(&Pending::Enlisted) {
+                    continue;
+                }
+                reader.set_pending(id, Pending::Delivered(tag));
+            }
+            consumer.reopen(tag, id);
+        }
+        broker.note_window(enlisted.consumer);
+        true
+    }
+}
+
+/// The prepared branches that have waited too long for their managers.
+pub(crate) fn count_in_doubt(engine: &Engine) -> u64 {
+    let state = engine.state();
+    let is_old = |branch: &&PreparedBranch| state.now.wall.saturating_sub(branch.at) >= IN_DOUBT_AFTER;
+    state.prepared.branches.values().filter(is_old).count() as u64
+}
+
+/// Carries out an operator's request.
+pub(crate) fn answer(engine: &mut Engine, request: TransactionRequest) -> Result<Response, Refusal> {
+    let mut all = engine.transactions.held.keys();
+    let TransactionRequest::Decide { id, is_commit } = request else {
+        let mut items: Vec<_> = all.map(|xid| view(engine, xid)).collect();
+        items.sort_by_key(|view| view.prepared);
+        return Ok(Response::Transactions { items });
+    };
+    let Some(xid) = all.find(|xid| xid.to_string() == id).cloned() else {
+        let text = format!("no transaction with the id '{id}' is prepared: its manager may have ended it");
+        return Err(Refusal::new(Code::TxnUnknown, id, text));
+    };
+    let items = vec![view(engine, &xid)];
+    Coordinator::new(engine).resolve(&xid, is_commit, true);
+    Ok(Response::Transactions { items })
+}
+
+fn view(engine: &Engine, xid: &Xid) -> TransactionView {
+    let (state, transaction) = (engine.state(), &engine.transactions.held[xid].transaction);
+    let sent = transaction.puts.iter().map(|put| put.admitted.destination().unwrap_or(&put.name));
+    let read = transaction.outcomes.iter().filter_map(|it| state.store(it.store)).map(|store| &*store.name);
+    let destinations: BTreeSet<&str> = sent.chain(read).collect();
+    TransactionView {
+        id: xid.to_string(),
+        user: transaction.client.user.clone(),
+        client: transaction.client.id.clone(),
+        prepared: state.prepared.branches[xid].at,
+        sends: transaction.puts.len() as u64,
+        acknowledgements: transaction.acknowledgements() as u64,
+        destinations: destinations.into_iter().take(SHOWN).map(str::to_owned).collect(),
+    }
+}
