@@ -45,6 +45,23 @@ impl Delay {
     }
 }
 
+/// The deliveries of a message that is delivered more than once (OW-18). They come in series: one, or one at each time of `cron`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Repeat {
+    /// A line of cron with five fields, in UTC; empty for none.
+    pub cron: String,
+    /// Milliseconds from the start of a series to its first delivery.
+    pub wait: u64,
+    /// Milliseconds between the deliveries of a series.
+    pub period: u64,
+    /// Deliveries of a series after its first; `None` for no end.
+    pub count: Option<u32>,
+    /// Those of them that are made.
+    pub made: u32,
+    /// The time to live of each delivery in milliseconds; 0 for none.
+    pub ttl: u64,
+}
+
 /// The facts in annotations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Noted {

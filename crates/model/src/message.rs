@@ -17,7 +17,7 @@ use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
 /// The property with which ActiveMQ's clients ask for a later delivery, in milliseconds (QU-8).
 const DELAY: &str = "AMQ_SCHEDULED_DELAY";
-/// Properties with which ActiveMQ's clients ask for a repeated delivery, which there is none of here (QU-10).
+/// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapter of OpenWire takes them out (QU-10).
 const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
 const RETAINS: [&str; 2] = ["retain_publication", "JMS_IBM_Retain"];
@@ -350,6 +350,8 @@ pub struct Incoming {
     pub message_id: Option<String>,
     /// Annotations or properties: when it is to be delivered at the earliest (QU-8).
     pub delay: Option<Delay>,
+    /// It is delivered again and again (OW-18). Only a protocol adapter sets this.
+    pub repeat: Option<Box<annotations::Repeat>>,
     /// Annotations or properties: it is to be kept for those who subscribe later (RP-2).
     pub retain: bool,
     /// Annotations and application properties: the reports that its sender wants (RPT-1).
@@ -452,6 +454,7 @@ impl Incoming {
             to_kind,
             message_id: message_id.map(id_text),
             delay,
+            repeat: None,
             retain,
             report,
             is_unanswered: false,
@@ -515,7 +518,7 @@ fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<
     .map_err(bad_message)?;
     let Some(name) = repeats else { return Ok(asks) };
     let text = format!(
-        "the property {name} asks for repeated deliveries, which this broker does not make: send the message each time"
+        "the property {name} asks for repeated deliveries, which this broker makes only for clients of OpenWire: send the message each time"
     );
     Err(Refusal::new(Code::NotSupported, name, text))
 }

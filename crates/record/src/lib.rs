@@ -38,6 +38,7 @@ pub use prepared::{Decision, PreparedAcks, PreparedBranch, PreparedSend, Xid};
 pub use session::{FilterOptions, SessionChange, SessionKey, Will};
 
 use bytes::Bytes;
+use postroad_model::annotations::Repeat;
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::id::{
     BodyId, BrokerId, EventId, FlowKey, InflowKey, JobKey, JoinKey, ObjectKey, Origin, StoreKey, StoreUid,
@@ -791,6 +792,15 @@ pub enum Record {
         /// The decision, if it is to be remembered. `None` also forgets an earlier one.
         decision: Option<Decision>,
     },
+    /// A message that was scheduled in this step is scheduled again when it is due.
+    Repeats {
+        /// The store.
+        store: StoreKey,
+        /// Its number among those that wait there.
+        number: u64,
+        /// The times.
+        repeat: Box<Repeat>,
+    },
 }
 
 impl Record {
@@ -809,6 +819,7 @@ impl Record {
             | Self::CompanyUser { .. }
             | Self::MayAnswer { .. }
             | Self::Prepared { .. }
+            | Self::Repeats { .. }
             | Self::Resolved { .. }
             | Self::SendsTaken { .. } => 2,
             _ => 0,

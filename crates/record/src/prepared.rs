@@ -2,6 +2,7 @@
 
 use crate::{IdRange, StoredEvent};
 use bytes::Bytes;
+use postroad_model::annotations::Repeat;
 use postroad_model::id::{ObjectKey, StoreKey, StoreUid, WallMs};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -57,6 +58,8 @@ pub struct PreparedSend {
     pub event: StoredEvent,
     /// Its delivery time; 0 for none.
     pub due: WallMs,
+    /// Its further deliveries.
+    pub repeat: Option<Box<Repeat>>,
     /// True if it stays for later subscribers.
     pub retain: bool,
     /// The length of its annotations and its bytes, if the store looks for publish keys in it.

@@ -3,6 +3,7 @@
 //! Only AMQP's form is stored, as Qpid JMS writes it. What that form can't hold stands in annotations.
 
 mod read;
+mod schedule;
 mod values;
 mod write;
 
@@ -26,6 +27,8 @@ const KINDS: [MessageKind; 6] = [
 const OPENWIRE: &str = "x-opt-openwire";
 /// The body came compressed.
 const COMPRESSED: u8 = 1;
+/// It is delivered more than once. Each delivery needs an id of its own, or a client drops it as a duplicate.
+const REPEATED: u8 = 2;
 /// The body has no form in AMQP. It is data, as it came, and this annotation has the type byte of its message.
 const RAW_KIND: &str = "x-opt-openwire-type";
 /// The annotation with the properties that AMQP does not allow, in OpenWire's form.

@@ -1,9 +1,10 @@
 //! From a stored message of any protocol to one for a client.
 
+use super::schedule::DELAY;
 use super::values::{Translator, is_nested};
 use super::{
-    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, digest,
-    id_text,
+    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
+    digest, id_text,
 };
 use crate::adapter::AdapterConfig;
 use bytes::Bytes;
@@ -21,8 +22,6 @@ use std::borrow::Cow;
 
 /// Bytes of a body that is compressed again for each delivery. Other clients wait meanwhile.
 const MAX_DEFLATED: usize = 1 << 20;
-/// A program that sends the message on must not make it wait again.
-const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 
 /// The message of a delivery to a consumer of `source`. `sequence` is its number on the connection.
 pub(crate) fn delivered(
@@ -41,7 +40,8 @@ pub(crate) fn delivered(
         flags.is_some_and(|flags| flags & COMPRESSED != 0) && content.bytes.len() <= MAX_DEFLATED
     };
     let compressed = content.as_mut().filter(is_compressed).map(|content| deflate(kind, content)).is_some();
-    let text = properties.message_id.map(postroad_adapter::id_text);
+    let is_single = flags.is_none_or(|flags| flags & REPEATED == 0);
+    let text = properties.message_id.filter(|_| is_single).map(postroad_adapter::id_text);
     // Several subscribers may each make a dead letter of one message, and a client takes the second for a duplicate.
     let own = text.as_deref().filter(|_| flags.is_some() && dead.is_none()).and_then(own_id);
     let id = MessageId { broker_sequence: sequence, ..own.unwrap_or_else(|| foreign_id(delivery, text)) };

@@ -2,7 +2,8 @@
 
 use super::values::{is_nested, to_amqp};
 use super::{
-    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, id_text,
+    COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
+    id_text, schedule,
 };
 use crate::adapter::AdapterConfig;
 use crate::fault::{Fault, required};
@@ -14,6 +15,7 @@ use postroad_amqp_codec::message::{
 };
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{Encode, Symbol, Value};
+use postroad_model::annotations::{Delay, Repeat};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Code;
 use postroad_openwire::{
@@ -28,6 +30,8 @@ pub(crate) struct Stored {
     properties: Properties,
     application: Vec<(String, Value)>,
     body: Body,
+    delay: Option<Delay>,
+    repeat: Option<Box<Repeat>>,
     /// Bytes of its properties and its content.
     length: usize,
 }
@@ -45,6 +49,11 @@ impl Stored {
             flags |= COMPRESSED;
         }
         let length = content.iter().chain(&message.properties).map(Bytes::len).sum();
+        let (mut application, others) = application_properties(message.properties.as_ref())?;
+        let schedule = schedule::take(&mut application)?;
+        let delay = schedule.as_ref().map(|schedule| Delay::For(schedule.wait));
+        let repeat = schedule.filter(|it| it.count != Some(0) || !it.cron.is_empty()).map(Box::new);
+        flags |= if repeat.is_some() { REPEATED } else { 0 };
         let mut annotations = vec![(OPENWIRE, Value::Ubyte(flags))];
         let (shown, body) = match body_of(kind, content.as_ref()) {
             Some(body) => (kind, body),
@@ -56,22 +65,20 @@ impl Stored {
         let number = (0..).zip(KINDS).find_map(|(number, kind)| (kind == shown).then_some(number));
         annotations.extend(number.map(|number| (JMS_KIND, Value::Byte(number))));
         annotations.extend(message.reply_to.as_ref().map(|to| ("x-opt-jms-reply-to", kind_of(to))));
-        let (application, others) = application_properties(message.properties.as_ref())?;
         annotations.extend(others.map(|others| (OTHER_PROPERTIES, Value::Binary(others))));
         if let Some(to) = message.destination.as_ref().filter(|to| to.name.contains(',')) {
             let scheme = if to.is_topic { "topic" } else { "queue" };
             annotations.push((COMPOSITE, Value::String(format!("{scheme}://{}", to.name))));
         }
         let priority = message.priority.clamp(0, 9).cast_unsigned();
-        let header = Header { durable: message.persistent, priority, ..Header::default() };
-        Ok(Self {
-            header,
-            annotations,
-            properties: properties(shown, message, config)?,
-            application,
-            body,
-            length,
-        })
+        let mut header = Header { durable: message.persistent, priority, ..Header::default() };
+        let mut properties = properties(shown, message, config)?;
+        // The time to live counts from each delivery.
+        if repeat.is_some() && message.timestamp > 0 && properties.absolute_expiry_time.take().is_some() {
+            let ttl = message.expiration.saturating_sub(message.timestamp).max(1);
+            header.ttl = Some(u32::try_from(ttl).unwrap_or(u32::MAX));
+        }
+        Ok(Self { header, annotations, properties, application, body, delay, repeat, length })
     }
 
     /// The message as it enters the broker. It is checked as one of an AMQP client is.
@@ -94,7 +101,8 @@ impl Stored {
         self.body.encode(&mut out);
         // A buffer that has grown may be twice the message, and no budget would count the rest.
         let is_snug = out.capacity() - out.len() <= 256 + out.len() / 8;
-        Ok(if is_snug { Incoming::parse_owned(&out.freeze()) } else { Incoming::parse(&out) }?)
+        let incoming = if is_snug { Incoming::parse_owned(&out.freeze()) } else { Incoming::parse(&out) }?;
+        Ok(Incoming { delay: self.delay.or(incoming.delay), repeat: self.repeat.clone(), ..incoming })
     }
 }
 

@@ -14,6 +14,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::Options;
+use postroad_model::annotations::Repeat;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
@@ -33,6 +34,7 @@ pub(crate) struct Admitted {
     facts: Facts,
     /// Its delivery time, if that is still to come.
     due: Option<WallMs>,
+    repeat: Option<Box<Repeat>>,
     message_id: Option<String>,
     /// The reports that its sender wants.
     report: ReportOptions,
@@ -79,6 +81,7 @@ impl Admitted {
         self.message_id.as_ref().map_or(0, String::len)
             + envelope.map_or(0, |to| to.store.len() + to.broker.len())
             + self.topic.as_ref().map_or(0, |topic| topic.name.len())
+            + self.repeat.as_ref().map_or(0, |repeat| size_of::<Repeat>() + repeat.cron.len())
     }
 
     /// Its topic, or its queue at another broker, if its store has another name.
@@ -99,8 +102,8 @@ impl Admitted {
         let Facts { durable, priority, expires, .. } = self.facts;
         let extra = (!extra.is_empty()).then(|| Arc::new(extra));
         let event = StoredEvent { id: 0, body, arrived, expires, priority, durable, extra };
-        let due = self.due.unwrap_or(0);
-        PreparedSend { store: self.store, uid, event, due, retain: self.retain, message: None }
+        let (due, repeat) = (self.due.unwrap_or(0), self.repeat.clone());
+        PreparedSend { store: self.store, uid, event, due, repeat, retain: self.retain, message: None }
     }
 }
 
@@ -113,6 +116,7 @@ impl From<&PreparedSend> for Admitted {
             envelope: transit,
             facts: Facts::of(&send.event),
             due: (send.due > 0).then_some(send.due),
+            repeat: send.repeat.clone(),
             message_id,
             report,
             repeats: None,
@@ -180,7 +184,8 @@ impl Broker {
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
     pub(crate) fn let_in(&mut self, sender: Sender<'_>, admitted: Admitted, sent: Sent) -> Step {
-        let Admitted { store, envelope, facts, due, message_id, report, repeats, topic, retain } = admitted;
+        let Admitted { store, envelope, facts, due, repeat, message_id, report, repeats, topic, retain } =
+            admitted;
         let key = self.storage.latest_place(store, topic.as_ref().map(|topic| &*topic.name));
         if let Some(first) = repeats {
             return self.storage.take_repeated(key, first, &facts, sent);
@@ -236,7 +241,7 @@ impl Broker {
             ))
         };
         if let Some(due) = due {
-            self.storage.take_for_later(key, due, &facts, extra, sent);
+            self.storage.take_for_later(key, (due, repeat), &facts, extra, sent);
             return Step(0);
         }
         self.storage.prove_identity(key);
@@ -338,7 +343,11 @@ impl State {
         if repeats.is_some_and(|first| first > 0) {
             self.check_repeated_arrival(store, facts.durable)?;
         }
-        let due = self.due_later(message);
+        let mut repeat = message.repeat.take();
+        let due = match &mut repeat {
+            Some(repeat) => Some(self.begin_repeats(repeat, &mut facts)?),
+            None => self.due_later(message),
+        };
         let message_id = message.message_id.take();
         let retain = message.retain;
         if retain && !store.is_queue() {
@@ -348,14 +357,14 @@ impl State {
             }
             hooks::check_retained(self, topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
         }
-        Ok(Admitted { store: key, envelope, facts, due, message_id, report, repeats, topic, retain })
+        Ok(Admitted { store: key, envelope, facts, due, repeat, message_id, report, repeats, topic, retain })
     }
 
     /// Brings up to date what time may have changed since a message was admitted.
     pub(crate) fn admit_again(&self, admitted: &mut Admitted) {
         let Some(store) = self.store(admitted.store) else { return };
         admitted.repeats = self.repeats(store, admitted.message_id.as_deref());
-        admitted.due = admitted.due.filter(|&due| due > self.now.wall);
+        admitted.due = admitted.due.filter(|&due| due > self.now.wall || admitted.repeat.is_some());
     }
 }
 

@@ -163,6 +163,7 @@ impl Storage {
             }
             schedule @ (Record::Scheduled { .. }
             | Record::Unscheduled { .. }
+            | Record::Repeats { .. }
             | Record::NumbersReserved { .. }) => self.apply_schedule(schedule, durable),
             store @ (Record::StoreCreated { .. }
             | Record::StoreAltered { .. }

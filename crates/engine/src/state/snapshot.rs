@@ -407,6 +407,9 @@ fn visit_schedule(store: &Store, visit: &mut dyn FnMut(Record)) {
     for (number, scheduled) in store.schedule.iter().filter(|(_, scheduled)| scheduled.on_disk) {
         let (due, event) = (scheduled.due, scheduled.event.clone());
         visit(Record::Scheduled { store: key, number, due, event });
+        if let Some(repeat) = scheduled.repeat.clone() {
+            visit(Record::Repeats { store: key, number, repeat });
+        }
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod keys;
 pub(crate) mod lifetimes;
 pub(crate) mod message_ids;
 pub(crate) mod origins;
+pub(crate) mod repeat;
 mod resting;
 pub(crate) mod schedule;
 pub(crate) mod sent_marks;

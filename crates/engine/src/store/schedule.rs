@@ -8,12 +8,14 @@ use crate::collections::ranges::push_id;
 use crate::hooks;
 use crate::ingest::client::Sent;
 use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::store::Store;
 use crate::store::capacity::component;
 use crate::store::dead_letter::Cause;
+use crate::store::{Store, repeat};
+use postroad_model::annotations::Repeat;
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
@@ -28,7 +30,7 @@ const DUE_PER_TASK: usize = 256;
 const READ_TOGETHER: usize = 64;
 /// Numbers that one durable reservation covers.
 const RESERVED_NUMBERS: u64 = 65_536;
-/// Milliseconds after which a full disk is looked at again.
+/// Milliseconds after which a full disk is looked at again, or a store that had no room for a repeat.
 const DISK_RETRY_MS: u64 = 1_000;
 /// Milliseconds after which an expired message that found no room where such go is tried again.
 const DEAD_LETTER_RETRY_MS: u64 = 30_000;
@@ -44,6 +46,8 @@ pub(crate) struct Scheduled {
     pub on_disk: bool,
     /// When it is looked at: when it is due, or before, when its life is over; later, if it could not be dead-lettered then.
     pub at: WallMs,
+    /// Its further deliveries.
+    pub repeat: Option<Box<Repeat>>,
 }
 
 /// The messages of one store that wait, by their numbers.
@@ -200,7 +204,21 @@ impl Broker {
         if store.has_publish_keys() && !self.read_due(key) {
             return false;
         }
-        let Scheduled { event, on_disk, .. } = scheduled;
+        let Scheduled { event, on_disk, due, repeat, .. } = scheduled;
+        let (now, mut facts) =
+            (self.storage.state.now.wall, Facts { stays_on_disk: on_disk, ..Facts::of(&event) });
+        let mut again = None;
+        if let Some(mut repeat) = repeat {
+            facts.expires = if repeat.ttl == 0 { 0 } else { now.saturating_add(repeat.ttl) };
+            again = repeat::advance(&mut repeat, due, now).map(|due| (due, event.clone(), repeat));
+        }
+        // A message that stays in the schedule keeps its room, so the event needs its own.
+        if again.is_some()
+            && self.admit(target, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts)).is_err()
+        {
+            self.storage.state.stores[key].schedule.postpone(number, now.saturating_add(DISK_RETRY_MS));
+            return true;
+        }
         let store = &self.storage.state.stores[target];
         let needed = self.storage.state.is_needed(store);
         let extra = event
@@ -212,9 +230,11 @@ impl Broker {
         self.storage.unschedule(key, &[number], Unscheduling::Due);
         if needed {
             self.storage.prove_identity(target);
-            let (durable, priority, expires) = (event.durable, event.priority, event.expires);
-            let facts = Facts { durable, priority, expires, stays_on_disk: on_disk };
             self.store_event(target, event.body, &facts, extra.map(Arc::new));
+        }
+        if let Some((due, event, repeat)) = again {
+            self.storage.record(Record::Scheduled { store: key, number, due, event }, on_disk);
+            self.storage.record(Record::Repeats { store: key, number, repeat }, on_disk);
         }
         self.storage.state.bodies.release(event.body, false);
         true
@@ -262,7 +282,7 @@ impl Storage {
     pub(crate) fn take_for_later(
         &mut self,
         key: StoreKey,
-        due: WallMs,
+        (due, repeat): (WallMs, Option<Box<Repeat>>),
         facts: &Facts,
         extra: Option<Arc<Extra>>,
         sent: Sent,
@@ -281,6 +301,9 @@ impl Storage {
         let event = self.state.event(0, body, facts, extra);
         let at = look_at(due, &event);
         self.record(Record::Scheduled { store: key, number, due, event }, durable);
+        if let Some(repeat) = repeat {
+            self.record(Record::Repeats { store: key, number, repeat }, durable);
+        }
         self.watch_schedule(key, at);
     }
 
@@ -325,6 +348,12 @@ impl Storage {
             Record::Scheduled { store, number, due, event } => {
                 self.apply_scheduled(store, number, due, event, durable);
             }
+            Record::Repeats { store, number, repeat } => {
+                let store = self.state.store_mut(store);
+                if let Some(scheduled) = store.and_then(|store| store.schedule.waiting.get_mut(&number)) {
+                    scheduled.repeat = Some(repeat);
+                }
+            }
             Record::Unscheduled { store, numbers, why: _ } => self.apply_unscheduled(store, &numbers),
             Record::NumbersReserved { store, below } => {
                 if let Some(store) = self.state.store_mut(store) {
@@ -354,7 +383,7 @@ impl Storage {
         store.remember_id_of(&event, durable);
         store.senders.add(&event, size);
         let at = look_at(due, &event);
-        store.schedule.insert(number, Scheduled { due, event, on_disk: durable, at });
+        store.schedule.insert(number, Scheduled { due, event, on_disk: durable, at, repeat: None });
         self.state.scheduled += 1;
     }
 
@@ -387,6 +416,20 @@ impl State {
     pub(crate) fn due_later(&self, message: &Incoming) -> Option<WallMs> {
         let now = self.now.wall;
         message.delay.map(|delay| delay.due(now)).filter(|&due| due > now)
+    }
+
+    /// When a message with further deliveries is due first. Its time to live counts from each delivery.
+    #[cold]
+    pub(crate) fn begin_repeats(&self, repeat: &mut Repeat, facts: &mut Facts) -> Result<WallMs, Refusal> {
+        let level = Record::Repeats { store: StoreKey(0), number: 0, repeat: Box::default() }.level();
+        if level > self.level {
+            let text =
+                format!("repeated deliveries need level {level}: upgrade all members of the cluster first");
+            return Err(Refusal::new(Code::NotSupported, "AMQ_SCHEDULED_REPEAT", text));
+        }
+        let expires = std::mem::take(&mut facts.expires);
+        repeat.ttl = if expires == 0 { 0 } else { expires.saturating_sub(self.now.wall).max(1) };
+        repeat::first(repeat, self.now.wall)
     }
 
     /// Refuses one more message that waits for its time, where the broker holds as many as it may.

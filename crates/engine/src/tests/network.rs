@@ -380,6 +380,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         to_kind: None,
         message_id: None,
         delay: None,
+        repeat: None,
         retain: false,
         report: ReportOptions::default(),
         is_unanswered: false,

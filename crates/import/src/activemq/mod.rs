@@ -55,7 +55,7 @@ const BROKER: &[Known] = &[
     (
         &["schedulerSupport", "schedulerDirectory"],
         Fate::Changed,
-        "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY; repeated deliveries are refused",
+        "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY; period, repeat and cron work over OpenWire",
     ),
     (&["schedulePeriodForDestinationPurge"], Fate::Needless, "it counts with gcInactiveDestinations only"),
     (

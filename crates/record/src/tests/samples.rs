@@ -106,6 +106,7 @@ names! {
     SendsTaken,
     Prepared,
     Resolved,
+    Repeats,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -217,6 +218,15 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::MayAnswer { key: "t@B\0u".into() });
     records.push(Record::SendsTaken { producer: "u\0p".into(), first: 1, last: 2 });
     records.extend(branches());
+    let repeat = postroad_model::annotations::Repeat {
+        cron: "c".into(),
+        wait: 1,
+        period: 2,
+        count: Some(3),
+        made: 4,
+        ttl: 5,
+    };
+    records.push(Record::Repeats { store: STORE, number: 6, repeat: Box::new(repeat) });
     records
 }
 
@@ -232,7 +242,15 @@ fn branches() -> [Record; 2] {
         extra: None,
     };
     let message = Some((0, Bytes::from_static(b"m")));
-    let sends = vec![crate::PreparedSend { store: STORE, uid: UID, event, due: 6, retain: false, message }];
+    let sends = vec![crate::PreparedSend {
+        store: STORE,
+        uid: UID,
+        event,
+        due: 6,
+        repeat: None,
+        retain: false,
+        message,
+    }];
     let acks = vec![crate::PreparedAcks {
         store: STORE,
         uid: UID,
