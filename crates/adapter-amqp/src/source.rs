@@ -120,6 +120,7 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         exclusive: false,
         holds_many: false,
         virtual_topic: None,
+        label: None,
     };
     let mut reply = source.clone();
     reply.filter = Some(filters.honoured).filter(|filters| !filters.is_empty());

@@ -74,7 +74,7 @@ impl Adapter {
         txn: Option<TxnKey>,
     ) -> Result<Progress, Fault> {
         let is_advisory =
-            ack.consumer.as_ref().is_some_and(|id| self.temporaries.is_watcher((id.session, id.value)));
+            ack.consumer.as_ref().is_some_and(|id| self.advisories.is_watcher((id.session, id.value)));
         if !was_delivered {
             return Err(Fault::fatal("the client acknowledges a message that it was never sent"));
         }

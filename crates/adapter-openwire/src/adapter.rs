@@ -1,11 +1,13 @@
 //! The adapter: one client connection between its socket's bytes and the engine's commands and effects.
 
+use crate::advisory::Advisories;
 use crate::connect::{Beats, Peer, Stage};
 use crate::consume::Consumers;
 use crate::fault::{Class, Fault, required};
 use crate::send::Sending;
 use crate::temporary::Temporaries;
 use crate::transaction::Transactions;
+use crate::wildcard::is_passed_over;
 use bytes::BytesMut;
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo};
@@ -88,6 +90,7 @@ pub struct Adapter {
     pub(crate) transactions: Transactions,
     pub(crate) consumers: Consumers,
     pub(crate) temporaries: Temporaries,
+    pub(crate) advisories: Advisories,
 }
 
 impl Adapter {
@@ -114,6 +117,7 @@ impl Adapter {
             transactions: Transactions::default(),
             consumers: Consumers::default(),
             temporaries: Temporaries::default(),
+            advisories: Advisories::default(),
         }
     }
 
@@ -255,6 +259,9 @@ impl Adapter {
         if let Some(reply) = self.closing.remove(&link).or_else(|| self.temporaries.failed(link)) {
             return self.refuse(reply, &refusal.into());
         }
+        if is_passed_over(refusal.code) && self.pass_over(link, &refusal.into(), commands) {
+            return;
+        }
         self.producer_failed(link, &refusal.into(), commands);
         self.consumer_failed(link, &refusal.into(), commands);
     }
@@ -339,7 +346,10 @@ impl ProtocolAdapter for Adapter {
                 self.producer_opened(link, producer, credit, commands);
             }
             Effect::ProducerCredit { link, limit, .. } => self.producer_credit(link, limit, commands),
-            Effect::ConsumerOpened { link, consumer, .. } => self.consumer_opened(link, consumer, commands),
+            Effect::ConsumerOpened { link, consumer, .. } => {
+                self.consumer_opened(link, Some(consumer), commands)
+            }
+            Effect::Seen { link, sightings, .. } => self.seen(link, sightings, commands),
             Effect::Drained { link, .. } => self.drained(link, commands),
             Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {
                 self.sending.closed(link);

@@ -1,13 +1,14 @@
 //! The begin and the end of consumers.
 
 use crate::adapter::{Adapter, MAX_ID, Progress, Reply};
+use crate::advisory::{is_advisory, label_of};
 use crate::deliver::Pull;
-use crate::destination::{parts, virtual_topic};
+use crate::destination::{is_pattern, is_queue_pattern, parts, virtual_topic};
 use crate::fault::{Fault, required};
-use crate::temporary::is_advisory;
 use crate::transaction::TxnKey;
 use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, Leftover, LinkNo, Settlement,
+    TemporaryNode, Watch,
 };
 use postroad_model::refusal::Code;
 use postroad_openwire::{ConsumerControl, ConsumerId, ConsumerInfo, Destination, RemoveSubscriptionInfo};
@@ -28,8 +29,10 @@ pub(crate) struct Consumers {
     pub(crate) all: BTreeMap<LinkNo, Consumer>,
     /// Those that are not closed.
     pub(crate) by_id: BTreeMap<Key, LinkNo>,
+    /// The parts that wildcards have found, by their links: their consumer, and their place there.
+    pub(crate) found: BTreeMap<LinkNo, (LinkNo, usize)>,
     /// Parts that the engine has not answered.
-    opening: usize,
+    pub(crate) opening: usize,
     /// Deliveries of the connection so far. Acknowledgements repeat this number.
     pub(crate) sequence: i64,
     /// When pulls end, in monotonic milliseconds.
@@ -40,8 +43,10 @@ pub(crate) struct Consumers {
 #[derive(Debug)]
 pub(crate) struct Consumer {
     pub(crate) id: ConsumerId,
-    /// One for each destination. Their links follow each other.
+    /// One for each destination.
     pub(crate) parts: Vec<Part>,
+    /// The first so many are those that the client has named. Their links follow each other.
+    pub(crate) named: usize,
     /// Waits until all parts are open.
     reply: Reply,
     pub(crate) prefetch: u64,
@@ -57,9 +62,12 @@ pub(crate) struct Consumer {
     pub(crate) closed_at: Option<i64>,
 }
 
-/// A consumer of the engine.
-#[derive(Debug, Default)]
+/// A consumer of the engine, or a watch for the queues of a wildcard.
+#[derive(Debug)]
 pub(crate) struct Part {
+    pub(crate) link: LinkNo,
+    /// For a watch: the consumer of each queue that it finds.
+    pub(crate) pattern: Option<Box<ConsumerSpec>>,
     pub(crate) destination: Destination,
     pub(crate) state: PartState,
     pub(crate) key: Option<ConsumerKey>,
@@ -75,9 +83,26 @@ pub(crate) struct Part {
     pub(crate) settling: VecDeque<Reply>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+impl Part {
+    pub(crate) const fn of(link: LinkNo, destination: Destination) -> Self {
+        Self {
+            link,
+            pattern: None,
+            destination,
+            state: PartState::Opening,
+            key: None,
+            delivered: 0,
+            limit: 0,
+            unseen: 0,
+            is_draining: false,
+            is_dry: false,
+            settling: VecDeque::new(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PartState {
-    #[default]
     Opening,
     Open,
     Closing,
@@ -107,8 +132,11 @@ impl Consumers {
 
     /// The consumer that has this link, by its first one, and which part that is.
     pub(crate) fn of_link(&mut self, link: LinkNo) -> Option<(LinkNo, &mut Consumer, usize)> {
+        if let Some(&(first, part)) = self.found.get(&link) {
+            return Some((first, self.all.get_mut(&first)?, part));
+        }
         let (&first, consumer) = self.all.range_mut(..=link).next_back()?;
-        let part = usize::try_from(link.0 - first.0).ok().filter(|part| *part < consumer.parts.len())?;
+        let part = usize::try_from(link.0 - first.0).ok().filter(|part| *part < consumer.named)?;
         Some((first, consumer, part))
     }
 
@@ -138,7 +166,7 @@ impl Adapter {
         }
         let destinations = parts(required(info.destination.as_ref(), "destination")?)?;
         if destinations.iter().all(is_advisory) {
-            return self.watch(id, destinations, info.head.into(), commands);
+            return self.watch(id, &destinations, info.head.into(), commands);
         }
         if info.predicate.is_some() || (info.subscription.is_some() && destinations.len() > 1) {
             let text =
@@ -150,12 +178,21 @@ impl Adapter {
             .map(|destination| self.spec_of(info, destination))
             .collect::<Result<Vec<_>, _>>()?;
         let links = specs.iter().map(|_| self.next_link()).collect::<Result<Vec<_>, _>>()?;
+        self.check_watches(destinations.iter().filter(|it| is_queue_pattern(it)).count())?;
+        let open = |((&link, spec), destination): ((_, ConsumerSpec), Destination)| {
+            let (conn, spec) = (self.conn, Box::new(spec));
+            if !is_queue_pattern(&destination) {
+                commands.push(Command::OpenConsumer { conn, link, spec });
+                return Part::of(link, destination);
+            }
+            let watch = Watch { is_topic: false, pattern: destination.name.clone(), of_consumers: false };
+            commands.push(Command::Watch { conn, link, watch: Some(Box::new(watch)) });
+            Part { pattern: Some(spec), ..Part::of(link, destination) }
+        };
         let consumer = Consumer {
             id: id.clone(),
-            parts: destinations
-                .into_iter()
-                .map(|destination| Part { destination, ..Part::default() })
-                .collect(),
+            parts: links.iter().zip(specs).zip(destinations).map(open).collect(),
+            named: links.len(),
             reply: info.head.into(),
             prefetch: u64::try_from(info.prefetch).unwrap_or(0),
             is_browser: info.browser,
@@ -168,12 +205,22 @@ impl Adapter {
         self.consumers.by_id.insert((id.session, id.value), links[0]);
         self.consumers.all.insert(links[0], consumer);
         self.consumers.opening += links.len();
-        let open = |(link, spec)| Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) };
-        commands.extend(links.into_iter().zip(specs).map(open));
         Ok(Progress::Asked)
     }
 
     fn spec_of(&self, info: &ConsumerInfo, destination: &Destination) -> Result<ConsumerSpec, Fault> {
+        if is_queue_pattern(destination)
+            && (info.browser || virtual_topic(destination).is_some_and(is_pattern))
+        {
+            let text = "a browser has no wildcards, nor has the name of a virtual topic: name the queues, with commas between them";
+            return Err(Fault::new(Code::NotSupported, text));
+        }
+        let source = if is_queue_pattern(destination) {
+            // Each queue that is found takes this place.
+            ConsumerSource::Temporary(TemporaryNode::default())
+        } else {
+            ConsumerSource::Address(self.config.source_of(destination)?)
+        };
         Ok(ConsumerSpec {
             selector: info.selector.clone(),
             no_local: info.no_local && destination.is_topic,
@@ -183,24 +230,51 @@ impl Adapter {
             priority: info.priority.into(),
             exclusive: info.exclusive,
             holds_many: true,
-            virtual_topic: virtual_topic(destination).map(str::to_owned),
-            ..ConsumerSpec::new(ConsumerSource::Address(self.config.source_of(destination)?))
+            virtual_topic: virtual_topic(destination)
+                .filter(|_| !is_queue_pattern(destination))
+                .map(str::to_owned),
+            label: info.consumer.as_ref().map(label_of),
+            ..ConsumerSpec::new(source)
         })
     }
 
-    pub(crate) fn consumer_opened(&mut self, link: LinkNo, key: ConsumerKey, commands: &mut Vec<Command>) {
+    /// A part is open: with a consumer of the engine, or as a watch.
+    pub(crate) fn consumer_opened(
+        &mut self,
+        link: LinkNo,
+        key: Option<ConsumerKey>,
+        commands: &mut Vec<Command>,
+    ) {
         let Some((first, consumer, part)) = self.consumers.of_link(link) else { return };
-        (consumer.parts[part].state, consumer.parts[part].key) = (PartState::Open, Some(key));
-        let is_whole = consumer.parts.iter().all(|part| part.state != PartState::Opening);
-        let reply = if is_whole { std::mem::take(&mut consumer.reply) } else { Reply(None) };
-        self.consumers.opening -= 1;
-        self.respond(reply);
+        let part = &mut consumer.parts[part];
+        if part.state == PartState::Opening {
+            (part.state, part.key) = (PartState::Open, key);
+            self.consumers.opening -= 1;
+        }
         self.go_on(first, commands);
+    }
+
+    /// A queue that a wildcard has found is gone, or closed to this user. Whether the link was that of such a part.
+    pub(crate) fn pass_over(&mut self, link: LinkNo, fault: &Fault, commands: &mut Vec<Command>) -> bool {
+        let Some((first, consumer, at)) = self.consumers.of_link(link).filter(|(_, it, at)| *at >= it.named)
+        else {
+            return false;
+        };
+        let part = &mut consumer.parts[at];
+        let (state, settling) =
+            (std::mem::replace(&mut part.state, PartState::Ended), std::mem::take(&mut part.settling));
+        self.consumers.opening -= usize::from(state == PartState::Opening);
+        settling.into_iter().filter(|reply| reply.0.is_some()).for_each(|reply| self.refuse(reply, fault));
+        self.go_on(first, commands);
+        true
     }
 
     /// The engine has refused a part of a consumer, or ended it. The whole consumer ends.
     pub(crate) fn consumer_failed(&mut self, link: LinkNo, fault: &Fault, commands: &mut Vec<Command>) {
         let Some((first, consumer, part)) = self.consumers.of_link(link) else { return };
+        if consumer.parts[part].pattern.is_some() {
+            commands.push(Command::Watch { conn: self.conn, link, watch: None });
+        }
         let was_opening =
             std::mem::replace(&mut consumer.parts[part].state, PartState::Ended) == PartState::Opening;
         let settling = std::mem::take(&mut consumer.parts[part].settling);
@@ -233,7 +307,7 @@ impl Adapter {
         last_delivered: i64,
         commands: &mut Vec<Command>,
     ) {
-        self.temporaries.remove_watchers(&keys);
+        self.remove_watchers(&keys, commands);
         let closed: Vec<_> = self.consumers.by_id.extract_if(keys, |_, _| true).collect();
         for (_, link) in closed {
             self.set_pull(link, None);
@@ -244,12 +318,22 @@ impl Adapter {
 
     /// Does what a consumer's state asks for. One that is closed stays in the engine until its transactions have ended.
     pub(crate) fn go_on(&mut self, link: LinkNo, commands: &mut Vec<Command>) {
+        let consumer = self.consumers.all.get_mut(&link);
+        let whole = consumer.filter(|it| {
+            it.reply.0.is_some() && it.parts.iter().all(|part| part.state != PartState::Opening)
+        });
+        let reply = whole.map(|consumer| std::mem::take(&mut consumer.reply));
+        self.respond(reply.unwrap_or_default());
         self.give_credit(link, commands);
         let Some(consumer) = self.consumers.all.get_mut(&link) else { return };
         let Some(last_delivered) = consumer.closed_at.filter(|_| consumer.enlisted == 0) else { return };
         consumer.give_back(last_delivered, commands);
         for part in consumer.parts.iter_mut().filter(|part| part.state == PartState::Open) {
-            let Some(consumer) = part.key else { continue };
+            let Some(consumer) = part.key else {
+                part.state = PartState::Ended;
+                commands.push(Command::Watch { conn: self.conn, link: part.link, watch: None });
+                continue;
+            };
             part.state = PartState::Closing;
             // Deliveries still on their way to this adapter never reach the client.
             let (first, outcome) = (part.delivered, Settlement::Released);
@@ -268,6 +352,9 @@ impl Adapter {
             });
         }
         if consumer.parts.iter().all(|part| part.state == PartState::Ended) {
+            consumer.parts[consumer.named..]
+                .iter()
+                .for_each(|part| _ = self.consumers.found.remove(&part.link));
             self.consumers.all.remove(&link);
         }
     }

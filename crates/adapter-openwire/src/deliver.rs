@@ -1,7 +1,7 @@
 //! Messages to the client: credit, pulls, and the end of a browse (OW-5).
 
 use crate::adapter::{Adapter, Progress};
-use crate::consume::{Consumers, Open, PartState};
+use crate::consume::{Consumers, Open, Part, PartState};
 use crate::fault::Fault;
 use crate::message::{delivered, identity};
 use postroad_engine_api::{Command, Delivery, LinkNo};
@@ -57,6 +57,13 @@ impl Adapter {
         pull: &MessagePull,
         commands: &mut Vec<Command>,
     ) -> Result<Progress, Fault> {
+        // Advisories are sent without a pull. The program would wait for ever for the end of this one.
+        if pull.timeout != 0
+            && pull.consumer.as_ref().is_some_and(|id| self.advisories.is_watcher((id.session, id.value)))
+        {
+            let (consumer, destination) = (pull.consumer.clone(), pull.destination.clone());
+            self.send(MessageDispatch { consumer, destination, ..MessageDispatch::default() });
+        }
         // A consumer with prefetch gets its messages anyway.
         if let Some((link, consumer)) = self.consumers.named(pull.consumer.as_ref())?
             && consumer.prefetch == 0
@@ -114,14 +121,22 @@ impl Adapter {
         let Some((link, consumer, at)) = self.consumers.of_link(link) else { return };
         let part = &mut consumer.parts[at];
         (part.is_draining, part.is_dry, part.limit) = (false, part.delivered < part.limit, part.delivered);
-        let waits = consumer.is_browser || consumer.pull == Some(Pull::Now);
-        if waits && consumer.closed_at.is_none() && consumer.parts.iter().all(|part| part.is_dry) {
-            let (consumer, destination) =
-                (Some(consumer.id.clone()), Some(consumer.parts[at].destination.clone()));
-            self.send(MessageDispatch { consumer, destination, ..MessageDispatch::default() });
-            self.set_pull(link, None);
+        if consumer.is_browser
+            && consumer.closed_at.is_none()
+            && consumer.parts.iter().all(|part| part.is_dry)
+        {
+            self.say_no_more(link);
         }
         self.give_credit(link, commands);
+    }
+
+    /// Ends a pull or a browse.
+    fn say_no_more(&mut self, link: LinkNo) {
+        let Some(consumer) = self.consumers.all.get(&link) else { return };
+        let (consumer, destination) =
+            (Some(consumer.id.clone()), Some(consumer.parts[0].destination.clone()));
+        self.send(MessageDispatch { consumer, destination, ..MessageDispatch::default() });
+        self.set_pull(link, None);
     }
 
     /// Gives credit if enough was taken, or the client would wait for it. During a drain it gives none, so that the answer is about
@@ -146,6 +161,11 @@ impl Adapter {
                 (part.limit, part.is_draining) = (limit, drain);
                 commands.push(Command::Credit { consumer: key, limit, drain });
             }
+        }
+        // A wildcard may have no queue at all.
+        let is_empty = |part: &Part| part.is_dry || part.key.is_none() || part.state == PartState::Ended;
+        if asks_for_end && is_whole && !consumer.is_browser && consumer.parts.iter().all(is_empty) {
+            self.say_no_more(link);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Destinations as clients write them. Names are not translated (OW-3).
 
-use crate::adapter::AdapterConfig;
+use crate::adapter::{AdapterConfig, MAX_ID};
 use crate::fault::Fault;
 use postroad_model::address::{Address, Kind, at_broker};
 use postroad_model::name::shorten;
@@ -46,8 +46,13 @@ pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
 }
 
 /// Whether a name has ActiveMQ's wildcards.
-fn is_pattern(name: &str) -> bool {
+pub(crate) fn is_pattern(name: &str) -> bool {
     name.split('.').any(|level| matches!(level, "*" | ">"))
+}
+
+/// Whether a consumer of this destination takes from all queues that match (OW-19).
+pub(crate) fn is_queue_pattern(queue: &Destination) -> bool {
+    !queue.is_topic && !queue.is_temporary && is_pattern(&queue.name) && queue.name.len() <= MAX_ID
 }
 
 /// The topic whose publications the queue `Consumer.NAME.VirtualTopic.TOPIC` gets (OW-14).
@@ -86,15 +91,15 @@ impl AdapterConfig {
     /// The address of a destination that is not composite.
     pub(crate) fn address_of(&self, destination: &Destination) -> Result<Address, Fault> {
         let name = shorten(&destination.name);
-        if is_pattern(&destination.name) {
+        if is_pattern(&destination.name) && !destination.name.starts_with(ADVISORY) {
             let text = format!(
-                "'{name}' has wildcards, which only subscribers of topics may write: name the destinations, with commas between them"
+                "'{name}' has wildcards, which only consumers may write: name the destinations, with commas between them"
             );
             return Err(Fault::new(Code::NotSupported, text));
         }
-        if destination.is_topic && destination.name.starts_with(ADVISORY) {
+        if destination.name.starts_with(ADVISORY) && (destination.is_topic || is_pattern(&destination.name)) {
             let text = format!(
-                "'{name}' is an advisory topic: this broker has only those for temporary destinations"
+                "'{name}' is an advisory topic: this broker has only Queue, Topic, TempQueue, TempTopic, Consumer.Queue.NAME and Consumer.Topic.NAME, for consumers that read no other topic"
             );
             return Err(Fault::new(Code::NotSupported, text));
         }

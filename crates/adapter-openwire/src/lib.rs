@@ -6,7 +6,7 @@
 //! - `connect`: versions, login, signs of life, the end;
 //! - `send`: producers and their messages; `transaction`: transactions; `xa`: the orders of transaction managers;
 //! - `consume`: the begin and the end of consumers; `deliver`: credit, pulls and browsing; `acknowledge`: outcomes;
-//! - `destination`: names; `temporary`: temporary destinations and their advisories;
+//! - `destination`: names; `wildcard`: queue wildcards; `temporary`: temporary destinations; `advisory`: advisory topics;
 //! - `message`: from a client's message to a stored one, and back;
 //! - `fault`: refusals as Java's exceptions.
 //!
@@ -19,6 +19,7 @@
 
 mod acknowledge;
 mod adapter;
+mod advisory;
 mod connect;
 mod consume;
 mod deliver;
@@ -28,6 +29,7 @@ mod message;
 mod send;
 mod temporary;
 mod transaction;
+mod wildcard;
 mod xa;
 
 pub use adapter::{Adapter, AdapterConfig, BESIDE_MESSAGE};

@@ -2,24 +2,17 @@
 
 use crate::adapter::{Adapter, Progress, Reply};
 use crate::consume::Key;
-use crate::destination::ADVISORY;
 use crate::fault::{Fault, required};
 use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, TemporaryNode};
 use postroad_model::name::shorten;
 use postroad_model::refusal::Code;
-use postroad_openwire::{
-    ConsumerId, Destination, DestinationInfo, Message, MessageDispatch, MessageId, MessageKind, ProducerId,
-    Structure,
-};
+use postroad_openwire::{Destination, DestinationInfo};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::RangeInclusive;
 
 /// Destinations that a client is told of because a reply-to named them. Nobody tells when they go, so the oldest is withdrawn.
 const MAX_MENTIONED: usize = 10_000;
 /// Bytes of such a name: the longest queue at the longest broker.
 const MAX_MENTIONED_NAME: usize = 512;
-/// Consumers of advisories on one connection. A client has one.
-const MAX_WATCHERS: usize = 16;
 
 /// The temporary destinations of a connection, and those that it knows of.
 #[derive(Debug, Default)]
@@ -28,8 +21,6 @@ pub(crate) struct Temporaries {
     own: BTreeMap<Destination, (LinkNo, ProducerKey)>,
     /// Destinations of any kind that the engine is making.
     asked: BTreeMap<LinkNo, (Destination, Reply)>,
-    /// Consumers of advisories, each with its topics.
-    watchers: BTreeMap<Key, (ConsumerId, Vec<Destination>)>,
     /// The engine tells of changes.
     is_watching: bool,
     /// Those that exist, as far as the client was told.
@@ -47,19 +38,6 @@ impl Temporaries {
         self.own.retain(|_, (maker, _)| *maker != link);
         self.asked.remove(&link).map(|(_, reply)| reply)
     }
-
-    pub(crate) fn is_watcher(&self, key: Key) -> bool {
-        self.watchers.contains_key(&key)
-    }
-
-    pub(crate) fn remove_watchers(&mut self, keys: &RangeInclusive<Key>) {
-        self.watchers.retain(|key, _| !keys.contains(key));
-    }
-}
-
-/// Whether a destination is a topic of advisories about temporary destinations.
-pub(crate) fn is_advisory(topic: &Destination) -> bool {
-    topic.is_topic && matches!(topic.name.strip_prefix(ADVISORY), Some("TempQueue" | "TempTopic"))
 }
 
 impl Adapter {
@@ -131,24 +109,16 @@ impl Adapter {
         commands.extend(own.into_values().map(|(_, producer)| Command::CloseProducer { producer }));
     }
 
-    /// A consumer of advisories begins with what exists.
-    pub(crate) fn watch(
+    /// A consumer of advisories begins with the temporary destinations that exist.
+    pub(crate) fn watch_temporaries(
         &mut self,
-        id: &ConsumerId,
-        topics: Vec<Destination>,
+        key: Key,
         reply: Reply,
         commands: &mut Vec<Command>,
     ) -> Result<Progress, Fault> {
-        if self.temporaries.watchers.len() >= MAX_WATCHERS {
-            return Err(Fault::new(
-                Code::LimitReached,
-                format_args!("a connection has {MAX_WATCHERS} consumers of advisories at most"),
-            ));
-        }
         for destination in self.temporaries.known.clone() {
-            self.advise(id, &topics, &destination, true);
+            self.advise_of_destination(Some(key), &destination, true);
         }
-        self.temporaries.watchers.insert((id.session, id.value), (id.clone(), topics));
         if std::mem::replace(&mut self.temporaries.is_watching, true) {
             return Ok(Progress::Done);
         }
@@ -180,57 +150,11 @@ impl Adapter {
     }
 
     fn advise_all(&mut self, destination: Destination, exists: bool) {
-        let watchers = std::mem::take(&mut self.temporaries.watchers);
-        for (id, topics) in watchers.values() {
-            self.advise(id, topics, &destination, exists);
-        }
-        self.temporaries.watchers = watchers;
+        self.advise_of_destination(None, &destination, exists);
         if exists {
             self.temporaries.known.insert(destination);
         } else {
             self.temporaries.known.remove(&destination);
         }
-    }
-
-    fn advise(
-        &mut self,
-        consumer: &ConsumerId,
-        topics: &[Destination],
-        destination: &Destination,
-        exists: bool,
-    ) {
-        let Some(topic) = topics.iter().find(|topic| topic.name.ends_with("Topic") == destination.is_topic)
-        else {
-            return;
-        };
-        let sequence = self.consumers.next_sequence();
-        let producer = Some(ProducerId {
-            connection: Some(format!("ID:advisories-{}", self.conn.0)),
-            ..ProducerId::default()
-        });
-        let info = DestinationInfo {
-            destination: Some(destination.clone()),
-            is_removed: !exists,
-            ..DestinationInfo::default()
-        };
-        let message = Message {
-            id: Some(MessageId {
-                text: None,
-                producer: producer.clone(),
-                sequence,
-                broker_sequence: sequence,
-            }),
-            producer,
-            destination: Some(topic.clone()),
-            jms_type: Some("Advisory".to_owned()),
-            data_structure: Some(info.into()),
-            ..Message::default()
-        };
-        self.send(MessageDispatch {
-            consumer: Some(consumer.clone()),
-            destination: Some(topic.clone()),
-            message: Some(Structure::Message(MessageKind::Plain, Box::new(message))),
-            ..MessageDispatch::default()
-        });
     }
 }

@@ -2,6 +2,7 @@
 //! no state that the engine has.
 
 use crate::session::SessionRequest;
+use crate::watch::Watch;
 use crate::xa::XaOrder;
 use bytes::Bytes;
 use postroad_api as admin;
@@ -162,6 +163,8 @@ pub struct ConsumerSpec {
     pub holds_many: bool,
     /// The queue is to get the publications of this topic from now on, if nothing fills it yet (OW-14).
     pub virtual_topic: Option<String>,
+    /// The client's name for the consumer, for advisories (OW-20).
+    pub label: Option<Arc<str>>,
 }
 
 /// A subscription whose consumers compete for its messages (AM-4). It ends with the last of them, unless it is durable.
@@ -204,6 +207,7 @@ impl ConsumerSpec {
             exclusive: false,
             holds_many: false,
             virtual_topic: None,
+            label: None,
         }
     }
 }
@@ -416,6 +420,15 @@ pub enum Command {
         conn: ConnId,
         /// Under which link number the answer goes out.
         link: LinkNo,
+    },
+    /// A connection begins a watch, or ends it. Answer: `Seen` with all that exists, and again with each change.
+    Watch {
+        /// Which connection.
+        conn: ConnId,
+        /// Under which link number the answers go out.
+        link: LinkNo,
+        /// The subject; `None` ends the watch.
+        watch: Option<Box<Watch>>,
     },
     /// A producer attaches. Answer: `ProducerOpened` or `LinkRefused`.
     OpenProducer {

@@ -5,6 +5,7 @@
 
 use crate::command::{Call, ConnId, ConsumerKey, FlowAttach, LinkNo, ProducerKey, Settlement, TxnNo};
 use crate::session::SessionEvent;
+use crate::watch::Sighting;
 use crate::xa::XaAnswer;
 use bytes::Bytes;
 use postroad_api as admin;
@@ -381,6 +382,15 @@ pub enum Effect {
         /// False if it was deleted.
         exists: bool,
     },
+    /// News for a watch.
+    Seen {
+        /// The connection.
+        conn: ConnId,
+        /// The link of the watch.
+        link: LinkNo,
+        /// The news. The first answer may have none.
+        sightings: Vec<Sighting>,
+    },
     /// A session tells its client something.
     Session {
         /// The connection.
@@ -437,6 +447,7 @@ impl Effect {
             | Self::DetachFlow { conn, .. }
             | Self::FlowOpened { conn, .. }
             | Self::SendControl { conn, .. }
+            | Self::Seen { conn, .. }
             | Self::Temporary { conn, .. }
             | Self::Session { conn, .. } => Some(*conn),
             Self::Transfer(transfer) => Some(transfer.conn),

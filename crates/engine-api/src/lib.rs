@@ -6,10 +6,12 @@
 pub mod command;
 pub mod effect;
 mod session;
+mod watch;
 mod xa;
 
 pub use command::*;
 pub use effect::*;
 pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
 pub use session::*;
+pub use watch::{Sighting, Watch};
 pub use xa::{XaAnswer, XaError, XaOrder, Xid};

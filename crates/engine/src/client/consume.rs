@@ -56,6 +56,7 @@ impl Broker {
                 // Things that were created for the consumer must be on disk before its client builds on them.
                 let after = self.storage.work.latest_step();
                 self.storage.work.emit(after, Effect::ConsumerOpened { conn, link, consumer, resolved });
+                super::watch::note_attached(self, consumer, spec.label.clone());
             }
             Err(refusal) => {
                 if self.storage.state.stores.of_first_use() > before

@@ -16,6 +16,7 @@ pub(crate) mod run;
 pub(crate) mod send_numbers;
 pub(crate) mod settle;
 pub(crate) mod sign_on;
+pub(crate) mod watch;
 pub(crate) mod withheld;
 
 use crate::broker::Broker;
@@ -44,6 +45,7 @@ pub(crate) struct Clients {
     tokens: sign_on::Tokens,
     /// The watchers of temporary destinations that clients have named.
     pub(crate) watchers: Watchers,
+    watches: watch::Watches,
     pub(crate) producers: Slots<Producer>,
     pub(crate) consumers: Slots<Consumer>,
     /// The extra facts of the latest message that had none of its own.
@@ -77,6 +79,7 @@ impl Clients {
         let Some(gone) = self.conns.remove(&id) else { return };
         self.on_the_way -= gone.on_the_way;
         self.tokens.forget(id);
+        self.watches.forget(id);
         self.watchers.forget(&gone.client.user, id);
         if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty())
         {

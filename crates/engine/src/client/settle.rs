@@ -195,6 +195,7 @@ impl Broker {
     pub(crate) fn remove_consumer(&mut self, key: ConsumerKey) {
         // Bytes that it was sent are still to be written.
         self.count_on_the_way(key);
+        super::watch::note_leaving(self, key);
         let Some(consumer) = self.clients.consumers.remove(key) else { return };
         if let Some(conn) = self.clients.conns.get_mut(&consumer.conn) {
             conn.consumers.remove(&key);

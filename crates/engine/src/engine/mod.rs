@@ -4,7 +4,7 @@ mod costly;
 mod journal;
 
 use crate::broker::Broker;
-use crate::client::{Clients, Conn, sign_on};
+use crate::client::{Clients, Conn, sign_on, watch};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
 use crate::link::flow::{receive, receiver, sender};
@@ -159,6 +159,7 @@ impl Engine {
         self.broker.send_loads();
         waiting::retry_requests(self);
         self.storage().keep_requests();
+        watch::tell_of_stores(&mut self.broker);
         self.broker
             .storage
             .state
@@ -256,6 +257,9 @@ impl Engine {
             Command::SignOn { conn, client } => sign_on::sign_on(self, conn, *client),
             Command::SignOff { conn, link } => sign_on::sign_off(&mut self.broker, conn, link),
             Command::WatchTemporaries { conn, link } => self.broker.watch_temporaries(conn, link),
+            Command::Watch { conn, link, watch } => {
+                watch::watch(&mut self.broker, conn, link, watch.map(|it| *it))
+            }
             Command::PublishOnce { producer, tag, message, number } => {
                 self.broker.publish_once(producer, tag, *message, &number);
             }

@@ -566,6 +566,7 @@ impl State {
         }
         let names = if store.is_queue() { &mut self.queues } else { &mut self.channels };
         names.insert(store.name.clone(), store.key);
+        self.note_name(!store.is_queue(), &store.name);
         // Publishers of a topic that had no channel now reach this one.
         self.definitions_changed += u64::from(!store.is_queue() && !store.in_memory);
         self.count_dead_event_store(store.dead_event_store(), true);
@@ -616,8 +617,15 @@ impl State {
         let des = store.dead_event_store().map(str::to_owned);
         let names = if is_queue { &mut self.queues } else { &mut self.channels };
         names.remove(&name);
+        self.note_name(!is_queue, &name);
         self.definitions_changed += u64::from(!is_queue);
         self.count_dead_event_store(des.as_deref(), false);
+    }
+
+    fn note_name(&mut self, is_channel: bool, name: &Arc<str>) {
+        if let Some(changed) = &mut self.changed_names {
+            changed.insert((is_channel, Arc::clone(name)));
+        }
     }
 
     fn drop_store(&mut self, key: StoreKey) {

@@ -37,7 +37,7 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The number of a link while the broker runs.
@@ -55,6 +55,8 @@ pub(crate) struct State {
     pub(crate) free_stores: Vec<StoreKey>,
     pub(crate) queues: BTreeMap<Arc<str>, StoreKey>,
     pub(crate) channels: BTreeMap<Arc<str>, StoreKey>,
+    /// While a connection watches: the names that came or went in this turn, each with whether it is that of a channel.
+    pub(crate) changed_names: Option<BTreeSet<(bool, Arc<str>)>>,
     /// Queues that first use made, and that nobody has used lately.
     pub(crate) unused: Unused,
     pub(crate) bodies: Bodies,
@@ -133,6 +135,7 @@ impl State {
             free_stores: Vec::new(),
             queues: BTreeMap::new(),
             channels: BTreeMap::new(),
+            changed_names: None,
             unused: Unused::default(),
             bodies: Bodies::default(),
             turn: TurnBudget::default(),

@@ -188,6 +188,7 @@ fn spec(source: &str, how: u8) -> ConsumerSpec {
         exclusive: false,
         holds_many: false,
         virtual_topic: None,
+        label: None,
         skips_retained: false,
         source: ConsumerSource::Address(Address::parse(source, None).unwrap()),
         selector: (how & 3 == 3).then(|| "k = 1 OR k = 2".to_owned()),

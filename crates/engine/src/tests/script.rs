@@ -324,6 +324,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
         exclusive: false,
         holds_many: false,
         virtual_topic: None,
+        label: None,
         skips_retained: false,
         source: ConsumerSource::Address(address),
         selector: option(rest, "selector").map(str::to_owned),

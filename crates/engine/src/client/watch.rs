@@ -1,0 +1,163 @@
+//! Watches on destinations and on consumers, for queue wildcards and advisories (OW-19, OW-20). Nothing of them is stored.
+
+use crate::access::Subject;
+use crate::broker::Broker;
+use crate::client::consumer::Source;
+use crate::command::{ConnId, ConsumerKey, LinkNo};
+use crate::effect::{Effect, Step};
+use crate::state::State;
+use postroad_engine_api::{Sighting, Watch};
+use postroad_model::definition::Right;
+use postroad_model::name::queue_pattern_matches;
+use postroad_topics::DOTTED;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The watches of all connections.
+#[derive(Debug, Default)]
+pub(crate) struct Watches {
+    of_stores: BTreeMap<(ConnId, LinkNo), Watch>,
+    of_consumers: BTreeMap<(ConnId, LinkNo), Watch>,
+    /// The names that clients gave their consumers.
+    labels: BTreeMap<ConsumerKey, Arc<str>>,
+}
+
+impl Watches {
+    /// A connection is gone.
+    pub(super) fn forget(&mut self, conn: ConnId) {
+        for watches in [&mut self.of_stores, &mut self.of_consumers] {
+            watches.extract_if((conn, LinkNo(0))..=(conn, LinkNo(u32::MAX)), |_, _| true).for_each(drop);
+        }
+    }
+}
+
+/// Begins a watch, or ends it.
+pub(crate) fn watch(broker: &mut Broker, conn: ConnId, link: LinkNo, watch: Option<Watch>) {
+    let Some(watch) = watch.filter(|_| broker.clients.conns.contains_key(&conn)) else {
+        broker.clients.watches.of_stores.remove(&(conn, link));
+        broker.clients.watches.of_consumers.remove(&(conn, link));
+        return;
+    };
+    let state = &broker.storage.state;
+    let sightings = if watch.of_consumers {
+        let all = broker.clients.conns.values().flat_map(|conn| conn.consumers.iter());
+        all.filter_map(|&consumer| attached(broker, conn, &watch, consumer)).collect()
+    } else {
+        let begin = watch.pattern.split(['*', '>']).next().unwrap_or_default().trim_end_matches('.');
+        let names = if watch.is_topic { &state.channels } else { &state.queues };
+        let near =
+            names.range(Arc::from(begin)..).map(|(name, _)| name).take_while(|name| name.starts_with(begin));
+        near.filter_map(|name| {
+            store(broker, conn, &watch, name).filter(|it| matches!(it, Sighting::Store { exists: true, .. }))
+        })
+        .collect()
+    };
+    let watches = &mut broker.clients.watches;
+    if watch.of_consumers {
+        watches.of_consumers.insert((conn, link), watch);
+    } else {
+        watches.of_stores.insert((conn, link), watch);
+        broker.storage.state.changed_names.get_or_insert_default();
+    }
+    let work = &mut broker.storage.work;
+    work.emit(work.latest_step(), Effect::Seen { conn, link, sightings });
+}
+
+/// Tells of the stores that were made or deleted in this turn. First use may have made one and taken it back.
+pub(crate) fn tell_of_stores(broker: &mut Broker) {
+    let Some(changed) = broker.storage.state.changed_names.take_if(|names| !names.is_empty()) else { return };
+    for (&(conn, link), watch) in &broker.clients.watches.of_stores {
+        let names = changed.iter().filter(|(is_topic, _)| *is_topic == watch.is_topic);
+        let sightings: Vec<_> = names.filter_map(|(_, name)| store(broker, conn, watch, name)).collect();
+        if !sightings.is_empty() {
+            let work = &mut broker.storage.work;
+            work.emit(work.latest_step(), Effect::Seen { conn, link, sightings });
+        }
+    }
+    broker.storage.state.changed_names =
+        (!broker.clients.watches.of_stores.is_empty()).then(Default::default);
+}
+
+/// A client's consumer has attached.
+pub(super) fn note_attached(broker: &mut Broker, consumer: ConsumerKey, label: Option<Arc<str>>) {
+    broker.clients.watches.labels.extend(label.map(|label| (consumer, label)));
+    for (&(conn, link), watch) in &broker.clients.watches.of_consumers {
+        if let Some(sighting) = attached(broker, conn, watch, consumer) {
+            broker.storage.work.emit(Step(0), Effect::Seen { conn, link, sightings: vec![sighting] });
+        }
+    }
+}
+
+/// A consumer is about to leave. Its subscription may be gone, and with it the name that watches were told.
+pub(super) fn note_leaving(broker: &mut Broker, consumer: ConsumerKey) {
+    broker.clients.watches.labels.remove(&consumer);
+    if broker.clients.watches.of_consumers.is_empty() {
+        return;
+    }
+    let source = source_of(broker, consumer);
+    for (&(conn, link), watch) in &broker.clients.watches.of_consumers {
+        if source.as_ref().map_or(watch.is_topic, |(is_topic, name)| fits(watch, *is_topic, name)) {
+            broker
+                .storage
+                .work
+                .emit(Step(0), Effect::Seen { conn, link, sightings: vec![Sighting::Left(consumer)] });
+        }
+    }
+}
+
+/// The broker's own stores, transmission queues and queues of commands count as missing.
+fn store(broker: &Broker, conn: ConnId, watch: &Watch, name: &Arc<str>) -> Option<Sighting> {
+    let state = &broker.storage.state;
+    if name.starts_with('$')
+        || !fits(watch, watch.is_topic, name)
+        || !may_know(state, broker.user_of(conn), watch, name)
+    {
+        return None;
+    }
+    let store = if watch.is_topic { &state.channels } else { &state.queues }
+        .get(name)
+        .and_then(|key| state.stores.peek(*key));
+    let exists = store.is_some_and(|store| {
+        !store.is_transmission() && store.queue().is_none_or(|queue| !queue.settings.stream)
+    });
+    Some(Sighting::Store { name: Arc::clone(name), exists })
+}
+
+fn attached(broker: &Broker, conn: ConnId, watch: &Watch, key: ConsumerKey) -> Option<Sighting> {
+    let (_, name) = source_of(broker, key).filter(|(is_topic, name)| fits(watch, *is_topic, name))?;
+    let user = broker.user_of(conn);
+    let is_own = broker.user_of(broker.clients.consumers.get(key)?.conn) == user;
+    let label = broker.clients.watches.labels.get(&key).filter(|_| is_own).cloned();
+    (is_own || may_know(&broker.storage.state, user, watch, &name)).then_some(Sighting::Attached {
+        consumer: key,
+        name,
+        label,
+    })
+}
+
+/// Whether a client's consumer reads a topic, and the name or filter. `None` for browsers, neighbours and MQTT's sessions.
+fn source_of(broker: &Broker, key: ConsumerKey) -> Option<(bool, Arc<str>)> {
+    let consumer = broker.clients.consumers.get(key);
+    let consumer = consumer.filter(|it| it.flow.is_none() && !matches!(it.source, Source::Browser { .. }))?;
+    let state = &broker.storage.state;
+    let store = state.stores.peek(consumer.store)?;
+    let Some(object) = store.backlog_of else { return Some((!store.is_queue(), Arc::clone(&store.name))) };
+    let object = state.objects.get(&object)?;
+    let name = match &object.settings.topics {
+        Some(topics) => topics.filter.strip_prefix(DOTTED).unwrap_or(&topics.filter).into(),
+        None => Arc::clone(&state.stores.peek(object.store)?.name),
+    };
+    (!name.is_empty()).then_some((true, name))
+}
+
+fn fits(watch: &Watch, is_topic: bool, name: &str) -> bool {
+    watch.is_topic == is_topic
+        && queue_pattern_matches(&watch.pattern, name.strip_prefix("$tmp.").unwrap_or(name))
+}
+
+fn may_know(state: &State, user: &str, watch: &Watch, name: &str) -> bool {
+    let subject =
+        if watch.is_topic { Subject::Topic(name.to_owned()) } else { Subject::Queue(name.to_owned()) };
+    let rights = [Right::Receive, Right::Send, Right::Browse, Right::View];
+    rights.into_iter().any(|right| state.verdict(user, right, &subject).allowed)
+}
