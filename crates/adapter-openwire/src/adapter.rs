@@ -289,9 +289,14 @@ fn reply_to(frame: &Structure) -> Reply {
 }
 
 impl Adapter {
+    /// Takes memory for so many more bytes from the budget of all clients, if that has them.
+    pub(crate) fn has_share_for(&mut self, bytes: usize) -> bool {
+        self.unfinished.resize(self.undecoded + self.sending.excess() + bytes)
+    }
+
     /// Takes memory from the budget of all clients, or ends the connection. A small frame may have become a large message.
     fn take_share(&mut self, commands: &mut Vec<Command>) {
-        if self.stage != Stage::Over && !self.unfinished.resize(self.undecoded + self.sending.excess()) {
+        if self.stage != Stage::Over && !self.has_share_for(0) {
             let text = "unfinished messages of all clients fill their memory: send it again later";
             self.fail(Reply(None), &Fault::new(Code::LimitReached, text), commands);
         }

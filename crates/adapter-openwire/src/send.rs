@@ -110,6 +110,12 @@ impl Sending {
     }
 }
 
+/// The bytes of a message as its client counts them.
+fn size_of_message(message: &Message) -> usize {
+    let content = message.content.as_ref().map_or(0, |content| content.bytes.len());
+    MESSAGE_OVERHEAD + content + message.properties.as_ref().map_or(0, bytes::Bytes::len)
+}
+
 impl Adapter {
     pub(crate) fn open_relay(&mut self, commands: &mut Vec<Command>) -> Result<(), Fault> {
         let link = self.next_link()?;
@@ -221,19 +227,18 @@ impl Adapter {
         message: &Message,
         commands: &mut Vec<Command>,
     ) -> Result<Progress, Fault> {
-        if self.sending.unanswered >= MAX_UNANSWERED {
-            return Ok(Progress::Later);
-        }
         let id = message.producer.as_ref().or_else(|| message.id.as_ref()?.producer.as_ref());
         let id = required(id, "producer id")?;
+        if self.sending.unanswered >= MAX_UNANSWERED && !self.reads_past(id.session, message) {
+            return Ok(Progress::Later);
+        }
         if id.connection.as_ref().is_some_and(|connection| connection.len() > MAX_ID) {
             return Err(Fault::fatal("a connection id has 255 bytes at most"));
         }
         let producer = self.sending.producers.get(&(id.session, id.value));
         let mut receipt = Receipt::from(Reply::from(message.head));
         if receipt.reply.0.is_none() && producer.is_some_and(|producer| producer.has_window) {
-            let content = message.content.as_ref().map_or(0, |content| content.bytes.len());
-            let size = MESSAGE_OVERHEAD + content + message.properties.as_ref().map_or(0, bytes::Bytes::len);
+            let size = size_of_message(message);
             receipt.window = Some((id.clone(), i32::try_from(size).unwrap_or(i32::MAX)));
         }
         let is_its_own = |link: &LinkNo| {
@@ -255,6 +260,13 @@ impl Adapter {
             }
         }
         Ok(Progress::Asked)
+    }
+
+    /// Whether a message is taken beyond the connection's bound, from the memory of all clients. A session that waits for the response
+    /// sends no second one. Acknowledgements behind it may be the only way to new credit.
+    fn reads_past(&mut self, session: i64, message: &Message) -> bool {
+        let is_only_one = message.head.response_required && !self.sending.lanes.contains_key(&session);
+        is_only_one && self.sending.has_waiting() && self.has_share_for(size_of_message(message))
     }
 
     /// The message as it enters the broker, once for each of its destinations. Those of an outlet are checked already.
