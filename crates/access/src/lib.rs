@@ -49,7 +49,7 @@ impl Person<'_> {
 /// Where an entry stands.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum On {
-    /// A topic object or a channel, by its name.
+    /// A topic object or a channel, by its name; or all topics below `A.>`.
     Topic(String),
     /// The level below a topic object or a channel that has the name of the user (AU-15).
     Own(String),
@@ -140,6 +140,12 @@ impl Entries {
             .iter()
             .flat_map(|(on, entries)| entries.iter().map(move |(name, entry)| (on, &**name, entry)));
         all.filter(move |(.., entry)| person.is(&entry.who))
+    }
+
+    /// Whether an entry stands at this place.
+    #[must_use]
+    pub fn has(&self, on: &On) -> bool {
+        self.0.contains_key(on)
     }
 
     /// Whether any entry denies anything.

@@ -98,11 +98,13 @@ pub fn check_topic(topic: &str, max_bytes: usize, max_levels: usize) -> Result<(
 /// # Errors
 /// `BAD_TOPIC`.
 pub fn check_topic_filter(filter: &str, max_bytes: usize, max_levels: usize) -> Result<(), Refusal> {
+    let dotted = filter.strip_prefix(postroad_topics::DOTTED);
+    let levels = dotted.map_or_else(|| filter.split('/').count(), |dotted| dotted.split('.').count());
     let why = if filter.is_empty() {
         "the filter is empty: write # for all topics".to_owned()
     } else if filter.len() > max_bytes {
         format!("the filter has {} bytes, the limit is {max_bytes}", filter.len())
-    } else if filter.split('/').count() > max_levels {
+    } else if levels > max_levels {
         format!("the filter has more than {max_levels} levels")
     } else if filter.contains('\0') {
         "the filter holds a NUL character".to_owned()
@@ -228,5 +230,7 @@ mod tests {
         assert!(topic_pattern_matches("a/#", "a"));
         assert!(topic_pattern_matches("+/b", "a/b"));
         assert!(!topic_pattern_matches("#", "$SYS/x"));
+        assert!(check_topic_filter("+/$dots/a.*", 99, 2).is_ok());
+        assert!(check_topic_filter("+/$dots/a.b.c.*", 99, 3).is_err());
     }
 }

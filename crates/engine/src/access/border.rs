@@ -14,6 +14,7 @@ use postroad_model::definition::{Border, Crossing, DestinationKind, DestinationP
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_network::{Key, LinkState, MAX_RULES, Value};
+use postroad_topics::DOTTED;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -78,8 +79,13 @@ impl State {
             // No publication has such a topic, and as a pattern it would stop others.
             branches.extend((!topic.is_empty() && !topic.contains(['+', '#'])).then_some((topic, passes)));
         }
-        branches.sort_by_key(|(topic, _)| Reverse(topic.len()));
-        let patterns = branches.into_iter().map(|(topic, passes)| (format!("{topic}/#"), passes));
+        let stem = |topic: &str| topic.strip_suffix(".>").map(str::len);
+        branches
+            .sort_by_key(|(topic, _)| (Reverse(stem(topic).unwrap_or(topic.len())), stem(topic).is_some()));
+        let pattern = |topic: &str| {
+            if stem(topic).is_some() { format!("{DOTTED}{topic}") } else { format!("{topic}/#") }
+        };
+        let patterns = branches.into_iter().map(|(topic, passes)| (pattern(&topic), passes));
         let patterns = patterns.chain([("#".to_owned(), may(""))]);
         let rules: Vec<Rule> = patterns
             .map(|(pattern, passes)| Rule { pattern: DestinationPattern::topic(&pattern), passes })

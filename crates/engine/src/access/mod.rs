@@ -29,6 +29,7 @@ use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{BASE_TOPIC, Right, UserSettings};
 use postroad_model::id::ObjectKey;
 use postroad_model::message::Message;
+use postroad_model::name::MAX_NAME_BYTES;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::{BrokerSettings, ObjectType};
@@ -101,6 +102,16 @@ impl Subject {
             Self::Temporary(to) => format!("the temporary destination '{}'", to.name),
         }
     }
+}
+
+/// The topic that stands for all of a filter in a question of rights (AU-8). For `A.*` that is `A.>`, so that the right for the topic
+/// `A` alone does not count.
+fn stem_of(filter: &str) -> String {
+    let Some(dotted) = filter.strip_prefix(postroad_topics::DOTTED) else {
+        return before_wildcards(filter).to_owned();
+    };
+    let levels: Vec<&str> = dotted.split('.').take_while(|level| !matches!(*level, "*" | ">")).collect();
+    if levels.is_empty() { String::new() } else { format!("{}.>", levels.join(".")) }
 }
 
 /// The refusal for a verdict that does not allow something.
@@ -228,26 +239,33 @@ impl State {
             Subject::Temporary(to) if to.is_topic => &to.name,
             Subject::Temporary(to) => return way_of_queue(&to.name).collect(),
         };
+        // Each place with the bytes of the topic that it leaves open.
         let mut way = Vec::new();
-        let mut pass = |name: &str, rest: &str| {
+        let mut pass = |name: &str, rest: &str, open: usize| {
             if !user.is_empty() && rest.split('/').next() == Some(user) {
-                way.push(On::Own(name.to_owned()));
+                way.push((open, On::Own(name.to_owned())));
             }
-            way.push(On::Topic(name.to_owned()));
+            way.push((open, On::Topic(name.to_owned())));
         };
         for string in upwards(topic) {
-            let rest = topic.get(string.len() + 1..).unwrap_or_default();
+            let (rest, open) =
+                (topic.get(string.len() + 1..).unwrap_or_default(), topic.len() - string.len());
             if let Some(object) = self.topics.objects.get(string) {
-                pass(object, rest);
+                pass(object, rest, open);
             }
             // An entry names a channel only if no topic object has that name.
             if self.channels.contains_key(string) && settings::string_of_object(self, string).is_none() {
-                pass(string, rest);
+                pass(string, rest, open);
             }
         }
-        pass(BASE_TOPIC, topic);
-        way.push(On::Broker);
-        way
+        pass(BASE_TOPIC, topic, usize::MAX);
+        let ends = topic.match_indices('.').map(|(end, _)| end).chain([topic.len()]);
+        let dotted = ends
+            .take_while(|end| *end < MAX_NAME_BYTES)
+            .map(|end| (topic.len() - end, On::Topic(format!("{}.>", &topic[..end]))));
+        way.extend(dotted.filter(|(_, on)| self.access.entries.has(on)));
+        way.sort_by_key(|(open, _)| *open);
+        way.into_iter().map(|(_, on)| on).chain([On::Broker]).collect()
     }
 
     pub(crate) fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
@@ -344,7 +362,9 @@ impl State {
         let is_below = |on: &On| {
             let (On::Topic(name) | On::Own(name)) = on else { return false };
             let string = settings::string_of_object(self, name).unwrap_or(name);
-            (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(string, root).is_some())
+            // `A.>` has the topic `A`, and not `A/B`.
+            let stem = string.strip_suffix(".>").unwrap_or(string);
+            (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(stem, root).is_some())
         };
         if root != filter {
             let mut others = self.access.entries.topics_with(Right::Receive);
@@ -369,7 +389,7 @@ impl State {
             Place::Channel(topic) | Place::Topic(topic) | Place::Make(Kind::Topic | Kind::Channel, topic) => {
                 Subject::Topic(topic)
             }
-            Place::Topics(filter) => Subject::Topic(before_wildcards(&filter).to_owned()),
+            Place::Topics(filter) => Subject::Topic(stem_of(&filter)),
             _ => Subject::Queue(address.name.clone()),
         })
     }

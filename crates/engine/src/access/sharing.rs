@@ -1,7 +1,7 @@
 //! Shared subscriptions to topics. Each is filled by the rights of one user, at first its maker. Other users may share it if they
 //! may receive all of its topics (AU-10).
 
-use super::{Clearance, MANY_ENTRIES};
+use super::{Clearance, MANY_ENTRIES, stem_of};
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
@@ -32,7 +32,9 @@ impl State {
             (root.is_empty() || below(&topic, root).is_some()) && self.withholds(user, &topic)
         };
         let mut entries = self.access.entries.topics_with(Right::Receive);
+        // `A.>` allows the topic `A`, and not `A/B`.
         !self.withholds(user, root)
+            && (root.is_empty() || !self.withholds(user, &format!("{root}/+")))
             && !entries.by_ref().take(MANY_ENTRIES).any(denies)
             && entries.next().is_none()
     }
@@ -63,7 +65,7 @@ impl Broker {
 
     /// A new consumer inherits a subscription to which its user could not attach any more.
     pub(crate) fn inherit_orphan(&mut self, key: ObjectKey, conn: ConnId) {
-        self.inherit(key, conn, |state, user, filter| state.withholds(user, before_wildcards(filter)));
+        self.inherit(key, conn, |state, user, filter| state.withholds(user, &stem_of(filter)));
     }
 
     fn inherit(&mut self, key: ObjectKey, conn: ConnId, has_lost: impl Fn(&State, &str, &str) -> bool) {

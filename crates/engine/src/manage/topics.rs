@@ -172,6 +172,7 @@ pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<Strin
         configure::plain(state, name).filter(|_| noun == Noun::Authority)
     {
         let is_known = topic.is_empty()
+            || topic.strip_suffix(".>").is_some_and(|stem| !stem.contains(['*', '>']))
             || settings::string_of_object(state, topic).is_some()
             || state.channels.contains_key(topic.as_str());
         let text = format!(

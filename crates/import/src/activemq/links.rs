@@ -224,25 +224,16 @@ impl Importer<'_> {
                 _ if name.starts_with("ActiveMQ.Advisory") => {}
                 ">" => patterns.push(DestinationPattern::topic("#")),
                 _ if !is_pattern(name) => patterns.push(DestinationPattern::topic(name)),
-                _ if setting == "exclude" => {
-                    patterns.extend([name, "#"].map(DestinationPattern::topic));
-                    let why =
-                        "a pattern does not split topics at dots, so \"#\" keeps all topics from crossing";
-                    (fate, note) = (Fate::Changed, format!("exclude; {why}: replace both by the names"));
-                }
                 _ => {
                     // MQTT writes slashes for the dots. '+' alone would match every name with dots.
                     let slashed = name.replace('.', "/").replace('*', "+").replace('>', "#");
-                    let topics =
-                        self.matching_topics(name).into_iter().chain(Some(slashed).filter(|it| it != "+"));
-                    patterns.extend(topics.map(|topic| DestinationPattern::topic(&topic)));
-                    let which = "for the topics of this file, and those whose levels are split by '/'";
-                    (fate, note) = (Fate::Changed, format!("{setting}, {which}: name the others one by one"));
+                    let both = [format!("+/$dots/{name}"), slashed].into_iter().filter(|it| it != "+");
+                    patterns.extend(both.map(|topic| DestinationPattern::topic(&topic)));
                 }
             }
         }
         if patterns.is_empty() && fate == Fate::Taken {
-            (fate, note) = (Fate::Needless, "there are no advisories".to_owned());
+            (fate, note) = (Fate::Needless, "advisories do not cross links".to_owned());
         }
         self.reading.whole(destination, fate, &note);
         Some(patterns)

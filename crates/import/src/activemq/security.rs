@@ -183,17 +183,17 @@ impl Importer<'_> {
             "authorizationEntry"
                 if element.attribute("topic").is_some_and(|topic| topic.starts_with("ActiveMQ.Advisory")) =>
             {
-                self.reading.whole(element, Fate::Needless, "there are no advisory topics");
+                self.reading.whole(element, Fate::Needless, "advisories need no right of their own");
             }
             "authorizationEntry" => match self.entry(element) {
                 Ok(()) => {
-                    if self
-                        .reading
-                        .peek(element, "topic")
-                        .is_some_and(|list| list.trim() != ">" && is_pattern(&list))
-                    {
-                        let note = "a pattern does not split topics at dots: the rights hold for the topics of this file, and for \
-                                    NAME and NAME/... of a pattern NAME.>; write a [[topic]] and an [[authority]] for each other one";
+                    if self.reading.peek(element, "topic").is_some_and(|list| {
+                        destinations(&list, true).any(|(name, _)| {
+                            name != ">" && is_pattern(name.strip_suffix(".>").unwrap_or(name))
+                        })
+                    }) {
+                        let note = "a pattern of topics is NAME.> or >: the rights of another one hold for the topics of this file; \
+                                    write a [[topic]] and an [[authority]] for each other one";
                         self.reading.attribute(element, "topic", Fate::Changed, note);
                     }
                     let note =
@@ -247,8 +247,12 @@ impl Importer<'_> {
             } else {
                 let branch =
                     Some(name.strip_suffix(".>").unwrap_or(name)).filter(|branch| !is_pattern(branch));
-                let mut topics = self.matching_topics(name);
-                topics.extend(branch.map(str::to_owned));
+                let topics =
+                    branch.map_or_else(|| self.matching_topics(name), |branch| [branch.to_owned()].into());
+                // The topic object is for MQTT, which writes slashes for the dots.
+                places.extend(
+                    branch.filter(|branch| *branch != name).map(|_| (String::new(), name.to_owned())),
+                );
                 for topic in topics {
                     places.push((String::new(), self.topic_object(&topic)?));
                 }

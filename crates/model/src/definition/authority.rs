@@ -55,7 +55,7 @@ impl Right {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuthoritySettings {
-    /// The topic object or channel, with all topics below it.
+    /// The topic object or channel, with all topics below it; or all topics that begin so, with dots: PRICE.>.
     pub topic: String,
     /// The queue, or all queues that begin so: ORDERS.> or >.
     pub queue: String,
@@ -109,6 +109,8 @@ impl Settings for AuthoritySettings {
         });
         let own = (self.own && self.topic.is_empty())
             .then(|| Fault::new("own", "needs a topic", "name the topic below which each user has a branch"));
-        [who, both, open, elsewhere, nothing, misplaced, own].into_iter().flatten().collect()
+        let dotted = (self.own && self.topic.ends_with(".>"))
+            .then(|| Fault::new("own", "stands beside a pattern", "name a topic object"));
+        [who, both, open, elsewhere, nothing, misplaced, own, dotted].into_iter().flatten().collect()
     }
 }

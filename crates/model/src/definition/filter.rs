@@ -1,6 +1,7 @@
 //! Which destinations may cross a link, and how far.
 
 use crate::name::{queue_pattern_matches, topic_pattern_matches};
+use postroad_topics::{DOTTED, has_wildcards};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,7 @@ pub enum DestinationKind {
 pub struct DestinationPattern {
     /// Queues or topics.
     pub kind: DestinationKind,
-    /// The pattern: orders.> for queues, news/# for topics.
+    /// The pattern: orders.> for queues, news/# for topics, +/$dots/PRICE.> for topics with levels between dots.
     #[schemars(extend("x-is" = "name"))]
     #[serde(rename = "match")]
     pub pattern: String,
@@ -56,6 +57,9 @@ impl DestinationPattern {
         }
         match kind {
             DestinationKind::Queue => queue_pattern_matches(&self.pattern, name),
+            DestinationKind::Topic if self.pattern.starts_with(DOTTED) => {
+                postroad_topics::matches(&self.pattern, name)
+            }
             DestinationKind::Topic => topic_pattern_matches(&self.pattern, name),
         }
     }
@@ -213,15 +217,31 @@ fn without_stream(topic: &str) -> &str {
     topic.strip_prefix("$stream/").unwrap_or(topic)
 }
 
+/// The separator of levels, and the wildcards for one level and for the rest.
+type Syntax = (char, &'static str, &'static str);
+const SLASHES: Syntax = ('/', "+", "#");
+const DOTS: Syntax = ('.', "*", ">");
+
+/// Two patterns in the syntax that both have; `None` if one has wildcards between dots, and the other between slashes.
+fn alike<'a>(one: &'a str, other: &'a str) -> Option<(&'a str, &'a str, Syntax)> {
+    if !one.starts_with(DOTTED) && !other.starts_with(DOTTED) {
+        return Some((one, other, SLASHES));
+    }
+    let is_topic = |text: &str| !has_wildcards(text) && !text.contains(['*', '>']);
+    let dotted = |text: &'a str| text.strip_prefix(DOTTED).or_else(|| is_topic(text).then_some(text));
+    Some((dotted(one)?, dotted(other)?, DOTS))
+}
+
 /// Whether a pattern surely matches every topic that a filter matches.
 fn covers(pattern: &str, filter: &str) -> bool {
-    let (mut levels, mut wanted) = (pattern.split('/').peekable(), filter.split('/'));
+    let Some((pattern, filter, (between, one, rest))) = alike(pattern, filter) else { return pattern == "#" };
+    let (mut levels, mut wanted) = (pattern.split(between).peekable(), filter.split(between));
     while let Some(level) = levels.next() {
-        if level == "#" {
+        if level == rest {
             return levels.peek().is_none();
         }
         match wanted.next() {
-            Some(wanted) if wanted != "#" && (level == "+" || level == wanted) => {}
+            Some(wanted) if wanted != rest && (level == one || level == wanted) => {}
             _ => return false,
         }
     }
@@ -230,11 +250,13 @@ fn covers(pattern: &str, filter: &str) -> bool {
 
 /// Whether a topic is possible that both match.
 fn may_meet(pattern: &str, filter: &str) -> bool {
-    let (mut levels, mut wanted) = (pattern.split('/'), filter.split('/'));
+    let Some((pattern, filter, (between, one, rest))) = alike(pattern, filter) else { return true };
+    let (mut levels, mut wanted) = (pattern.split(between), filter.split(between));
     loop {
         match (levels.next(), wanted.next()) {
-            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-            (Some(level), Some(wanted)) if level == wanted || level == "+" || wanted == "+" => {}
+            (None, None) => return true,
+            (level, wanted) if level == Some(rest) || wanted == Some(rest) => return true,
+            (Some(level), Some(wanted)) if level == wanted || level == one || wanted == one => {}
             _ => return false,
         }
     }
@@ -243,6 +265,21 @@ fn may_meet(pattern: &str, filter: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn patterns_and_filters_may_have_dots() {
+        let topics = |patterns: &[&str]| patterns.iter().map(|it| DestinationPattern::topic(it)).collect();
+        let (include, exclude) = (topics(&["+/$dots/PRICE.>", "NEWS.EU"]), topics(&["+/$dots/PRICE.*.RAW"]));
+        let limits = LinkLimits { include, exclude, ..LinkLimits::default() };
+        let crosses = |topic| limits.crossing(DestinationKind::Topic, topic) != Crossing::Never;
+        assert_eq!(["PRICE.IBM", "PRICE.IBM.RAW", "PRICES"].map(crosses), [true, false, false]);
+        for filter in ["PRICE.IBM", "#", "+/$dots/NEWS.*", "+/$dots/*.IBM"] {
+            assert!(limits.may_cross(filter), "{filter}");
+        }
+        for filter in ["WAGES", "PRICE.IBM.RAW", "+/$dots/WAGES.>", "+/$dots/PRICE.*.RAW"] {
+            assert!(!limits.may_cross(filter), "{filter}");
+        }
+    }
 
     #[test]
     fn filters_decide_in_the_order_exclude_static_include() {
