@@ -23,12 +23,18 @@ const JAVA: [&str; 6] = [
     "-Dorg.apache.activemq.SERIALIZABLE_PACKAGES=java.lang,java.util,org.apache.activemq",
 ];
 
+/// Fetches ActiveMQ and compiles the runner; the folder with both.
+pub(crate) fn compile(workspace: &Workspace) -> Result<PathBuf, String> {
+    let sources = workspace.root().join("interop").join("activemq");
+    run::must(Command::new("mvn").args(MAVEN).args(["--quiet", "compile"]).current_dir(sources))?;
+    Ok(workspace.output().join("interop").join("activemq"))
+}
+
 /// Runs the classes that have one of these words in their names, or all.
 pub(crate) fn run(workspace: &Workspace, words: &[String], report: &mut Report) -> Result<(), String> {
     let sources = workspace.root().join("interop").join("activemq");
-    let output = workspace.output().join("interop").join("activemq");
     let broker = rust::build(workspace, false)?.join("postroad");
-    run::must(Command::new("mvn").args(MAVEN).args(["--quiet", "compile"]).current_dir(&sources))?;
+    let output = compile(workspace)?;
     let (classes, differences) =
         (read(&sources.join("classes.txt"))?, read(&sources.join("differences.txt"))?);
     let is_wanted =

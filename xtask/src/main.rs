@@ -57,6 +57,8 @@ usage: cargo xtask COMMAND
                     `--links` of two linked brokers, with `--cluster` of three members
   bench [compare] [--quick] [--data-dir DIR] [--only LINE]…
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
+  bench activemq [--quick] [--program POSTROAD]
+                    Postroad beside ActiveMQ 6, under ActiveMQ's client
   bench against PROGRAM [--quick] [--only LINE]…
                     this build and another `postroad` in turns, 15 rounds; fails where this one is a tenth slower.
                     Lines of several loads run only when named, twice for each build and without a verdict

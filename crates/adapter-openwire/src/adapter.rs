@@ -352,7 +352,7 @@ impl ProtocolAdapter for Adapter {
             }
             Effect::ProducerCredit { link, limit, .. } => self.producer_credit(link, limit, commands),
             Effect::ConsumerOpened { link, consumer, .. } => {
-                self.consumer_opened(link, Some(consumer), commands)
+                self.consumer_opened(link, Some(consumer), commands);
             }
             Effect::Seen { link, sightings, .. } => self.seen(link, sightings, commands),
             Effect::Drained { link, .. } => self.drained(link, commands),

@@ -37,7 +37,7 @@ fn adapter(conn: u64) -> Adapter {
         anonymous: true,
         open_timeout_ms: Some(10_000),
         max_message: MAX_MESSAGE,
-        unfinished: Budget::new(1 << 20),
+        unfinished: Budget::new(4 << 20),
     };
     Adapter::new(ConnId(conn), Arc::new(config), "test".into(), NOW.mono)
 }
@@ -142,7 +142,10 @@ impl World {
 
     fn reconnect(&mut self) {
         self.replace();
-        assert_eq!(self.say(&[format(12), login()]), ["WireFormatInfo", "BrokerInfo", "Response"]);
+        assert_eq!(
+            self.say(&[format(12), login()]),
+            ["WireFormatInfo", "BrokerInfo", "BrokerInfo", "Response"]
+        );
     }
 
     fn say(&mut self, frames: &[Structure]) -> Vec<String> {
@@ -327,6 +330,68 @@ fn a_range_from_before_a_failover_finishes_no_message_that_it_does_not_name() {
     let (first, last) = (message("q", 77).id, world.delivered[2].id.clone());
     world.say(&[MessageAck { first, count: 3, ..ack(1, MessageAck::STANDARD, last) }.into()]);
     assert_eq!(world.contents("q"), [1, 2]);
+}
+
+fn xid() -> Option<Structure> {
+    Some(XaTransactionId { format: 1, global: Some("g".into()), branch: None }.into())
+}
+
+/// An order about the one XA transaction, as the command of this number.
+fn xa(operation: u8, id: i32) -> Structure {
+    TransactionInfo { head: Head { id, ..ASKS }, transaction: xid(), operation, connection: None }.into()
+}
+
+#[test]
+fn an_xa_transaction_that_a_failover_repeats_is_committed_once_and_a_new_one_may_have_its_id() {
+    let branch = |sequence, prepare| {
+        let work = send(Message { head: Head::default(), transaction: xid(), ..message("q", sequence) });
+        [
+            xa(TransactionInfo::BEGIN, 1),
+            work,
+            xa(TransactionInfo::END, 2),
+            xa(TransactionInfo::PREPARE, prepare),
+        ]
+    };
+    let (mut world, commit) = (World::new(), [xa(TransactionInfo::COMMIT_PREPARED, 4)]);
+    world.syncs = false;
+    assert!(!world.say(&branch(1, 3)).contains(&"IntegerResponse".to_owned()), "the vote waits for the disk");
+    for (sequence, prepare, commits) in [(1, 3, false), (1, 3, true), (1, 3, true), (2, 9, true)] {
+        world.reconnect();
+        assert_eq!(world.say(&branch(sequence, prepare)), ["Response", "Response", "IntegerResponse"]);
+        assert!(!commits || world.say(&commit) == ["Response"]);
+    }
+    assert_eq!(world.contents("q"), [1, 2]);
+}
+
+#[test]
+fn an_xa_transaction_with_a_refused_send_is_not_prepared() {
+    let mut world = World::new();
+    let work = |to| send(Message { head: Head::default(), transaction: xid(), ..message(to, 1) });
+    world.say(&[xa(TransactionInfo::BEGIN, 1), work("q"), work("q.*"), xa(TransactionInfo::END, 2)]);
+    assert!(world.say(&[xa(TransactionInfo::PREPARE, 3)])[0].ends_with("xaErrorCode:100"));
+    assert!(world.say(&[xa(TransactionInfo::COMMIT, 4)])[0].ends_with("xaErrorCode:-4"));
+    assert!(world.contents("q").is_empty());
+}
+
+#[test]
+fn acknowledgements_are_read_behind_sessions_that_wait_for_credit() {
+    let mut world = World::new();
+    world.say(&[send(message("r", 1)), consumer(1, "r", 1).into()]);
+    let ack = ack(1, MessageAck::STANDARD, world.delivered[0].id.clone());
+    let large = |session| {
+        let producer = Some(ProducerId { connection: Some("c".into()), value: 1, session });
+        let content = Some(Bytes::from(vec![0; MAX_MESSAGE / 2]).into());
+        send(Message { producer, content, ..message("q", session) })
+    };
+    // No engine answers, so the credit runs out.
+    let mut commands = Vec::new();
+    let small = (2..1_500).map(|sequence| send(message("q", sequence)));
+    let frames: Vec<_> = small.chain((2..220).map(large)).chain([ack.into()]).collect();
+    frames.into_iter().for_each(|frame| world.adapter.input(NOW.mono, &mut written(&[frame]), &mut commands));
+    assert!(matches!(
+        commands.iter().rfind(|it| !matches!(it, Command::Credit { .. })),
+        Some(Command::Settle { .. })
+    ));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! Each program is started for each line with an empty folder, alone on the machine but for the load program, and ended
 //! before the next one starts.
 
+mod activemq;
 mod artemis;
 mod cluster;
 mod disk;
@@ -88,6 +89,9 @@ pub(crate) fn start_artemis(workspace: &Workspace, data: &Path) -> Result<Runnin
 
 /// `bench [compare] …`: measures, prints the table, and writes it to `target/bench`.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
+    if let Some((_, rest)) = arguments.split_first().filter(|(first, _)| *first == "activemq") {
+        return activemq::run(workspace, rest);
+    }
     let options = Options::read(arguments)?;
     let output = workspace.output().join("bench");
     let data = options

@@ -258,7 +258,7 @@ impl Engine {
             Command::SignOff { conn, link } => sign_on::sign_off(&mut self.broker, conn, link),
             Command::WatchTemporaries { conn, link } => self.broker.watch_temporaries(conn, link),
             Command::Watch { conn, link, watch } => {
-                watch::watch(&mut self.broker, conn, link, watch.map(|it| *it))
+                watch::watch(&mut self.broker, conn, link, watch.map(|it| *it));
             }
             Command::PublishOnce { producer, tag, message, number } => {
                 self.broker.publish_once(producer, tag, *message, &number);

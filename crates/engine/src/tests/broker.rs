@@ -496,6 +496,7 @@ impl Broker {
             Effect::AdminReply { reply, result } => {
                 self.replies.insert(reply, *result);
             }
+            Effect::Xa { .. } => {}
             other => panic!("no client is told {other:?}"),
         }
     }

@@ -56,6 +56,7 @@ mod transactions;
 mod turns;
 mod users;
 mod wild;
+mod xa;
 
 use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message as Whole, MessageId, Properties, map_entries};

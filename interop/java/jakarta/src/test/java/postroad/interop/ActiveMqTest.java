@@ -25,7 +25,6 @@ import jakarta.jms.TemporaryQueue;
 import jakarta.jms.TemporaryTopic;
 import jakarta.jms.Topic;
 import jakarta.jms.TransactionRolledBackException;
-import jakarta.jms.XAConnection;
 import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.Enumeration;
@@ -38,11 +37,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.IntStream;
-import javax.transaction.xa.XAException;
-import javax.transaction.xa.XAResource;
 import org.apache.activemq.ActiveMQMessageProducer;
 import org.apache.activemq.ActiveMQSession;
-import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.AsyncCallback;
 import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.command.ActiveMQQueue;
@@ -343,16 +339,10 @@ class ActiveMqTest extends ActiveMqBase {
     @Test
     void whatIsNotOfferedIsRefused() throws Exception {
         Session session = session("");
-        for (var destination : List.of(new ActiveMQQueue("Q.>"), new ActiveMQTopic("ActiveMQ.Advisory.Connection"))) {
+        for (var destination : List.of(new ActiveMQQueue("Consumer.A.VirtualTopic.>"), new ActiveMQTopic("ActiveMQ.Advisory.Connection"))) {
             assertTrue(assertThrows(JMSException.class, () -> session.createConsumer(destination)).getMessage().contains("NOT_SUPPORTED"));
         }
-        Message repeated = session.createMessage();
-        repeated.setStringProperty("AMQ_SCHEDULED_CRON", "0 * * * *");
-        assertThrows(JMSException.class, () -> session.createProducer(queue()).send(repeated));
-        XAConnection xa = new ActiveMQXAConnectionFactory(broker.openWireAddress()).createXAConnection();
-        connections.add(xa);
-        XAResource resource = xa.createXASession().getXAResource();
-        assertTrue(assertThrows(XAException.class, () -> resource.recover(XAResource.TMSTARTRSCAN)).getMessage().contains("no XA"));
+        assertThrows(JMSException.class, () -> session.createProducer(new ActiveMQQueue("Q.>")));
     }
 
     @Test

@@ -13,6 +13,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Comparator;
+import java.util.List;
 import java.util.function.IntSupplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -28,6 +29,7 @@ final class Broker {
     private final int mqttPort;
     final int stompPort;
     private final Path folder;
+    private final List<String> join;
     private Process process;
 
     /** Starts a broker that makes queues and channels by first use. */
@@ -41,6 +43,12 @@ final class Broker {
 
     /** `protocol` is that of its first listener. One for OpenWire serves AMQP, too. `more` follows that listener in the file. */
     Broker(String name, String protocol, String more) throws IOException, InterruptedException {
+        this(name, protocol, more, null);
+    }
+
+    /** With a `founder` it is a member of that one's cluster. */
+    Broker(String name, String protocol, String more, Broker founder) throws IOException, InterruptedException {
+        join = founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort);
         folder = Files.createTempDirectory("postroad-java-");
         try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
                 ServerSocket third = new ServerSocket(0); ServerSocket fourth = new ServerSocket(0)) {
@@ -74,8 +82,9 @@ final class Broker {
 
     private void start() throws IOException, InterruptedException {
         Path log = folder.resolve("broker.log");
-        process = new ProcessBuilder(binary(), "serve", "--config", folder.resolve("broker.toml").toString(),
-                        "--data-dir", folder.resolve("data").toString())
+        Stream<String> serve = Stream.of(binary(), "serve", "--config", folder.resolve("broker.toml").toString(),
+                "--data-dir", folder.resolve("data").toString());
+        process = new ProcessBuilder(Stream.concat(serve, join.stream()).toList())
                 .redirectErrorStream(true)
                 .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()))
                 .start();
@@ -100,6 +109,28 @@ final class Broker {
     void crash() throws IOException, InterruptedException {
         process.destroyForcibly().waitFor();
         start();
+    }
+
+    /** Runs a command of the command line for this broker. The text that it prints, after `failed: ` if it fails. */
+    String command(String... words) {
+        try {
+            ProcessBuilder command = new ProcessBuilder(Stream.concat(Stream.of(binary()), Stream.of(words)).toList());
+            command.environment().put("POSTROAD_URL", "http://127.0.0.1:" + httpPort);
+            Process running = command.redirectErrorStream(true).start();
+            String printed = new String(running.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+            return running.waitFor() == 0 ? printed : "failed: " + printed;
+        } catch (IOException | InterruptedException failed) {
+            throw new AssertionError(failed);
+        }
+    }
+
+    /** How often a pattern occurs in an answer of the REST interface. */
+    int occurrences(String path, String pattern) {
+        try {
+            return (int) Pattern.compile(pattern).matcher(call("GET", path, null).body()).results().count();
+        } catch (InterruptedException interrupted) {
+            throw new AssertionError(interrupted);
+        }
     }
 
     /** The client's connection address, without options. */
@@ -171,6 +202,9 @@ final class Broker {
 
     /** Ends the broker and removes its folder. Says what the broker wrote if it had ended by itself. */
     void end() throws IOException, InterruptedException {
+        if (!Files.exists(folder)) {
+            return;
+        }
         if (!process.isAlive()) {
             System.err.println("the broker had ended with " + process.exitValue() + " and wrote:\n"
                     + Files.readString(folder.resolve("broker.log")));

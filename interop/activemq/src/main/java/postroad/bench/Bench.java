@@ -1,0 +1,172 @@
+package postroad.bench;
+
+import jakarta.jms.BytesMessage;
+import jakarta.jms.Connection;
+import jakarta.jms.JMSException;
+import jakarta.jms.MessageProducer;
+import jakarta.jms.Session;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.net.URI;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
+import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.broker.BrokerFactory;
+
+/** Postroad beside ActiveMQ, one after the other in the working folder, under ActiveMQ's client with its defaults. */
+public final class Bench {
+    private static final int PRODUCERS = 16;
+    private static final int BYTES = 1_024;
+    private static final Duration PATIENCE = Duration.ofSeconds(120);
+
+    private record Figures(double rate, double micros, double idleKib) {}
+
+    private final List<Connection> connections = new ArrayList<>();
+    private final Process broker;
+    private final int port;
+
+    /** `PORT` in the command stands for a free port. */
+    private Bench(String name, String... command) throws IOException {
+        try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            port = free.getLocalPort();
+        }
+        List<String> words = List.of(command).stream().map(word -> word.replace(":PORT", ":" + port)).toList();
+        broker = new ProcessBuilder(words).redirectErrorStream(true).redirectOutput(Path.of(name + ".log").toFile()).start();
+    }
+
+    /** Arguments: Postroad's program, the seconds of each load, and the number of idle connections. */
+    public static void main(String[] arguments) throws Exception {
+        int seconds = Integer.parseInt(arguments[1]);
+        int idle = Integer.parseInt(arguments[2]);
+        Figures ours = new Bench("postroad", arguments[0], "serve", "--data-dir", "postroad", "--listen", "openwire://127.0.0.1:PORT")
+                .measure(seconds, idle);
+        // The heap is that of ActiveMQ's distribution. KahaDB is the default store, and syncs before each confirmation.
+        Figures theirs = new Bench("activemq", "java", "-Xms64M", "-Xmx1G", "-Dactivemq.idgenerator.hostname=h",
+                "-Dactivemq.idgenerator.localport=1", "-cp", System.getProperty("java.class.path"), ActiveMq.class.getName(),
+                "broker:(tcp://127.0.0.1:PORT)?useJmx=false&dataDirectory=activemq").measure(seconds, idle);
+        System.out.printf(Locale.ROOT, """
+                | load | Postroad | ActiveMQ %s | ratio |
+                | --- | --- | --- | --- |
+                | persistent, %d producers | %,.0f | %,.0f | %.2f |
+                | the same: CPU | %.1f µs | %.1f µs | %.2f |
+                | memory for each of %,d idle connections | %.1f KiB | %.1f KiB | |
+                """, BrokerFactory.class.getPackage().getImplementationVersion(), PRODUCERS, ours.rate, theirs.rate, ours.rate / theirs.rate,
+                ours.micros, theirs.micros, ours.micros / theirs.micros, idle, ours.idleKib, theirs.idleKib);
+    }
+
+    private Figures measure(int seconds, int idle) throws Exception {
+        ExecutorService threads = Executors.newFixedThreadPool(PRODUCERS);
+        AtomicBoolean ends = new AtomicBoolean();
+        try {
+            awaitPort();
+            double idleKib = idleKib(idle);
+            AtomicLong received = new AtomicLong();
+            Session taking = session();
+            taking.createConsumer(taking.createQueue("BENCH")).setMessageListener(message -> received.incrementAndGet());
+            List<Future<Void>> producers = new ArrayList<>();
+            while (producers.size() < PRODUCERS) {
+                Session session = session();
+                producers.add(threads.submit(() -> produce(session, ends)));
+            }
+            // Java compiles the hot paths of the client and of ActiveMQ meanwhile.
+            Thread.sleep(seconds * 1_000L);
+            long before = received.get();
+            long cpu = cpuNanos();
+            long began = System.nanoTime();
+            Thread.sleep(seconds * 1_000L);
+            double count = received.get() - before;
+            Figures figures = new Figures(count * 1e9 / (System.nanoTime() - began), (cpuNanos() - cpu) / 1e3 / count, idleKib);
+            ends.set(true);
+            for (Future<Void> producer : producers) {
+                producer.get();
+            }
+            closeConnections();
+            return figures;
+        } finally {
+            ends.set(true);
+            threads.shutdown();
+            broker.destroyForcibly().waitFor();
+        }
+    }
+
+    private static Void produce(Session session, AtomicBoolean ends) throws JMSException {
+        MessageProducer producer = session.createProducer(session.createQueue("BENCH"));
+        while (!ends.get()) {
+            BytesMessage message = session.createBytesMessage();
+            message.writeBytes(new byte[BYTES]);
+            producer.send(message);
+        }
+        return null;
+    }
+
+    /** The growth of the resident memory for each connection with a session. The first one is not counted: it loads code. */
+    private double idleKib(int count) throws JMSException, IOException {
+        session();
+        long before = residentKib();
+        while (connections.size() <= count) {
+            session();
+        }
+        double each = (residentKib() - before) / (double) count;
+        closeConnections();
+        return each;
+    }
+
+    private Session session() throws JMSException {
+        Connection connection = new ActiveMQConnectionFactory("tcp://127.0.0.1:" + port).createConnection();
+        connections.add(connection);
+        connection.start();
+        return connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
+    }
+
+    private void closeConnections() throws JMSException {
+        for (Connection connection : connections) {
+            connection.close();
+        }
+        connections.clear();
+    }
+
+    private long cpuNanos() {
+        return broker.info().totalCpuDuration().orElseThrow().toNanos();
+    }
+
+    private long residentKib() throws IOException {
+        List<String> status = Files.readAllLines(Path.of("/proc/" + broker.pid() + "/status"));
+        return Long.parseLong(status.stream().filter(line -> line.startsWith("VmRSS:")).findAny().orElseThrow().replaceAll("\\D", ""));
+    }
+
+    private void awaitPort() throws IOException, InterruptedException {
+        long deadline = System.nanoTime() + PATIENCE.toNanos();
+        while (true) {
+            try {
+                new Socket("127.0.0.1", port).close();
+                return;
+            } catch (IOException refused) {
+                if (!broker.isAlive() || System.nanoTime() > deadline) {
+                    throw new IOException("a broker did not start: see its log in " + Path.of("").toAbsolutePath(), refused);
+                }
+                Thread.sleep(50);
+            }
+        }
+    }
+
+    /** The process of ActiveMQ. Its argument is the address of a broker. */
+    public static final class ActiveMq {
+        private ActiveMq() {}
+
+        public static void main(String[] arguments) throws Exception {
+            BrokerFactory.createBroker(new URI(arguments[0]), true);
+            Thread.currentThread().join();
+        }
+    }
+}
