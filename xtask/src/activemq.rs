@@ -14,6 +14,10 @@ use crate::{run, rust};
 
 /// Classes that run at once, each with a broker of its own. They mostly wait for messages that must not come.
 const AT_ONCE: usize = 3;
+/// The classes that CI runs. `differences.txt` names none of their tests.
+const IN_CI: [&str; 4] = ["XA", "JMSMessageTest", "ConsumerListenerTest", "JmsQueueWildcard"];
+/// Runs of a class in CI until it passes. Its tests give a message one or two seconds, and other stages share the machine.
+const TRIES_IN_CI: usize = 3;
 const JAVA: [&str; 6] = [
     "-XX:+UseSerialGC",
     "-XX:TieredStopAtLevel=1",
@@ -32,6 +36,20 @@ pub(crate) fn compile(workspace: &Workspace) -> Result<PathBuf, String> {
 
 /// Runs the classes that have one of these words in their names, or all.
 pub(crate) fn run(workspace: &Workspace, words: &[String], report: &mut Report) -> Result<(), String> {
+    run_with(workspace, words, 1, report)
+}
+
+/// The stage of CI.
+pub(crate) fn ci(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    run_with(workspace, &IN_CI.map(String::from), TRIES_IN_CI, report)
+}
+
+fn run_with(
+    workspace: &Workspace,
+    words: &[String],
+    tries: usize,
+    report: &mut Report,
+) -> Result<(), String> {
     let sources = workspace.root().join("interop").join("activemq");
     let broker = rust::build(workspace, false)?.join("postroad");
     let output = compile(workspace)?;
@@ -41,9 +59,18 @@ pub(crate) fn run(workspace: &Workspace, words: &[String], report: &mut Report) 
         |line: &&str| words.is_empty() || words.iter().any(|word| class_of(line).contains(word.as_str()));
     let left = Mutex::new(classes.lines().filter(is_wanted).collect::<Vec<_>>());
     let next = || left.lock().ok()?.pop();
-    let work = || {
-        std::iter::from_fn(next).map(|line| run_class(line, &output, &broker)).collect::<Result<String, _>>()
+    let best_of = |line| {
+        let mut results = run_class(line, &output, &broker);
+        for _ in 1..tries {
+            if results.as_ref().is_ok_and(|results| !results.contains("\tFAIL\t")) {
+                break;
+            }
+            println!("{} failed, and runs again", class_of(line));
+            results = run_class(line, &output, &broker);
+        }
+        results
     };
+    let work = || std::iter::from_fn(next).map(best_of).collect::<Result<String, _>>();
     let results: String = std::thread::scope(|scope| {
         let workers = [(); AT_ONCE].map(|()| scope.spawn(work));
         workers

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::report::{Report, Totals};
 use crate::workspace::Workspace;
-use crate::{fuzz, instructions, interop, lint, releases, run, rust, setup, sim, soak, tidy};
+use crate::{activemq, fuzz, instructions, interop, lint, releases, run, rust, setup, sim, soak, tidy};
 
 const USAGE: &str = "say `cargo xtask ci [--long]` or `cargo xtask ci --only STAGE`";
 
@@ -43,6 +43,7 @@ const TESTS: &[Lane] = &[
     ],
     &[
         stage("java", |workspace, report| interop::run(workspace, &["java".into()], report)),
+        stage("activemq", activemq::ci),
         stage("node", |workspace, report| interop::run(workspace, &["node".into()], report)),
         stage("go", |workspace, report| interop::run(workspace, &["go".into()], report)),
         stage("console", |workspace, report| interop::run(workspace, &["console".into()], report)),

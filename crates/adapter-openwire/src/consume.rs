@@ -316,7 +316,8 @@ impl Adapter {
         }
     }
 
-    /// Does what a consumer's state asks for. One that is closed stays in the engine until its transactions have ended.
+    /// Does what a consumer's state asks for. One that is closed stays in the engine until its transactions have ended,
+    /// or are prepared.
     pub(crate) fn go_on(&mut self, link: LinkNo, commands: &mut Vec<Command>) {
         let consumer = self.consumers.all.get_mut(&link);
         let whole = consumer.filter(|it| {
@@ -326,6 +327,11 @@ impl Adapter {
         self.respond(reply.unwrap_or_default());
         self.give_credit(link, commands);
         let Some(consumer) = self.consumers.all.get_mut(&link) else { return };
+        if consumer.closed_at.is_some() && consumer.enlisted > 0 {
+            let is_held =
+                |_: &i64, open: &mut Open| open.txn.is_some_and(|txn| self.transactions.is_prepared(txn));
+            consumer.enlisted -= consumer.open.extract_if(.., is_held).count();
+        }
         let Some(last_delivered) = consumer.closed_at.filter(|_| consumer.enlisted == 0) else { return };
         consumer.give_back(last_delivered, commands);
         for part in consumer.parts.iter_mut().filter(|part| part.state == PartState::Open) {

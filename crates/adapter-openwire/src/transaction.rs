@@ -55,6 +55,8 @@ struct Transaction {
     xid: Option<Xid>,
     /// Further sessions that work for that branch.
     joined: usize,
+    /// The engine holds its deliveries, so their consumers can close.
+    is_prepared: bool,
 }
 
 /// The state of a transaction in the engine.
@@ -128,6 +130,24 @@ impl Transactions {
         let Some(others) = transaction.joined.checked_sub(1) else { return self.named.remove(name) };
         transaction.joined = others;
         None
+    }
+
+    /// A branch is prepared; the consumers whose deliveries its parts acknowledge.
+    pub(crate) fn note_prepared(&mut self, xid: &Xid) -> Vec<LinkNo> {
+        let mut consumers = Vec::new();
+        for part in self
+            .all
+            .values_mut()
+            .filter(|it| it.xid.as_ref() == Some(xid) && matches!(it.state, State::HandedOver(_)))
+        {
+            part.is_prepared = true;
+            consumers.extend(&part.consumers);
+        }
+        consumers
+    }
+
+    pub(crate) fn is_prepared(&self, txn: TxnKey) -> bool {
+        self.all.get(&txn).is_some_and(|transaction| transaction.is_prepared)
     }
 
     /// Whether a part of a branch is still on its way to the engine.

@@ -19,7 +19,8 @@ const XA_RDONLY: i32 = 3;
 #[derive(Debug)]
 pub(crate) struct Order {
     reply: Reply,
-    is_prepare: bool,
+    /// The branch, if the order is to prepare it.
+    prepares: Option<Xid>,
 }
 
 pub(crate) fn xid_of(id: &XaTransactionId) -> Result<Xid, Fault> {
@@ -86,21 +87,27 @@ impl Adapter {
 
     fn order(&mut self, order: XaOrder, reply: Reply, commands: &mut Vec<Command>) -> Progress {
         let key = self.transactions.next_key();
-        let is_prepare = matches!(order, XaOrder::Prepare { .. });
-        self.transactions.orders.insert(key, Order { reply, is_prepare });
+        let prepares = if let XaOrder::Prepare { xid, .. } = &order { Some(xid.clone()) } else { None };
+        self.transactions.orders.insert(key, Order { reply, prepares });
         commands.push(Command::Xa { conn: self.conn, tag: key.0, order: Box::new(order) });
         Progress::Asked
     }
 
     pub(crate) fn xa_answered(&mut self, tag: u64, answer: XaAnswer, commands: &mut Vec<Command>) {
-        let Some(Order { reply, is_prepare }) = self.transactions.orders.remove(&TxnKey(tag)) else {
+        let Some(Order { reply, prepares }) = self.transactions.orders.remove(&TxnKey(tag)) else {
             return self.part_answered(TxnKey(tag), answer, commands);
         };
+        if let Some(xid) = prepares.as_ref().filter(|_| answer == XaAnswer::Done) {
+            self.transactions
+                .note_prepared(xid)
+                .into_iter()
+                .for_each(|consumer| self.go_on(consumer, commands));
+        }
         let vote = |command, result| IntegerResponse { command, result, ..IntegerResponse::default() };
         match (answer, reply.0) {
             (XaAnswer::Failed(error, text), _) => self.refuse(reply, &Fault::xa(error, text)),
             (XaAnswer::ReadOnly, Some(command)) => self.send(vote(command, XA_RDONLY)),
-            (XaAnswer::Done, Some(command)) if is_prepare => self.send(vote(command, XA_OK)),
+            (XaAnswer::Done, Some(command)) if prepares.is_some() => self.send(vote(command, XA_OK)),
             (XaAnswer::InDoubt(xids), Some(command)) => {
                 let id = |Xid { format, global, branch }| {
                     XaTransactionId { format, global: Some(global.into()), branch: Some(branch.into()) }

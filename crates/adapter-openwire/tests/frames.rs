@@ -385,8 +385,8 @@ fn acknowledgements_are_read_behind_sessions_that_wait_for_credit() {
     };
     // No engine answers, so the credit runs out.
     let mut commands = Vec::new();
-    let small = (2..1_500).map(|sequence| send(message("q", sequence)));
-    let frames: Vec<_> = small.chain((2..220).map(large)).chain([ack.into()]).collect();
+    let small = (2..2_200).map(|sequence| send(message("q", sequence)));
+    let frames: Vec<_> = small.chain((2..200).map(large)).chain([ack.into()]).collect();
     frames.into_iter().for_each(|frame| world.adapter.input(NOW.mono, &mut written(&[frame]), &mut commands));
     assert!(matches!(
         commands.iter().rfind(|it| !matches!(it, Command::Credit { .. })),

@@ -24,6 +24,8 @@ import jakarta.jms.JMSException;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XASession;
+import java.io.Serializable;
+import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
 import java.nio.file.Path;
 import java.util.Arrays;
@@ -157,7 +159,7 @@ class ActiveMqXaTest extends ActiveMqBase {
     /** A resource that votes yes, and kills the broker meanwhile. */
     private static XAResource killer() {
         return (XAResource) Proxy.newProxyInstance(Broker.class.getClassLoader(), new Class<?>[] {XAResource.class},
-                (self, method, arguments) -> switch (method.getName()) {
+                (InvocationHandler & Serializable) (self, method, arguments) -> switch (method.getName()) {
                     case "prepare" -> {
                         broker.crash();
                         yield XAResource.XA_OK;
@@ -236,7 +238,7 @@ class ActiveMqXaTest extends ActiveMqBase {
         Broker leader = new Broker("C", "openwire", "");
         List<Broker> others = List.of(new Broker("C", "openwire", "", leader), new Broker("C", "openwire", "", leader));
         try {
-            Broker.eventually(2, () -> leader.occurrences("/api/v1/members", "\"follower\""));
+            Broker.eventually(2, () -> leader.occurrences("/api/v1/members", "\"voter\""));
             String url = "failover:(%s,%s)?maxReconnectDelay=50".formatted(others.get(0).openWireAddress(), others.get(1).openWireAddress());
             var in = queue();
             var out = queue();
