@@ -61,6 +61,31 @@ pub(crate) fn virtual_topic(queue: &Destination) -> Option<&str> {
     (topic.starts_with("VirtualTopic.") && !queue.is_topic && !queue.is_temporary).then_some(topic)
 }
 
+/// A sentence for operators, if an address means something else over OpenWire than in the other protocols.
+#[must_use]
+pub fn other_meaning(address: &str) -> Option<String> {
+    let name = ["queue://", "topic://"].iter().find_map(|kind| address.strip_prefix(kind)).unwrap_or(address);
+    let destination =
+        Destination { name: name.to_owned(), is_topic: address.starts_with("topic://"), is_temporary: false };
+    let meaning = match virtual_topic(&destination) {
+        _ if name.contains(',') => {
+            "each name between the commas is a destination of its own (OW-3)".to_owned()
+        }
+        _ if name.starts_with(ADVISORY) => {
+            "this is an advisory topic, which only consumers may name (OW-20)".to_owned()
+        }
+        _ if is_pattern(name) => {
+            "a consumer takes from all that match, and a send is refused (OW-13, OW-19)".to_owned()
+        }
+        Some(topic) => format!("its first consumer makes the topic {topic} fill this queue (OW-14)"),
+        None if name == DEAD_LETTERS => {
+            "this is the broker's dead-letter queue, unless the file defines this name (OW-3)".to_owned()
+        }
+        None => return None,
+    };
+    Some(format!("over OpenWire {meaning}"))
+}
+
 impl AdapterConfig {
     /// The address from which a consumer takes. That of topics may have wildcards (OW-13).
     pub(crate) fn source_of(&self, destination: &Destination) -> Result<Address, Fault> {

@@ -33,5 +33,5 @@ mod wildcard;
 mod xa;
 
 pub use adapter::{Adapter, AdapterConfig, BESIDE_MESSAGE};
-pub use destination::DEAD_LETTERS;
+pub use destination::{DEAD_LETTERS, other_meaning};
 pub use postroad_adapter::ProtocolAdapter;

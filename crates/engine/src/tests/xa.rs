@@ -18,6 +18,11 @@ fn order(broker: &mut Broker, order: XaOrder) {
     broker.send(Command::Xa { conn, tag: 0, order: Box::new(order) });
 }
 
+/// The messages that the two consumers of after the restart were sent.
+fn got(broker: &Broker) -> Vec<&str> {
+    ["B", "P"].iter().flat_map(|name| &broker.consumers[*name].got).map(|got| got.text.as_str()).collect()
+}
+
 /// A broker with a prepared transaction, after a restart of some kind.
 fn in_doubt(restart: u8) -> Broker {
     let mut broker = check(
@@ -45,10 +50,8 @@ fn in_doubt(restart: u8) -> Broker {
         1 => broker.crash(),
         _ => broker.restart_clean(true),
     }
-    continue_with(
-        &mut broker,
-        "consume B a\nconsume P c::o\ngot B = 3\ngot P = y\nstored b =\nstored c = x y",
-    );
+    continue_with(&mut broker, "consume B a\nconsume P c::o\nstored b =\nstored c = x y");
+    assert_eq!(got(&broker), ["3", "y"]);
     broker
 }
 
@@ -64,7 +67,8 @@ fn a_prepared_transaction_holds_its_messages_until_it_is_committed_or_rolled_bac
         let mut broker = in_doubt(restart);
         order(&mut broker, XaOrder::RollBack(xid()));
         broker.check_digest();
-        continue_with(&mut broker, "got B = 1 2\ngot P = x\nstored b =\nstored c = x y");
+        continue_with(&mut broker, "stored b =\nstored c = x y");
+        assert_eq!(got(&broker), ["3", "1", "2", "y", "x"]);
         assert_eq!(broker.engine.status().messages, 5);
     }
     proves("OW-16");

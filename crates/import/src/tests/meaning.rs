@@ -148,7 +148,10 @@ fn no_more_crosses_a_link_than_before() {
         &list("excluded", "<queue physicalName='${stage}.a'/>"),
         &["+enabled = false", "!stage|placeholder"],
     );
-    expect(&list("excluded", "<topic physicalName='private.>'/>"), &["+match = \"#\"", "!all topics"]);
+    expect(
+        &list("excluded", "<topic physicalName='private.>'/>"),
+        &["+\"+/$dots/private.>\"", "+\"private/#\""],
+    );
     expect(&list("dynamicallyIncluded", "<tempQueue physicalName='>'/>"), &["+$none"]);
     expect(&list("dynamicallyIncluded", "<topic physicalName='*'/><topic physicalName='a'/>"), &["-\"+\""]);
     proves("IMP-9");
@@ -196,12 +199,12 @@ fn unknown_and_encrypted_values_are_named_and_never_used() {
 }
 
 #[test]
-fn rights_for_a_pattern_of_topics_reach_those_that_the_file_names() {
+fn rights_for_a_pattern_of_topics_keep_their_pattern() {
     let imported = broker(
         "<destinations><topic physicalName='shop.eu'/><topic physicalName='shopping'/></destinations>
          <plugins><authorizationPlugin><authorizationEntry topic='shop.>' read='apps' groupClass='Ours'/></authorizationPlugin></plugins>",
     );
-    expect(&imported, &["+topic = \"shop\"", "+topic = \"shop.eu\"", "-shopping", "!at dots", "!groupClass"]);
+    expect(&imported, &["+topic = \"shop\"", "+topic = \"shop.>\"", "-shopping", "!groupClass"]);
 }
 
 #[test]

@@ -42,7 +42,10 @@ pub(super) async fn explain(
         own["next"] = next.into();
         return Ok(Json(own));
     }
-    Ok(Json(app.admin.ask(ask::explain(address, intent)).await?.json(verbose)))
+    let meaning = postroad_adapter_openwire::other_meaning(&address);
+    let mut explanation = app.admin.ask(ask::explain(address, intent)).await?;
+    explanation.notes.extend(meaning);
+    Ok(Json(explanation.json(verbose)))
 }
 
 /// The brokers of the network, the links between them, and the way to each.

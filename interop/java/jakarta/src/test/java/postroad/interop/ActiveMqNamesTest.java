@@ -43,6 +43,7 @@ class ActiveMqNamesTest extends ActiveMqBase {
         consumer.close();
         send(session, new ActiveMQQueue("W.UK.A"), "nobody's");
         assertEquals(Set.of("other", "nobody's"), Set.copyOf(rest(new ActiveMQQueue("W.>"))));
+        assertTrue(broker.command("explain", "W.>").contains("over OpenWire"));
         Spec.proves("OW-19");
     }
 
