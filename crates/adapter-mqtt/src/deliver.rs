@@ -3,7 +3,7 @@
 
 use crate::adapter::Adapter;
 use crate::connect::ALIASES;
-use crate::message::{QUEUES, is_topic, packet_parts, published_qos};
+use crate::message::{BinaryIds, QUEUES, is_topic, packet_parts, published_qos};
 use crate::source::Source;
 use postroad_adapter::Draft;
 use postroad_engine_api::{
@@ -49,6 +49,7 @@ pub(crate) struct Delivering {
     max_packet: Option<u32>,
     /// The last packet id that was given to a message of another place.
     last_id: u16,
+    pub(crate) binary_ids: BinaryIds,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -219,6 +220,7 @@ impl Adapter {
         let mut has_new_alias = false;
         if self.version == Version::V5 {
             let (payload, mut properties) = packet_parts(&delivery.message);
+            self.delivering.binary_ids.note(&delivery.message, &properties);
             if self.config.show_sender {
                 name_sender(&mut properties.user, delivery);
             }

@@ -5,10 +5,10 @@
 
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::{Body, Destination, Draft, Note, id_of, id_text};
-use postroad_amqp_codec::message::MessageId;
+use postroad_amqp_codec::message::{MessageId, ValueRef};
 use postroad_model::message::Message;
 use postroad_mqtt::{Properties, QoS, fits, is_safe, read_user_properties, write_user_properties};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Queues are addressed below this: `$queue/NAME` or `$queue/NAME@BROKER`.
 pub(crate) const QUEUES: &str = "$queue/";
@@ -23,6 +23,40 @@ const UNCORRELATED: &str = "x-opt-mqtt-uncorrelated";
 /// The user property that becomes the message-id, by which queues recognise repeated messages.
 const MESSAGE_ID: &str = "message-id";
 const TEXT: &str = "text/plain";
+
+/// Binary correlation ids that a connection remembers, and their greatest length.
+const QUESTIONS: (usize, usize) = (1_024, 256);
+
+/// The binary correlation ids of the latest questions to a client. Correlation data has no type, and these would read as text.
+#[derive(Debug, Default)]
+pub(crate) struct BinaryIds(VecDeque<Bytes>);
+
+impl BinaryIds {
+    /// Notes a message that goes to the client with these properties.
+    pub(crate) fn note(&mut self, message: &Message, properties: &Properties) {
+        let Some(data) = properties.correlation_data.as_ref().filter(|_| properties.response_topic.is_some())
+        else {
+            return;
+        };
+        let is_binary =
+            matches!(message.correlation_id().or_else(|| message.message_id()), Some(ValueRef::Binary(_)));
+        self.0.retain(|known| known != data);
+        if is_binary && data.len() <= QUESTIONS.1 && std::str::from_utf8(data).is_ok() {
+            self.0.truncate(QUESTIONS.0 - 1);
+            self.0.push_front(Bytes::copy_from_slice(data));
+        }
+    }
+
+    /// Gives an answer the correlation id of its question.
+    pub(crate) fn restore(&self, draft: &mut Draft) {
+        if let Some(id) = draft.correlation_id.as_mut().filter(|_| !self.0.is_empty()) {
+            let data = correlation_data(id.clone());
+            if self.0.contains(&data) {
+                *id = MessageId::Binary(data);
+            }
+        }
+    }
+}
 
 /// Where a topic name leads.
 pub(crate) fn destination(topic: &str) -> Destination {
@@ -234,6 +268,26 @@ mod tests {
             draft("$queue/ANSWERS@hq", payload, (QoS::ExactlyOnce, false), properties.boxed(), [0; 16]);
         assert_eq!(answer.to, Destination::queue("ANSWERS@hq"));
         assert_eq!(answer.correlation_id, Some(MessageId::String("ID:1".into())));
+    }
+
+    #[test]
+    fn an_answer_has_the_correlation_id_of_its_question_with_its_type() {
+        let mut known = BinaryIds::default();
+        let binary = |bytes| MessageId::Binary(Bytes::from_static(bytes));
+        for id in [binary(b"\0\0\0\x01"), binary(b"abc"), MessageId::String("abc".into()), binary(b"\xff")] {
+            let question = Draft {
+                reply_to: Some(Destination::queue("ANSWERS")),
+                correlation_id: Some(id.clone()),
+                ..Draft::default()
+            };
+            let question = question.into_incoming().unwrap().message;
+            let (payload, properties) = packet_parts(&question);
+            known.note(&question, &properties);
+            let mut answer =
+                draft("$queue/ANSWERS", payload, (QoS::AtMostOnce, false), properties.boxed(), [0; 16]);
+            known.restore(&mut answer);
+            assert_eq!(answer.correlation_id, Some(id));
+        }
     }
 
     #[test]

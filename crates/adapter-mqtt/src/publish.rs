@@ -159,7 +159,8 @@ impl Adapter {
         let forgets = (retain && payload.is_empty()).then(|| topic.clone());
         let checksum = if qos == QoS::ExactlyOnce { checksum(&topic, &payload) } else { 0 };
         let fallback = self.publishing.message_id(self.config.seed, self.conn);
-        let draft = draft(&topic, payload, (qos, retain), properties, fallback);
+        let mut draft = draft(&topic, payload, (qos, retain), properties, fallback);
+        self.delivering.binary_ids.restore(&mut draft);
         match draft.into_incoming() {
             Ok(mut message) => {
                 message.retain &= forgets.is_none();

@@ -508,6 +508,9 @@ pub struct NeighbourView {
     pub id: String,
     /// Its network address.
     pub address: String,
+    /// The features of a network that its release lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<String>,
 }
 
 /// The flow of one queue over a link.

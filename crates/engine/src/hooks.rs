@@ -40,6 +40,9 @@ pub(crate) use crate::topic::copy::published_as;
 pub(crate) use crate::report::Reporter;
 pub(crate) use crate::report::take_arrival_report;
 
+// A message expires in a queue that it only passes through: its expiry queue may not be here.
+pub(crate) use crate::link::flow::transit::make_expiry_queue;
+
 // A dead letter is stored: rules may apply to it.
 pub(crate) use crate::manage::rules::note_dead_letter;
 

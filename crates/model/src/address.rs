@@ -86,6 +86,10 @@ fn plain(whole: &str, name: &str, kind: Kind) -> Result<Address, Refusal> {
     if name.is_empty() {
         return Err(bad(whole, "it names nothing"));
     }
+    // The name of a temporary topic has no `@`, so there it names a broker (NET-901). No queue has such a topic's name.
+    if kind == Kind::Topic && name.starts_with("$tmp.") && name.contains('@') {
+        return parse_queue_form(whole, name, None, None);
+    }
     Ok(Address { kind: Some(kind), name: name.to_owned(), ..Address::default() })
 }
 

@@ -50,6 +50,12 @@ pub struct Carried {
     pub report: ReportOptions,
     /// The name of its topic in the network, where the flow carries publications of many topics.
     pub topic: Option<String>,
+    /// Attempts to deliver it that have failed, as clients are told.
+    pub failed: u32,
+    /// Those of them that count toward `max_delivery_attempts`.
+    pub counted: u32,
+    /// True if the queue that took it from a client recognises repeated message-ids (DUP-11).
+    pub known_by_id: bool,
 }
 
 /// The description that a broker gives of itself when a link is connected.
@@ -82,6 +88,21 @@ pub struct FlowRequest {
     pub attach: u64,
     /// The sender begins anew: the receiver forgets the numbers that it knows.
     pub anew: bool,
+    /// The settings of a queue that is forwarded on demand.
+    pub traits: QueueTraits,
+}
+
+/// The settings of a queue that hold on its messages' way, too. A broker in between gives them to the queue that it makes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueTraits {
+    /// True if all messages are kept on disk.
+    pub is_persistent: bool,
+    /// True if all messages take one way.
+    pub keeps_order: bool,
+    /// The highest priority that is told apart; `None`: all are.
+    pub max_priority: Option<u8>,
+    /// The queue that takes expired messages.
+    pub expiry_queue: Option<String>,
 }
 
 /// The last numbers that the receiver of a flow has taken, when the flow is attached.

@@ -14,6 +14,9 @@ pub const MAX_SELECTORS: usize = 16;
 /// Maximum size of all selectors in one entry, in bytes. An entry with more matches every message.
 pub const MAX_SELECTOR_BYTES: usize = 4_096;
 
+/// The same for the entry of a queue, whose selectors are not counted. A broker of release 115e5c04 keeps to the two limits above.
+pub const MAX_QUEUE_SELECTOR_BYTES: usize = 256 * 1024;
+
 /// Maximum size of the names of all joins in one entry, in bytes.
 pub const MAX_COPY_BYTES: usize = 64 * 1024;
 
@@ -121,6 +124,8 @@ pub struct Wanted {
     pub can_receive: bool,
     /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
     pub copies: Box<[Name]>,
+    /// For queues: whether a consumer has credit and nothing to do.
+    pub idle: bool,
     /// Selectors of the consumers. Empty: every message is wanted.
     selectors: Box<[Name]>,
 }
@@ -129,11 +134,25 @@ impl Wanted {
     /// Demand of `consumers` consumers. Leave `selectors` empty if one of them has no selector.
     #[must_use]
     pub fn new(consumers: u32, selectors: impl IntoIterator<Item = Name>) -> Self {
+        Self::within(consumers, selectors, (MAX_SELECTORS, MAX_SELECTOR_BYTES))
+    }
+
+    /// The same for a queue. A message that goes to the wrong consumers has to come back, so far more selectors are told.
+    #[must_use]
+    pub fn of_queue(consumers: u32, selectors: impl IntoIterator<Item = Name>) -> Self {
+        Self::within(consumers, selectors, (usize::MAX, MAX_QUEUE_SELECTOR_BYTES))
+    }
+
+    fn within(
+        consumers: u32,
+        selectors: impl IntoIterator<Item = Name>,
+        (most, most_bytes): (usize, usize),
+    ) -> Self {
         let (mut distinct, mut bytes) = (BTreeSet::new(), 0);
         for selector in selectors {
             let length = selector.len();
             bytes += if distinct.insert(selector) { length } else { 0 };
-            if distinct.len() > MAX_SELECTORS || bytes > MAX_SELECTOR_BYTES {
+            if distinct.len() > most || bytes > most_bytes {
                 distinct.clear();
                 break;
             }
@@ -143,6 +162,7 @@ impl Wanted {
             durable: false,
             can_receive: true,
             copies: Box::default(),
+            idle: false,
             selectors: distinct.into_iter().collect(),
         }
     }

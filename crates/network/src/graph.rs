@@ -1,11 +1,11 @@
 //! The links as a graph. It is built anew when links have changed.
 
 use crate::entries::Entries;
-use crate::entry::{LinkState, Name};
+use crate::entry::{Key, LinkState, Name};
 use crate::gate::Gate;
 use postroad_model::id::BrokerId;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 /// A broker's index in the order of names. Ties are decided by it, so that all brokers decide alike.
 pub(crate) type Rank = u32;
@@ -110,6 +110,21 @@ impl Graph {
         let mut ranks = self.neighbours.clone();
         ranks.dedup();
         ranks.into_iter().filter_map(|rank| self.id(rank))
+    }
+
+    /// See [`Network::circle`](crate::Network::circle).
+    pub(crate) fn circle(&self, queue: &Key, counts: impl Fn(BrokerId) -> bool) -> BTreeSet<BrokerId> {
+        let is_free = |gate: &Gate| {
+            gate.limits.message_ttl.or(gate.limits.consumer_ttl).is_none() && gate.admits(queue)
+        };
+        let free: Vec<bool> = self.limits.iter().map(is_free).collect();
+        let open =
+            self.edges.iter().filter(|edge| free[edge.limits as usize] && counts(self.ids[edge.to as usize]));
+        let open: Vec<_> = open.map(|edge| (edge.from, edge.to)).collect();
+        let both: Vec<_> =
+            open.iter().copied().filter(|&(from, to)| open.binary_search(&(to, from)).is_ok()).collect();
+        let members = spread(self.ids.len(), self.own, &both).into_iter().zip(&self.ids);
+        members.filter_map(|(is_member, id)| is_member.then_some(*id)).collect()
     }
 
     pub(crate) fn edge(&self, at: u32) -> &Edge {

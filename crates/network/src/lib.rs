@@ -62,7 +62,8 @@ mod ways;
 mod wire;
 
 pub use entry::{
-    Key, LinkState, MAX_COPY_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach, Value, Wanted,
+    Key, LinkState, MAX_COPY_BYTES, MAX_QUEUE_SELECTOR_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach,
+    Value, Wanted,
 };
 pub use say::{Changes, Control, Say, Version};
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};
@@ -289,6 +290,13 @@ impl Network {
         let equal: Vec<_> = ways.iter().take_while(|(length, _)| *length == best).collect();
         let chosen = usize::try_from(spread % equal.len() as u64).unwrap_or_default();
         self.ways.graph.id(equal[chosen].1)
+    }
+
+    /// The brokers that share a queue with this one as equals, this one included: links lead from each to all others that let the
+    /// queue cross in both directions, without a hop limit. Only brokers that `counts` accepts are members, or lead to members.
+    pub fn circle(&mut self, queue: &Key, counts: impl Fn(BrokerId) -> bool) -> BTreeSet<BrokerId> {
+        self.refresh();
+        self.ways.graph.circle(queue, counts)
     }
 
     /// Rises when links or brokers change. The results of all questions may then be different.

@@ -372,13 +372,16 @@ fn put_wanted<B: Buffer>(wanted: &Wanted, fields: &mut FieldWriter<'_, B>) {
     fields.put_unless(&wanted.can_receive, &true);
     fields.put_optional(Some(&Many(wanted.selectors())).filter(|_| !wanted.selectors().is_empty()));
     fields.put_optional(Some(&Many(&wanted.copies)).filter(|_| !wanted.copies.is_empty()));
+    fields.put_unless(&wanted.idle, &false);
 }
 
 fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {
     let consumers = fields.optional()?.unwrap_or_default();
     let durable = fields.optional()?.unwrap_or_default();
     let can_receive = fields.optional()?.unwrap_or(true);
-    let mut wanted = Wanted::new(consumers, fields.optional::<List<Name>>()?.unwrap_or_default().0);
+    let mut wanted = Wanted::of_queue(consumers, fields.optional::<List<Name>>()?.unwrap_or_default().0);
     (wanted.durable, wanted.can_receive) = (durable, can_receive);
-    Ok(wanted.with_copies(fields.optional::<List<Name>>()?.unwrap_or_default().0))
+    let mut wanted = wanted.with_copies(fields.optional::<List<Name>>()?.unwrap_or_default().0);
+    wanted.idle = fields.optional()?.unwrap_or_default();
+    Ok(wanted)
 }

@@ -67,12 +67,25 @@ impl Latest {
 
     /// The event id of the origin, if nothing else differs.
     fn only_difference(&self, carried: &Carried) -> Option<u64> {
-        let Carried { origin, hops_left, path, archived, transit, interest_hops, report, topic } = carried;
+        let Carried {
+            origin,
+            hops_left,
+            path,
+            archived,
+            transit,
+            interest_hops,
+            report,
+            topic,
+            failed,
+            counted,
+            known_by_id,
+        } = carried;
         let (known, origin) = (self.0.as_ref()?, (*origin)?);
         let is_same = origin.store == known.origin?.store
             && (hops_left, path, archived) == (&known.hops_left, &known.path, &known.archived)
             && (transit, interest_hops) == (&known.transit, &known.interest_hops)
-            && (report, topic) == (&known.report, &known.topic);
+            && (report, topic) == (&known.report, &known.topic)
+            && (failed, counted, known_by_id) == (&known.failed, &known.counted, &known.known_by_id);
         is_same.then_some(origin.event)
     }
 
@@ -128,7 +141,19 @@ struct Form<'a>(&'a Carried);
 
 impl Encode for Form<'_> {
     fn encode<B: Buffer>(&self, out: &mut B) {
-        let Carried { origin, hops_left, path, archived, transit, interest_hops, report, topic } = self.0;
+        let Carried {
+            origin,
+            hops_left,
+            path,
+            archived,
+            transit,
+            interest_hops,
+            report,
+            topic,
+            failed,
+            counted,
+            known_by_id,
+        } = self.0;
         encode_fields(code::CARRIED, out, |fields| {
             let origin = origin.map(Origin::to_bytes);
             fields.put_optional(origin.as_ref().map(|bytes| ValueRef::Binary(bytes)).as_ref());
@@ -139,6 +164,9 @@ impl Encode for Form<'_> {
             fields.put_unless(interest_hops, &0);
             fields.put_unless(&report.bits(), &0);
             fields.put_optional(topic.as_ref());
+            fields.put_unless(failed, &0);
+            fields.put_unless(counted, &0);
+            fields.put_unless(known_by_id, &false);
         });
     }
 }
@@ -220,6 +248,9 @@ impl Memory {
             interest_hops: fields.optional()?.unwrap_or_default(),
             report: ReportOptions::from_bits(fields.optional()?.unwrap_or_default()),
             topic: fields.optional()?,
+            failed: fields.optional()?.unwrap_or_default(),
+            counted: fields.optional()?.unwrap_or_default(),
+            known_by_id: fields.optional()?.unwrap_or_default(),
         };
         fields.finish()?;
         Ok(carried)
@@ -318,6 +349,9 @@ mod tests {
             interest_hops: every(23).into(),
             report: ReportOptions::from_bits(u32::from(every(29)) << 8),
             topic: (every(31) == 1).then(|| "news".into()),
+            failed: every(37).into(),
+            counted: every(41).into(),
+            known_by_id: every(47) == 1,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Flows on which a neighbour sends. A message is taken, or the flow ends and the neighbour comes again.
 
 use super::carried::{Latest, MAX_ANNOTATIONS, Memory, Tag};
-use super::outflow::{ANEW, ATTACH, SEEN, STORED, WINDOW};
+use super::outflow::{ANEW, ATTACH, EXPIRY_QUEUE, MAX_PRIORITY, ORDERED, PERSISTENT, SEEN, STORED, WINDOW};
 use crate::adapter::Adapter;
 use crate::links::{End, Held, Link, Wire};
 use crate::reception::{LARGE, Piece, Reception, Taken};
@@ -13,7 +13,7 @@ use postroad_amqp_codec::{Fields, Value};
 use postroad_engine_api::{Arriving, Command, LinkNo, ProducerKey};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
-use postroad_model::transit::{Carried, FlowAnswer, FlowRequest};
+use postroad_model::transit::{Carried, FlowAnswer, FlowRequest, QueueTraits};
 
 /// Messages that one command brings to the engine at most: about one read of usual ones.
 const RUN: usize = 64;
@@ -33,12 +33,22 @@ pub(crate) struct Inflow {
 fn request(attach: &Attach) -> Option<FlowRequest> {
     let properties = attach.properties.as_ref()?;
     let Some(TargetKind::Target(target)) = &attach.target else { return None };
+    let is_set = |key| matches!(properties.get(key), Some(Value::Bool(true)));
     Some(FlowRequest {
         name: attach.source.as_ref()?.address.clone()?,
         target: target.address.clone(),
         window: properties.get(WINDOW).and_then(Value::as_u64).and_then(|all| u32::try_from(all).ok()),
         attach: properties.get(ATTACH).and_then(Value::as_u64)?,
-        anew: matches!(properties.get(ANEW), Some(Value::Bool(true))),
+        anew: is_set(ANEW),
+        traits: QueueTraits {
+            is_persistent: is_set(PERSISTENT),
+            keeps_order: is_set(ORDERED),
+            max_priority: properties
+                .get(MAX_PRIORITY)
+                .and_then(Value::as_u64)
+                .and_then(|it| u8::try_from(it).ok()),
+            expiry_queue: properties.get(EXPIRY_QUEUE).and_then(Value::as_str).map(str::to_owned),
+        },
     })
 }
 

@@ -16,6 +16,10 @@ use std::collections::BTreeMap;
 pub(super) const ATTACH: &str = "attach";
 pub(super) const ANEW: &str = "anew";
 pub(super) const WINDOW: &str = "window";
+pub(super) const PERSISTENT: &str = "persistent";
+pub(super) const ORDERED: &str = "ordered";
+pub(super) const MAX_PRIORITY: &str = "max-priority";
+pub(super) const EXPIRY_QUEUE: &str = "expiry-queue";
 pub(super) const SEEN: &str = "seen";
 pub(super) const STORED: &str = "stored";
 
@@ -54,6 +58,14 @@ fn attach_frame(attach: FlowAttach, request: &FlowRequest) -> Attach {
     properties.insert(ANEW, request.anew);
     if let Some(window) = request.window {
         properties.insert(WINDOW, window);
+        properties.insert(PERSISTENT, request.traits.is_persistent);
+        properties.insert(ORDERED, request.traits.keeps_order);
+    }
+    if let Some(priority) = request.traits.max_priority {
+        properties.insert(MAX_PRIORITY, u32::from(priority));
+    }
+    if let Some(queue) = &request.traits.expiry_queue {
+        properties.insert(EXPIRY_QUEUE, queue.as_str());
     }
     Attach {
         name: format!("flow/{}", attach.0),

@@ -147,6 +147,11 @@ impl Storage {
             }),
         };
         self.watch_unused();
+        if let Some(&store) = self.state.queues.get(name).filter(|_| kind == Kind::Queue) {
+            // The queue was there for messages in transit, hidden behind the channel.
+            self.record(Record::StoreAltered { store, definition, made_by: MadeBy::FirstUse }, true);
+            return Ok(store);
+        }
         Ok(self.create_store(name, definition, MadeBy::FirstUse, true))
     }
 
@@ -177,7 +182,7 @@ impl Broker {
     pub(crate) fn undo_first_use(&mut self, store: StoreKey, before: usize) {
         let state = &self.storage.state;
         if state.stores.of_first_use() > before
-            && state.store(store).is_some_and(|it| it.made_by == MadeBy::FirstUse)
+            && state.store(store).is_some_and(|it| it.made_by == MadeBy::FirstUse && it.taken() == 0)
         {
             self.delete_store_now(store);
         }
@@ -192,6 +197,8 @@ impl Tables for State {
     fn object(&self, name: &str) -> Option<Object<'_>> {
         if let Some(store) = self.queues.get(name).and_then(|&key| self.store(key)) {
             return match (store.is_transmission(), name.starts_with('$')) {
+                // Messages in transit do not take a topic's name from the clients here.
+                (false, _) if store.made_by == MadeBy::Transit && self.channels.contains_key(name) => None,
                 (false, _) => Some(Object::Queue),
                 (true, false) => Some(Object::TransmissionQueue),
                 // Those of joins and of reports are the broker's alone.

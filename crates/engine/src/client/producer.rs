@@ -207,8 +207,8 @@ impl Broker {
     ) -> Option<(ProducerKey, u64)> {
         let key = self.clients.producers.insert(producer);
         let short = self.lacks_memory(self.clients.producers.get(key)?.conn);
+        let (room, _) = self.free_window(key);
         let producer = self.clients.producers.get_mut(key)?;
-        let room = self.storage.state.free_window(producer);
         producer.granted = if short { 0 } else { producer.window().min(room) };
         let (conn, store, credit, weight) =
             (producer.conn, producer.store(), producer.granted, producer.weight);
@@ -324,7 +324,7 @@ impl Broker {
             return;
         }
         let slow = store.is_some_and(|store| self.storage.state.is_catching_up(store));
-        let short = self.lacks_memory(conn);
+        let (short, (room, is_narrow)) = (self.lacks_memory(conn), self.free_window(key));
         let Some(producer) = self.clients.producers.get_mut(key) else { return };
         if short {
             // Unused credit is taken back: the size of the next messages is not known.
@@ -337,16 +337,57 @@ impl Broker {
             return;
         }
         let window = if slow { SLOW_WINDOW } else { producer.window() };
-        let limit = producer.received + window.min(self.storage.state.free_window(producer));
+        let limit = producer.received + window.min(room);
         // A neighbour counts as full until it hears of the room, so it hears of little.
         let most = if producer.inflow.is_some() { (window / 2).min(FLOW_STEP) } else { window / 2 };
         let least = producer.demand.map_or(most, |(_, all)| u64::from(all / 16).clamp(1, most));
-        if limit.saturating_sub(producer.granted) < least {
+        if limit.saturating_sub(producer.granted) < if is_narrow { 1 } else { least } {
             return;
         }
         producer.granted = limit;
         let effect = Effect::ProducerCredit { conn: producer.conn, link: producer.link, limit };
         self.storage.work.emit(after, effect);
+    }
+
+    /// How many more messages of a neighbour may wait in the store, if it sends what consumers ask for, and whether that is less than its
+    /// link allows. Those that consumers have don't count: a consumer may want more of them than that before it settles any. Nor do
+    /// those that none of them wants.
+    #[inline]
+    fn free_window(&self, key: ProducerKey) -> (u64, bool) {
+        let (state, producer) = (&self.storage.state, &self.clients.producers[key]);
+        let Some((peer, all)) = producer.demand else { return (u64::MAX, false) };
+        let store = producer.store().and_then(|store| state.store(store));
+        let Some((store, queue)) = store.and_then(|store| Some((store, store.queue()?))) else {
+            return (u64::from(all), false);
+        };
+        let wait = store
+            .came_from
+            .get(&peer)
+            .map_or(0, |arrived| arrived.held.saturating_sub(arrived.with_consumers));
+        let all = u64::from(all);
+        let most = queue.routes.narrowed.filter(|more| *more < all).map_or(all, |more| {
+            let takers =
+                queue.rings.all().chain(queue.routes.open()).map(|taker| &self.clients.consumers[taker]);
+            let leads_back = |conn| state.links.of_conn(conn).is_some_and(|link| link.peer() == Some(peer));
+            let credit = takers
+                .filter(|taker| !leads_back(taker.conn))
+                .map(|taker| taker.window(state.settings.max_window));
+            credit.fold(more, u64::saturating_add).min(all)
+        });
+        (most.saturating_sub(wait.saturating_sub(queue.unwanted.min(queue.ready.len()))), most < all)
+    }
+
+    /// Takes back the unused credit of the neighbours that send what the consumers of a queue ask for.
+    pub(crate) fn take_back_credit(&mut self, queue: StoreKey) {
+        for (key, conn, link) in self.producers_of(queue) {
+            let producer = &mut self.clients.producers[key];
+            if producer.demand.is_some() && producer.granted > producer.received {
+                producer.granted = producer.received;
+                self.storage
+                    .work
+                    .emit(Step(0), Effect::ProducerCredit { conn, link, limit: producer.received });
+            }
+        }
     }
 
     /// Gives the producers that memory held up their credit again, once consumers have made some room.
@@ -368,18 +409,5 @@ impl State {
         let is_queue = self.store(store).is_some_and(Store::is_queue);
         let is_temporary = self.store(store).is_some_and(|store| store.owner.is_some());
         Resolved { address: self.address_of(store), is_queue, is_temporary, max_message_size }
-    }
-
-    /// How many more messages of a neighbour may wait in the store, if it sends what consumers ask for. Those that consumers have
-    /// don't count: a consumer may want more of them than that before it settles any. Nor do those that none of them wants.
-    fn free_window(&self, producer: &Producer) -> u64 {
-        let Some((peer, all)) = producer.demand else { return u64::MAX };
-        let Some(store) = producer.store().and_then(|store| self.store(store)) else { return u64::from(all) };
-        let wait = store
-            .came_from
-            .get(&peer)
-            .map_or(0, |arrived| arrived.held.saturating_sub(arrived.with_consumers));
-        let unwanted = store.queue().map_or(0, |queue| queue.unwanted.min(queue.ready.len()));
-        u64::from(all).saturating_sub(wait.saturating_sub(unwanted))
     }
 }

@@ -98,6 +98,8 @@ pub(crate) struct Links {
     pub(crate) rosters: roster::Rosters,
     /// Which rosters the neighbours were told.
     pub(crate) hearsay: crate::link::routing::hearsay::Hearsay,
+    /// Addressed messages that wait for room in their stores.
+    pub(crate) parked: flow::parked::Parked,
     /// The search for messages whose neighbour was renamed or has no link any more.
     stranded: crate::link::routing::stranded::Stranded,
     /// Facts that the latest message took along, and their source: the next messages mostly take the same.

@@ -6,6 +6,7 @@ use crate::engine::Engine;
 use crate::link::flow::{Outflow, sender};
 use crate::link::peer::connect;
 use crate::link::peer::connect::Link;
+use crate::link::roster;
 use crate::link::routing::detour;
 use crate::manage::{configure, definitions};
 use crate::scheduler::Task;
@@ -13,7 +14,7 @@ use crate::state::State;
 use crate::store::Store;
 use postroad_api::LinkState;
 use postroad_model::definition::{Definition, Direction, Noun};
-use postroad_model::id::{EventId, FlowKey};
+use postroad_model::id::{BrokerId, EventId, FlowKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Record, Removal};
 
@@ -208,6 +209,7 @@ pub(super) fn link_view(here: &State, link: &Link) -> LinkView {
             name: neighbour.hello.name.clone(),
             id: neighbour.hello.id.to_string(),
             address: neighbour.address.clone(),
+            lacks: lacks(here, neighbour.hello.id),
         }),
         forwarded_total: link.forwarded,
         duplicates_total: here.links.known_from(link.peer()),
@@ -250,4 +252,19 @@ fn flow_view(state: &State, flow: &Outflow) -> Option<FlowView> {
 pub(super) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
     let served = state.links.named(name)?.served_queues();
     served.iter().find_map(|queue| sender::check_transmission(state, queue).err())
+}
+
+/// The features that a neighbour lacks, if it is of release 115e5c04 or older.
+fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
+    const FEATURES: [&str; 6] = [
+        "receipts for publications",
+        "delivery counts and message-ids of moved messages",
+        "work for idle consumers",
+        "more than 16 selectors",
+        "waiting aside for a full queue",
+        "removal of outdated retained publications",
+    ];
+    let is_known = state.links.network.as_ref().is_some_and(|network| network.is_complete(neighbour));
+    let is_old = is_known && roster::has_rosters(state) && !state.links.rosters.keepers.contains(&neighbour);
+    FEATURES.into_iter().filter(|_| is_old).map(str::to_owned).collect()
 }

@@ -195,6 +195,10 @@ fn waiting_view(state: &State, key: StoreKey) -> Option<RestingView> {
         let reason = format!("no way to broker '{to}' leads on from here");
         return Some(RestingView { queue: store.name.to_string(), messages: store.log.len(), reason });
     }
+    if let Some((kind, name)) = flow::parked::waits_for(&store.name) {
+        let reason = format!("they came from other brokers, and the {kind} is full");
+        return Some(RestingView { queue: name.to_owned(), messages: store.log.len(), reason });
+    }
     if let Some(broker) =
         crate::topic::kept::kept_for(&store.name).filter(|id| state.topics.receipts.is_away(*id))
     {
@@ -238,8 +242,9 @@ fn waiting_view(state: &State, key: StoreKey) -> Option<RestingView> {
 
 fn resting_views(state: &mut State, key: StoreKey, looks: &mut usize) -> Vec<RestingView> {
     let store = &state.stores[key];
-    let Some(queue) = store.queue().filter(|queue| queue.rings.is_empty() && !queue.routes.demand.is_empty())
-    else {
+    // Consumers here may be busy, or not want them, while others are idle.
+    let is_left = |queue: &&Queue| queue.rings.is_empty() || queue.routes.demand.iter().any(|it| it.is_idle);
+    let Some(queue) = store.queue().filter(is_left).filter(|queue| !queue.routes.demand.is_empty()) else {
         return Vec::new();
     };
     let name = store.name.to_string();
@@ -261,17 +266,24 @@ fn resting_views(state: &mut State, key: StoreKey, looks: &mut usize) -> Vec<Res
         }
     }
     let links: Vec<Arc<str>> = state.links.names.keys().cloned().collect();
-    let (mut messages, mut reason) = (0, NoWay::Down);
+    let (mut messages, mut reason, mut have_way) = (0, NoWay::Down, 0);
     for (path, count) in by_path {
         let refused: Option<Vec<NoWay>> =
             links.iter().map(|link| best_way(state, key, link, &path).err()).collect();
         if let Some(refused) = refused {
             messages += count;
             reason = refused.into_iter().max().unwrap_or(reason).max(reason);
+        } else {
+            have_way += count;
         }
     }
+    let is_closed = state.stores[key].expect_queue().routes.are_closed();
+    let refused =
+        state.links.outflows.of_queue(key).find_map(|flow| flow.refused.as_ref()).filter(|_| is_closed);
+    let refused = refused.map(|refused| format!("the neighbour refuses them: {}", refused.reason));
     let all = [(why(reason), messages)]
         .into_iter()
+        .chain(refused.as_deref().map(|refused| (refused, have_way)))
         .chain(staying.into_iter().map(|(stays, count)| (stays.reason(), count)));
     let view = |(reason, messages): (&str, u64)| RestingView {
         queue: name.clone(),

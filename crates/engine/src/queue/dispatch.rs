@@ -172,6 +172,10 @@ impl Broker {
     fn count_unwanted(&mut self, key: StoreKey) {
         let (state, consumers) = (&self.storage.state, &self.clients.consumers);
         let queue = state.stores[key].expect_queue();
+        if queue.routes.narrowed.is_some() {
+            // Neighbours get as much credit as consumers have.
+            self.storage.work.schedule(Task::Release(key));
+        }
         if state.stores[key].came_from.is_empty() || queue.ready.len() == queue.unwanted {
             return;
         }
@@ -318,6 +322,7 @@ impl Storage {
         if !store.came_from.is_empty() {
             // Neighbours may send more for them.
             self.work.schedule(Task::Release(key));
+            store.expect_queue_mut().routes.narrowed.iter_mut().for_each(|more| *more += 1);
         }
         for id in ids {
             store.hold_for_consumer(id);

@@ -1,7 +1,7 @@
 //! The routes of a queue to consumers at other brokers, and whose turn it is among them.
 
 use crate::command::ConsumerKey;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, EventId};
 use postroad_selector::Selector;
 use std::sync::Arc;
 
@@ -19,6 +19,8 @@ pub(crate) struct RemoteConsumers {
     pub(crate) selectors: Vec<Selector>,
     /// The joins that fill the queue there.
     pub(crate) copies: Vec<Arc<str>>,
+    /// A consumer there has credit and nothing to do.
+    pub(crate) is_idle: bool,
     /// The queue always goes over this link to the neighbour, whether or not somebody consumes there.
     pub(crate) always_over: Option<Arc<str>>,
 }
@@ -50,12 +52,19 @@ pub(crate) struct Routes {
     pub(crate) turn_here: u64,
     /// The latest turn of anybody.
     pub(crate) turn: u64,
+    /// Other brokers were told that a consumer here is idle.
+    pub(crate) told_idle: bool,
+    /// Messages were given up to idle consumers elsewhere. Since then only so many of a neighbour's may wait here besides those for
+    /// which there is credit. Each delivery adds one.
+    pub(crate) narrowed: Option<u64>,
+    /// The next message that is looked at for idle consumers.
+    pub(crate) offered_from: EventId,
 }
 
 impl Routes {
     /// Whether no other broker has to do with the queue.
     pub(crate) fn is_empty(&self) -> bool {
-        self.are_closed() && self.demand.is_empty() && !self.compete
+        self.are_closed() && self.demand.is_empty() && !self.compete && !self.told_idle
     }
 
     /// Other brokers with consumers. Those that get everything without any are none.

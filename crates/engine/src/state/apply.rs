@@ -272,6 +272,7 @@ impl Storage {
             Record::MessageIdSeen { store, message_id, event, at } => {
                 if let Some(store) = self.state.store_mut(store) {
                     store.remember_message_id(&message_id, event, at, durable);
+                    store.message_ids.note_moved(&message_id, event);
                 }
             }
             Record::Keyed { store, event, values } => {

@@ -191,6 +191,11 @@ impl State {
         let given = if let Hold::Given(flow) = entry.hold { Some(flow) } else { None };
         store.release_hold_of(&entry);
         store.leave_indexes(&entry.event);
+        if why == Removal::Forwarded
+            && let Some(message_id) = entry.event.extra.as_ref().and_then(|extra| extra.message_id.as_deref())
+        {
+            store.message_ids.note_moved(message_id, id);
+        }
         if let Some(queue) = store.queue_mut() {
             queue.count_level(entry.event.priority, false);
         }
@@ -373,7 +378,7 @@ impl Store {
     /// Remembers a message-id.
     pub(crate) fn remember_message_id(&mut self, id: &str, event: EventId, at: WallMs, durable: bool) {
         let window = self.publisher_dedupe_window();
-        self.message_ids.remember(id, Seen { event, at, durable }, window);
+        self.message_ids.remember(id, Seen { event, at, durable, has_moved: false }, window);
     }
 }
 

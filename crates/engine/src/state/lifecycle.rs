@@ -7,6 +7,7 @@ use crate::client::consumer::Source;
 use crate::command::{ConsumerKey, ProducerKey};
 use crate::effect::Effect;
 use crate::engine::Engine;
+use crate::link::flow::parked;
 use crate::link::flow::sender;
 use crate::link::routing;
 use crate::link::routing::{demand, gossip};
@@ -52,6 +53,7 @@ impl Engine {
         self.storage().record(Record::Begun { incarnation }, true);
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
+        parked::find_parked(self.storage());
         self.storage().dead_letter_queue();
         if std::mem::take(&mut self.broker.storage.state.crashed) {
             self.storage().suspect_deliveries();

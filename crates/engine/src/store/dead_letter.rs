@@ -253,6 +253,9 @@ impl Broker {
     /// if nothing can: then it must stay. What expires again goes to no expiry queue: two of them could be each other's,
     /// and it would never rest (DLQ-5).
     pub(crate) fn dead_letter_removed(&mut self, key: StoreKey, event: &StoredEvent, cause: &Cause) -> bool {
+        if self.storage.state.stores[key].made_by == MadeBy::Transit {
+            hooks::make_expiry_queue(&mut self.storage, key);
+        }
         let store = &self.storage.state.stores[key];
         let expiry_queue = store.expiry_queue().filter(|_| cause.code == Code::Expired);
         let is_wanted = expiry_queue.is_some() || store.dead_event_store().is_some();

@@ -26,6 +26,8 @@ pub(crate) struct Seen {
     pub(crate) at: WallMs,
     /// Whether the event was on disk.
     pub(crate) durable: bool,
+    /// Whether the event may have gone on to another broker. A checkpoint does not say, so after one it may have.
+    pub(crate) has_moved: bool,
 }
 
 impl MessageIds {
@@ -36,15 +38,32 @@ impl MessageIds {
         (now.saturating_sub(seen.at) <= window_ms).then_some(seen.event)
     }
 
+    /// The same with all that is known of the event.
+    pub(crate) fn seen(&self, message_id: &str, now: WallMs, window_ms: u64) -> Option<Seen> {
+        self.seen.get(message_id).copied().filter(|seen| now.saturating_sub(seen.at) <= window_ms)
+    }
+
+    /// An event with this message-id has gone on to another broker, or may have.
+    pub(crate) fn note_moved(&mut self, message_id: &str, event: EventId) {
+        if let Some(seen) = self.seen.get_mut(message_id).filter(|seen| seen.event == event) {
+            seen.has_moved = true;
+        }
+    }
+
     /// Remembers a message-id, and forgets those that are older than the window.
     pub(crate) fn remember(&mut self, message_id: &str, seen: Seen, window_ms: u64) {
-        if self.seen.get(message_id).is_some_and(|known| *known == seen || known.at > seen.at) {
+        let is_same = |known: &Seen| Seen { has_moved: seen.has_moved, ..*known } == seen;
+        let known = self.seen.get(message_id);
+        if known.is_some_and(|known| is_same(known) || (known.at, known.event) > (seen.at, seen.event)) {
             // A checkpoint says it twice: by itself and with the event.
             return;
         }
         let message_id: Arc<str> = Arc::from(message_id);
-        self.by_age.push_back((seen.at, message_id.clone()));
-        self.memory += ENTRY + message_id.len() as u64;
+        // A message that moves may be stored twice within a millisecond.
+        if known.is_none_or(|known| known.at < seen.at) {
+            self.by_age.push_back((seen.at, message_id.clone()));
+            self.memory += ENTRY + message_id.len() as u64;
+        }
         self.seen.insert(message_id, seen);
         self.forget_old(seen.at, window_ms);
     }
@@ -85,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_message_id_is_forgotten_after_the_window() {
-        let seen = |event, at| Seen { event, at, durable: true };
+        let seen = |event, at| Seen { event, at, durable: true, has_moved: false };
         let mut ids = MessageIds::default();
         ids.remember("x", seen(1, 1_000), 500);
         assert_eq!(ids.find("x", 1_500, 500), Some(1));

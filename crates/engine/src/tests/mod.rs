@@ -29,6 +29,7 @@ mod kept;
 mod lagging;
 mod link_histories;
 mod links;
+mod meaning;
 mod memory;
 mod network;
 mod networks;

@@ -370,6 +370,7 @@ impl Network {
 /// A transfer as the receiving adapter hands it over.
 fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
     let Transfer { number, stored, message, durable, priority, ttl_ms, carried, .. } = transfer;
+    let message_id = message.message_id().and_then(|id| id.as_str().map(str::to_owned));
     let message = Incoming {
         message,
         durable,
@@ -378,7 +379,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         absolute_expiry: None,
         to: None,
         to_kind: None,
-        message_id: None,
+        message_id,
         delay: None,
         repeat: None,
         retain: false,

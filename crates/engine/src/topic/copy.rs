@@ -11,6 +11,7 @@
 
 use crate::state::State;
 use crate::store::Store;
+use crate::store::origins::Verdict;
 use postroad_model::id::{Origin, StoreKey, StoreUid};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{Extra, MadeBy, StoredEvent};
@@ -63,6 +64,27 @@ pub(crate) fn has_come_home(state: &State, target: StoreKey, parcel: &StoredEven
         Some(channel.was_identity(extra.origin?.store))
     };
     extra.and_then(began_here).unwrap_or(false)
+}
+
+/// The origin of a parcel for `$topics` whose event was published here under the same topic. Another broker has given the event a
+/// second name, because a stream covers that topic at only one of the two. `None` also if brokers besides `from` want the parcel.
+pub(crate) fn published_here(
+    state: &State,
+    target: StoreKey,
+    parcel: &StoredEvent,
+    from: &str,
+) -> Option<Origin> {
+    let extra =
+        parcel.extra.as_ref().filter(|extra| state.fanout.log == Some(target) && !extra.path.is_empty())?;
+    let (origin, topic, name) = (extra.origin?, extra.topic.as_ref()?, extra.origin_store.as_ref()?);
+    let (own, channel) = (behind(origin, &extra.path, name)?, state.store(*state.channels.get(topic)?)?);
+    let has_event = channel.was_identity(own.store) || channel.origins.judge(own) == Verdict::Duplicate;
+    let goes_on = || {
+        let joins = state.stores[target].joins_out.iter().filter_map(|join| state.joins.get(join));
+        let mut onward = joins.filter(|join| join.interested.as_deref().is_some_and(|to| to != from));
+        onward.any(|join| state.fanout.filters.has(topic, &join.reader))
+    };
+    (has_event && *state.topics.abroad.outward(topic) != **name && !goes_on()).then_some(origin)
 }
 
 /// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.

@@ -8,9 +8,12 @@ use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{RETAINED_COST, Topics};
+use crate::topic::{RETAINED_COST, Topics, settings};
+use postroad_amqp_codec::Value;
+use postroad_amqp_codec::message::{ValueRef, find_in_map, write_message_annotations};
 use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, EventId, StoreKey};
+use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
@@ -25,6 +28,9 @@ const LOOKS_MS: u64 = 10_000;
 const COPY: usize = 10;
 /// Retained topics from which on a search among them is long.
 const MANY: usize = 256;
+/// The annotation that asks for a retained publication, and the one that tells other brokers since when it is one.
+const RETAIN: &str = "x-opt-postroad-retain";
+const RETAINED_AT: &str = "x-opt-postroad-retained-at";
 
 /// Counts the search of a new subscription for retained publications, during which all other clients wait.
 ///
@@ -58,6 +64,37 @@ pub(crate) fn retain(broker: &mut Broker, topic: &Arc<str>, body: BodyId, facts:
     broker.store_event(key, body, &facts, Some(Arc::new(extra)));
     if let Some(before) = before {
         broker.take_out(key, &[before], Removal::Replaced);
+    }
+}
+
+/// A publication that leaves the broker where it was published, with the time at which it was retained or ended the retained one.
+/// `None` for all others.
+pub(crate) fn stamped(state: &State, event: &StoredEvent, message: &Message) -> Option<Message> {
+    let topic = event.extra.as_ref()?.topic.as_ref()?;
+    let kept = state.topics.kept.get(topic).and_then(|id| state.store(state.fanout.retained?)?.log.get(*id));
+    let at = match kept.filter(|kept| kept.event.body == event.body) {
+        Some(kept) => kept.event.arrived,
+        None if find_in_map(message.annotations()?, RETAIN)? == ValueRef::Bool(true) => event.arrived,
+        None => return None,
+    };
+    let mut section = Vec::new();
+    write_message_annotations(&mut section, None, [(RETAINED_AT, Value::Timestamp(at.try_into().ok()?))])
+        .ok()?;
+    message.annotated(&section).ok()
+}
+
+/// A publication has come from another broker. If it was retained there, an older one here is out of date (RP-7).
+pub(crate) fn forget_older(broker: &mut Broker, event: &StoredEvent) {
+    let state = &broker.storage.state;
+    let outdated = || {
+        let topic = event.extra.as_ref()?.topic.as_ref()?;
+        let (own, message) = (retained_at(state, topic)?, state.bodies.get(event.body)?);
+        let ValueRef::Timestamp(at) = find_in_map(message.annotations()?, RETAINED_AT)? else { return None };
+        let is_newer = u64::try_from(at).ok()? > own && settings::goes_abroad(state, topic);
+        state.fanout.retained.zip(state.topics.kept.get(topic).copied()).filter(|_| is_newer)
+    };
+    if let Some((log, id)) = outdated() {
+        broker.take_out(log, &[id], Removal::Replaced);
     }
 }
 

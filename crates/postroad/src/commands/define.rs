@@ -147,7 +147,9 @@ impl<S: Said> Definition<S> {
     pub(crate) fn create(self, api: &Api, kind: &Kind<impl DeserializeOwned>, force: bool) -> Outcome {
         let (name, body) = self.said()?;
         let path = kind.path(&name);
-        let (answer, done) = match api.find(&path)? {
+        // The topic objects of the root are shown also while nobody has defined them (AU-6).
+        let is_implied = |held: &Value| kind.word == "topic" && held["made_by"] == "broker";
+        let (answer, done) = match api.find(&path)?.filter(|held| body.is_empty() || !is_implied(held)) {
             None => (api.put(&path.flag("force", force), body.clone())?.body, "created"),
             Some(held) => (kind.unchanged::<S::Settings>(held, &body, &name.name)?, "exists already"),
         };

@@ -6,10 +6,12 @@
 
 pub(crate) mod channel_wait;
 pub(crate) mod joins;
+pub(crate) mod parked;
 pub(crate) mod receive;
 pub(crate) mod receiver;
 pub(crate) mod send;
 pub(crate) mod sender;
+pub(crate) mod transit;
 
 use crate::command::{ConnId, ConsumerKey, FlowAttach, ProducerKey};
 use crate::link::flow::channel_wait::ChannelWait;

@@ -3,6 +3,7 @@
 
 use crate::broker::Broker;
 use crate::client::place::Placed;
+use crate::client::redelivery::Tries;
 use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
 use crate::effect::Step;
 use crate::engine::Engine;
@@ -10,7 +11,7 @@ use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
-use crate::link::flow::receiver;
+use crate::link::flow::{parked, receiver};
 use crate::link::peer::connect;
 use crate::link::peer::connect::Concern;
 use crate::link::roster;
@@ -19,21 +20,23 @@ use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::store::Store;
 use crate::store::dead_letter::Cause;
+use crate::store::event_log::Hold;
 use crate::store::origins::MAX_STORES;
 use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
 use crate::topic::mark::Mark;
-use crate::topic::{heir, kept, publish};
+use crate::topic::{copy, heir, kept, publish, retained};
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
-use postroad_model::id::{InflowKey, StoreKey, StoreUid};
+use postroad_model::id::{EventId, InflowKey, Origin, StoreKey, StoreUid};
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{PublisherDedupe, Routing};
 use postroad_model::transit::{Carried, Destination, Transit};
-use postroad_record::{Extra, Feedback, Record, StoredEvent};
+use postroad_record::{Extra, Feedback, Place, Record, StoredEvent};
 use postroad_resolver::{Ask, Intent};
 use std::sync::Arc;
 
@@ -190,12 +193,16 @@ impl Intake<'_> {
         if let Some(origin) = carried.origin {
             check_room_for_origin(self.state(), store, origin.store)?;
         }
-        let (addressed, archived) = (is_addressed(&carried), carried.archived.is_some());
-        let is_expired = message.ttl_ms == Some(0);
+        let addressed = is_addressed(&carried);
+        let (ttl, tries) = (message.ttl_ms, Tries { failed: carried.failed, counted: carried.counted });
         let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
         let mut event =
             arriving_event(&mut self.broker.storage.state, self.conn, store, message, carried, transit);
-        if is_expired {
+        if let Some(ttl) = ttl.filter(|ttl| self.on_demand && *ttl < u32::MAX) {
+            // The shortest time to live counts from the send, and not anew at each broker.
+            event.expires = event.expires.min(self.state().now.wall.saturating_add(ttl.into()));
+        }
+        if ttl == Some(0) {
             // Its time was over on the way (ARR-7).
             self.broker.storage.state.count(store, |c| c.expired_total += 1);
             Reporter::new(self.broker).owe(&event, event.report_options(), Feedback::Expired);
@@ -208,6 +215,10 @@ impl Intake<'_> {
             Some(_) => heir::renew_passed(self.state(), &mut event),
             None => {}
         }
+        retained::forget_older(self.broker, &event);
+        if self.drops_second_name(store, &event) {
+            return Ok(());
+        }
         let (store, mut event) = publish::place_by_topic(self.state(), store, event);
         let early = heir::comes_early(self.state(), self.conn, store, &event);
         if matches!(early, Some(Early::Unwanted)) {
@@ -217,16 +228,49 @@ impl Intake<'_> {
         }
         // A publication for the channel that first use made of its topic.
         let is_for_channel = self.target.is_some_and(|target| target != store);
-        let arrival = if archived {
-            self.broker.arrive_in_archive(store, &mut event)
-        } else {
-            self.broker.arrive(store, &mut event)
-        };
+        let marks = [early.map(|_| Mark::Passed), repeated.map(|_| Mark::Repeated)];
+        let parked =
+            self.target.is_none().then(|| parked::behind_others(self.broker, store, &event)).flatten();
+        let taken = parked.unwrap_or_else(|| {
+            self.store(store, &mut event, (addressed, is_for_channel), (origin, marks), tries)
+        });
+        self.broker.storage.state.bodies.release(event.body, false);
+        taken
+    }
+
+    /// Drops a publication whose event subscribers here have had under the same topic; whether it is one.
+    fn drops_second_name(&mut self, store: StoreKey, event: &StoredEvent) -> bool {
+        let state = self.state();
+        let from = || state.links.of_conn(self.conn)?.neighbour_name();
+        let is_publication = state.fanout.log == Some(store);
+        let origin = is_publication
+            .then(from)
+            .flatten()
+            .and_then(|from| copy::published_here(state, store, event, from));
+        let Some(origin) = origin else { return false };
+        // Its broker may ask for a receipt.
+        self.broker.storage.record(Record::OriginTaken { store, origin, at: self.state().now.wall }, true);
+        self.broker.storage.state.bodies.release(event.body, false);
+        true
+    }
+
+    /// Stores an event, or lets it wait, or makes a dead letter of it.
+    fn store(
+        &mut self,
+        store: StoreKey,
+        event: &mut StoredEvent,
+        (addressed, is_for_channel): (bool, bool),
+        (origin, marks): (Option<Origin>, [Option<Mark>; 2]),
+        tries: Tries,
+    ) -> Result<(), Refusal> {
+        let arrival = arrive(self.broker, store, event);
+        if let Arrival::Stored(Some(id)) = arrival {
+            keep_tries(&mut self.broker.storage, store, id, tries);
+        }
         if let (Arrival::Stored(_), Some(origin), Some(log)) = (&arrival, origin, self.state().fanout.log) {
-            let marks = [early.map(|_| Mark::Passed), repeated.map(|_| Mark::Repeated)];
             marks.into_iter().flatten().for_each(|mark| mark.set(&mut self.broker.storage, log, origin));
         }
-        let taken = match arrival {
+        match arrival {
             Arrival::Stored(_) => Ok(()),
             Arrival::Known { .. } => {
                 if let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) {
@@ -236,19 +280,17 @@ impl Intake<'_> {
             }
             Arrival::NoRoom(refusal) if is_for_channel && self.may_wait_for_channel() => Err(refusal),
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) if is_for_channel => {
-                self.dead_letter_and_publish(&mut event, store, refusal)
+                self.dead_letter_and_publish(event, store, refusal)
+            }
+            Arrival::NoRoom(refusal)
+                if self.target.is_none() && parked::may_park(self.state(), self.conn, store, &refusal) =>
+            {
+                parked::park(self.broker, store, event)
             }
             Arrival::NoRoom(refusal) if !addressed || self.may_wait(store) => Err(refusal),
-            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(&event, store, &refusal),
-            Arrival::Undecidable => {
-                let dest = self.state().address_of(store);
-                let text =
-                    format!("'{dest}' has forgotten whether it took this message: check, then retry it");
-                self.dead_letter(&event, store, &Refusal::new(Code::DuplicateUndecidable, dest, text))
-            }
-        };
-        self.broker.storage.state.bodies.release(event.body, false);
-        taken
+            Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(event, store, &refusal),
+            Arrival::Undecidable => self.dead_letter(event, store, &undecidable(self.state(), store)),
+        }
     }
 
     /// Keeps a publication that is repeated for a broker further on. It keeps the name that its topic has in the network.
@@ -304,12 +346,13 @@ impl Intake<'_> {
     /// Counts a try, and says whether an addressed message may wait once more: one full queue must not stop a link for long.
     fn may_wait(&mut self, store: StoreKey) -> bool {
         let next_id = self.state().store(store).map_or(0, |store| store.next_id);
+        let is_in_vain = self.state().links.parked.is_in_vain(store, next_id);
         let most = self.state().links.of_conn(self.conn).map_or(0, |link| link.settings.message_retry_count);
         let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) else {
             return false;
         };
         // Nothing could be stored there since another one waited in vain.
-        if inflow.full.get(&store) == Some(&next_id) {
+        if is_in_vain || inflow.full.get(&store) == Some(&next_id) {
             return false;
         }
         // The message comes again under another number; the last number taken stays the same.
@@ -363,6 +406,34 @@ impl Intake<'_> {
         }
         let text = format!("'{dest}' can't take the message ({code}), and the dead-letter queue has no room");
         Err(Refusal::new(Code::QueueFull, dest, text))
+    }
+}
+
+/// Offers an event of a neighbour to its store.
+pub(super) fn arrive(broker: &mut Broker, store: StoreKey, event: &mut StoredEvent) -> Arrival {
+    if event.extra.as_ref().is_some_and(|extra| extra.archived) {
+        broker.arrive_in_archive(store, event)
+    } else {
+        broker.arrive(store, event)
+    }
+}
+
+/// The reason for the dead letter of a message that may be a copy.
+pub(super) fn undecidable(state: &State, store: StoreKey) -> Refusal {
+    let dest = state.address_of(store);
+    let text = format!("'{dest}' has forgotten whether it took this message: check, then retry it");
+    Refusal::new(Code::DuplicateUndecidable, dest, text)
+}
+
+/// Gives a message that has moved into a queue the attempts that have failed before (NET-1105).
+pub(crate) fn keep_tries(storage: &mut Storage, queue: StoreKey, event: EventId, tries: Tries) {
+    if tries == Tries::default() {
+        return;
+    }
+    let store = &storage.state.stores[queue];
+    if let Some(on_disk) = store.log.get(event).filter(|_| store.is_queue()).map(|entry| entry.on_disk) {
+        let Tries { failed, counted } = tries;
+        storage.record(Record::Attempted { place: Place::Store(queue), event, failed, counted }, on_disk);
     }
 }
 
@@ -462,16 +533,35 @@ fn pinned(state: &State, store: StoreKey, carried: &Carried) -> Option<Arc<Trans
     Some(Arc::new(Transit { destination, ..Transit::clone(transit) }))
 }
 
-/// The message-id by which a store recognises a message that a client has addressed to it from another broker (DUP-11).
+/// The message-id by which a store recognises a message that a client has sent at another broker (DUP-11).
 fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
     let id = message.message_id.as_deref()?;
+    if !is_addressed(carried) {
+        return carried.known_by_id.then_some(id);
+    }
     let dedupes = state.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
-    (dedupes && is_addressed(carried) && carried.path.is_empty()).then_some(id)
+    (dedupes && carried.path.is_empty()).then_some(id)
 }
 
 fn is_sent_again(state: &State, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {
-    let id = known_by(state, store, message, carried);
-    id.is_some() && state.repeats(&state.stores[store], id).is_some()
+    let Some(id) = known_by(state, store, message, carried) else { return false };
+    let store = &state.stores[store];
+    if is_addressed(carried) {
+        state.repeats(store, Some(id)).is_some()
+    } else {
+        has_twin(state, store, id, message.durable)
+    }
+}
+
+/// Whether a message with this id waits in a queue, or has ended there. One that has gone on does not count: it may be the message
+/// that comes back, and two that cross on a link must not both vanish.
+fn has_twin(state: &State, queue: &Store, id: &str, is_durable: bool) -> bool {
+    let twin = queue.message_ids.seen(id, state.now.wall, queue.publisher_dedupe_window());
+    let twin = twin.filter(|_| queue.publisher_dedupe() == PublisherDedupe::MessageId);
+    twin.is_some_and(|twin| match queue.log.get(twin.event) {
+        Some(entry) => !matches!(entry.hold, Hold::Given(_)) && (entry.on_disk || !is_durable),
+        None => !twin.has_moved,
+    })
 }
 
 /// Refuses messages of ever new stores: a store remembers from which it took which messages.

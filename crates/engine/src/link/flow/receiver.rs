@@ -1,21 +1,21 @@
 //! The receiving end of a flow: its attach, its store and its end. `intake` takes its messages.
 
-use crate::access::Subject;
 use crate::broker::Broker;
 use crate::channel::fanout::TOPICS;
 use crate::client::producer::Producer;
 use crate::command::{ConnId, LinkNo, ProducerKey};
 use crate::effect::{Effect, Step};
 use crate::link::JOIN_QUEUE;
+use crate::link::flow::transit;
 use crate::link::routing::interest::INTEREST_JOIN;
 use crate::storage::Storage;
 use postroad_model::address::Address;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{InflowKey, StoreKey};
-use postroad_model::name::{check_queue_name, shorten};
+use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::{FlowAnswer, FlowRequest};
-use postroad_record::{MadeBy, Record, StoreDefinition};
+use postroad_record::Record;
 use postroad_resolver::Intent;
 
 /// Flows that one neighbour may have here.
@@ -149,7 +149,7 @@ fn flow_target(
     } else if request.name.strip_prefix(JOIN_QUEUE).is_some_and(|join| join.starts_with(INTEREST_JOIN)) {
         storage.state.check_filters(conn, DestinationKind::Topic, &address.name)?;
     }
-    let store = store_for_flow(storage, conn, target, &address, on_demand);
+    let store = store_for_flow(storage, conn, target, &address, request);
     store.map_err(|refusal| storage.state.refusal_for_neighbour(conn, &address.name, refusal))
 }
 
@@ -158,11 +158,11 @@ fn store_for_flow(
     conn: ConnId,
     target: &str,
     address: &Address,
-    on_demand: bool,
+    request: &FlowRequest,
 ) -> Result<StoreKey, Refusal> {
-    if on_demand && storage.state.is_name_free(&address.name) && !address.name.starts_with('$') {
-        storage.state.check_bringing(conn, &Subject::Queue(address.name.clone()))?;
-        return make_queue_in_transit(storage, &address.name);
+    let on_demand = request.window.is_some();
+    if on_demand && transit::passes_through(&storage.state, &address.name) {
+        return transit::queue_for(storage, conn, &address.name, &request.traits);
     }
     let placed = storage.place(address, Intent::Arrive)?;
     let store = &storage.state.stores[placed.store];
@@ -180,19 +180,4 @@ fn store_for_flow(
             Err(Refusal::new(Code::NotLocal, shorten(target), text))
         }
     }
-}
-
-/// Makes a queue for messages that pass through this broker. It goes when nothing uses it any more.
-fn make_queue_in_transit(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
-    check_queue_name(name)?;
-    if *name == *storage.state.settings.name || storage.state.links.named_brokers.contains_key(name) {
-        let text = format!("'{name}' is the name of a broker, whose messages wait in a queue of that name");
-        return Err(Refusal::new(Code::NameTaken, name, text));
-    }
-    storage.state.check_disk(name)?;
-    let definition = StoreDefinition::Queue(storage.state.settings.defaults.queue.clone());
-    let queue = storage.create_store(name, definition, MadeBy::Transit, true);
-    let now = storage.state.now.mono;
-    storage.state.links.demand.note_in_transit(queue, now);
-    Ok(queue)
 }

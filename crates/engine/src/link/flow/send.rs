@@ -1,5 +1,6 @@
 //! Messages that are given to a neighbour: their numbers, and the facts that they take along.
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::consumer::Source;
 use crate::effect::{Effect, Step, Transfer};
@@ -11,12 +12,14 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
-use postroad_model::address::{Address, Kind};
+use crate::topic::retained;
+use postroad_model::address::{Address, Kind, at_broker};
+use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Code;
 use postroad_model::transit::{Carried, Destination, Transit};
-use postroad_record::{Extra, Record};
+use postroad_record::{Extra, Record, StoredEvent};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::sync::Arc;
 
@@ -39,6 +42,8 @@ struct Giver<'a> {
     flow: &'a Outflow,
     line: Outline,
     onward: Option<Onward>,
+    /// Queues for answers that first use has yet to make.
+    unmade: Vec<Address>,
 }
 
 /// Gives a message that was chosen for a flow to its neighbour, and up to `more` behind it that would be chosen for the same flow
@@ -59,7 +64,7 @@ pub(crate) fn give(
     let onward = broker.storage.state.links.onward.take();
     let Broker { storage: Storage { state, work }, clients, .. } = broker;
     let (store, flow) = (&state.stores[queue], &state.links.outflows[key]);
-    let mut giver = Giver { state, store, flow, line, onward };
+    let mut giver = Giver { state, store, flow, line, onward, unmade: Vec::new() };
     let consumer = &clients.consumers[choice.consumer];
     let more = if consumer.is_selective() || !is_only_taker(store, choice) { 0 } else { more };
     let room = usize::try_from(consumer.window(state.settings.max_window)).unwrap_or(usize::MAX);
@@ -84,7 +89,13 @@ pub(crate) fn give(
             }
         }
     }
-    state.links.onward = giver.onward;
+    let Giver { onward, unmade, .. } = giver;
+    state.links.onward = onward;
+    for address in unmade {
+        if let Err(refusal) = broker.storage.place(&address, Intent::Put) {
+            tracing::debug!(%address, %refusal, "the queue for the answers to a request can't be made");
+        }
+    }
     // Invariant: dispatch chooses a message that is in memory and has not expired.
     let &(last, _) = given.last().expect("the chosen message can be given");
     for (&(event, on_disk), number) in given.iter().zip(first..) {
@@ -182,8 +193,11 @@ impl<'a> Giver<'a> {
         let is_dead = extra.is_some_and(|extra| extra.dead.is_some()) && !store.is_transmission();
         let origin = Some(if is_dead { store.own_origin(event) } else { store.origin_of(event) });
         let transit = Some(self.onward(extra));
+        // The sent mark of a transmission queue says nothing about consumers.
+        let may_be_seen = event.id <= store.sent_before_start && entry.on_disk && !store.is_transmission();
+        let (failed, counted) = (entry.failed.max(u32::from(may_be_seen)), entry.counted);
         let carried = match extra {
-            None => Carried { origin, transit, ..Carried::default() },
+            None => Carried { origin, transit, failed, counted, ..Carried::default() },
             Some(extra) => Carried {
                 origin,
                 hops_left: extra.hops_left,
@@ -193,6 +207,9 @@ impl<'a> Giver<'a> {
                 interest_hops: extra.interest_hops,
                 topic: extra.topic.as_ref().map(ToString::to_string),
                 report: extra.report,
+                failed,
+                counted,
+                known_by_id: extra.message_id.is_some(),
             },
         };
         if let Some(user) = state.neighbour_user(self.line.conn) {
@@ -204,7 +221,7 @@ impl<'a> Giver<'a> {
             attach: self.line.attach,
             number,
             stored: entry.on_disk,
-            message: self.answerable(message, extra),
+            message: self.for_other_brokers(message, event),
             durable: event.durable,
             priority: event.priority,
             ttl_ms: (leaves != 0).then_some(left),
@@ -245,32 +262,47 @@ impl<'a> Giver<'a> {
     }
 
     /// A message that leaves the broker where it was published says where answers go, for brokers that don't know the names
-    /// here (RPL-1).
-    fn answerable(&self, message: Message, extra: Option<&Extra>) -> Message {
-        if demand::came_from(extra).is_some() {
+    /// here (RPL-1). A retained one says since when it is retained.
+    fn for_other_brokers(&mut self, message: Message, event: &StoredEvent) -> Message {
+        if demand::came_from(event.extra.as_deref()).is_some() {
             return message;
         }
-        let address = message.reply_to().and_then(|_| self.reply_address(&message));
+        let message = retained::stamped(self.state, event, &message).unwrap_or(message);
+        let address = message.reply_to().and_then(|_| self.reply_address(&message, event));
         // One whose properties don't decode goes as it is.
         address.and_then(|address| message.with_reply_to(&address).ok()).unwrap_or(message)
     }
 
     /// The address of answers for other brokers; `None` if it holds everywhere as it is written.
-    fn reply_address(&self, message: &Message) -> Option<String> {
-        let address = Address::parse(message.reply_to()?, None).ok()?;
-        // A topic has its name at all brokers, and `@` would be a part of it.
-        let kind = crate::report::reply_address(message).ok().and_then(|to| to.kind);
-        if address.broker.is_some() || kind.is_some_and(|kind| kind != Kind::Queue) {
+    fn reply_address(&mut self, message: &Message, event: &StoredEvent) -> Option<String> {
+        let (state, address) = (self.state, Address::parse(message.reply_to()?, None).ok()?);
+        let here = || state.settings.name.clone();
+        if address.broker.is_some() {
             return None;
         }
-        let place = |intent| resolve(self.state, &Ask::new(&address, intent), &mut ());
+        let kind = crate::report::reply_address(message).ok().and_then(|to| to.kind);
+        if kind.is_some_and(|kind| kind != Kind::Queue) {
+            // Any other topic has its name at all brokers, and `@` would be a part of it.
+            let topic = state.channels.get(address.name.as_str()).map(|key| &state.stores[*key]);
+            return topic.filter(|topic| topic.owner.is_some()).map(|topic| at_broker(&topic.name, &here()));
+        }
+        let place = |intent| resolve(state, &Ask::new(&address, intent), &mut ());
         let (name, broker) = match place(Intent::Reply) {
             Ok(Place::Away { queue, broker, .. }) => (queue, broker),
             // A message that arrives over a link gets no second name, so an alias is followed now.
             _ => match place(Intent::Put) {
-                Ok(Place::Queue(name) | Place::Channel(name)) => (name, self.state.settings.name.clone()),
+                Ok(Place::Queue(name) | Place::Channel(name)) => (name, here()),
                 Ok(Place::Away { queue, broker, .. }) => (queue, broker),
-                _ => (address.name.clone(), self.state.settings.name.clone()),
+                Ok(Place::Make(Kind::Queue, name)) => {
+                    // The answer makes no queue (ARR-5), and may come before its reader.
+                    let may_read =
+                        |user| state.verdict(user, Right::Receive, &Subject::Queue(name.clone())).allowed;
+                    if !state.knows_users() || event.sender().is_some_and(may_read) {
+                        self.unmade.push(address.clone());
+                    }
+                    (name, here())
+                }
+                _ => (address.name.clone(), here()),
             },
         };
         Some(Address { name, broker: Some(broker), ..address }.to_string())

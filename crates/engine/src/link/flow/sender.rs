@@ -5,7 +5,7 @@ use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, FlowAttach, FlowEvent, LinkNo};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
-use crate::link::flow::{Given, Outflow, Outline, Refused, joins};
+use crate::link::flow::{Given, Outflow, Outline, Refused, joins, transit};
 use crate::link::peer::connect::Concern;
 use crate::link::routing::detour::{Detour, Detours};
 use crate::link::routing::{demand, detour};
@@ -18,7 +18,7 @@ use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
 use postroad_model::id::{EventId, FlowKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::QueueSettings;
-use postroad_model::transit::{FlowAnswer, FlowRequest};
+use postroad_model::transit::{FlowAnswer, FlowRequest, QueueTraits};
 use postroad_record::{MadeBy, Record, Removal, StoreDefinition};
 use std::sync::Arc;
 
@@ -284,7 +284,14 @@ fn bid_farewell(storage: &mut Storage, conn: ConnId, to: &str) {
         if again.is_none() {
             let attach = storage.state.links.next_attach();
             let name = queue.to_string();
-            let request = FlowRequest { name, target: None, window: None, attach: attach.0, anew: false };
+            let request = FlowRequest {
+                name,
+                target: None,
+                window: None,
+                attach: attach.0,
+                anew: false,
+                traits: QueueTraits::default(),
+            };
             let after = storage.work.latest_step();
             storage.work.emit(after, Effect::AttachFlow { conn, attach, request: Box::new(request) });
             storage.work.emit(after, Effect::DetachFlow { conn, attach, forget: true });
@@ -328,7 +335,9 @@ fn attach_flow(storage: &mut Storage, key: FlowKey, conn: ConnId, anew: bool) {
         CreditMode::Store => u32::MAX,
     });
     let window = prefetch.filter(|_| on_demand);
-    let request = Box::new(FlowRequest { name, target, window, attach: attach.0, anew });
+    let settings = storage.state.store(queue).and_then(Store::queue).filter(|_| on_demand);
+    let traits = settings.map(|queue| transit::traits_of(&queue.settings)).unwrap_or_default();
+    let request = Box::new(FlowRequest { name, target, window, attach: attach.0, anew, traits });
     // A neighbour that knows numbers of a flow which a crash took back would take it for an old copy.
     storage.work.emit(storage.work.latest_step(), Effect::AttachFlow { conn, attach, request });
 }

@@ -6,7 +6,7 @@ use crate::command::ConsumerKey;
 use crate::link::flow::sender;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
-use crate::link::routing::{gossip, plan, stays};
+use crate::link::routing::{gossip, idle, plan, stays};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -75,6 +75,11 @@ impl Demand {
     /// Whether other brokers want a queue of this name.
     pub(crate) fn is_elsewhere(&self, queue: &str) -> bool {
         self.elsewhere.contains(queue)
+    }
+
+    /// The names of the queues that other brokers want.
+    pub(super) fn elsewhere(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.elsewhere.iter()
     }
 
     /// Other brokers want a queue more or less than before.
@@ -146,8 +151,10 @@ fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
     let any = consumers.iter().any(|consumer| consumer.filter.is_none());
     let selectors = consumers.iter().filter_map(|consumer| consumer.filter.as_ref());
     let selectors = selectors.filter(|_| !any).map(|selector| Arc::from(selector.source()));
-    (count > 0)
-        .then(|| Wanted::new(count, selectors).with_copies(stays::copies_into(&broker.storage.state, key)))
+    let copies = || stays::copies_into(&broker.storage.state, key);
+    let mut wanted = (count > 0).then(|| Wanted::of_queue(count, selectors).with_copies(copies()))?;
+    wanted.idle = queue.routes.told_idle;
+    Some(wanted)
 }
 
 /// Opens and closes routes for what changed elsewhere; whether there is more to do.
@@ -179,6 +186,7 @@ pub(super) fn follow_demand(here: &mut Broker) -> bool {
         let of = Key::Queue(Arc::clone(&name));
         if links.network.as_ref().is_some_and(|network| !network.is_wanted(&of)) {
             links.demand.elsewhere.remove(&name);
+            idle::forget(&mut here.storage, &name);
         }
         if let Some(&queue) = here.storage.state.queues.get(&name) {
             plan::plan_routes(here, queue);

@@ -3,12 +3,13 @@
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
+use crate::link::flow::parked;
 use crate::link::peer::connect::{Concern, Link};
 use crate::link::peer::{connect, explain};
 use crate::link::roster;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::no_route::DeadEnds;
-use crate::link::routing::{demand, hearsay, interest, replay, stranded};
+use crate::link::routing::{demand, hearsay, idle, interest, replay, stranded};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -58,9 +59,10 @@ pub(crate) fn hear(engine: &mut Engine, conn: ConnId, words: &Bytes) {
 /// Says what is new to the neighbours, and follows what they said; whether there is more to do.
 pub(crate) fn talk(engine: &mut Engine) -> bool {
     let now = engine.state().now.mono;
+    let more_parked = parked::move_on(&mut engine.broker);
     if engine.state().links.table.is_empty() {
         engine.broker.storage.state.topics.receipts.note_no_links();
-        return distant::follow_topics(engine) | interest::follow_interest(&mut engine.broker);
+        return distant::follow_topics(engine) | interest::follow_interest(&mut engine.broker) | more_parked;
     }
     let is_tick = now >= engine.state().links.next_tick;
     if is_tick {
@@ -70,6 +72,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
             network.tick(now);
         }
         demand::tidy_routes(&mut engine.broker);
+        idle::tell_idle(&mut engine.broker);
         roster::turn_flows(engine.storage());
         Detours::new(&mut engine.broker).plan();
         if engine.state().links.joins_move {
@@ -79,6 +82,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     }
     if std::mem::take(&mut engine.broker.storage.state.links.demand.reads_resting) || is_tick {
         replay::wake_resting(&mut engine.broker);
+        idle::give_to_idle(&mut engine.broker);
     }
     let more_ways =
         (is_tick || engine.state().links.more_at_dead_ends) && DeadEnds::new(&mut engine.broker).send_on();
@@ -110,7 +114,8 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
             said.push((*peer, Bytes::from(words)));
         }
     }
-    let more = said.len() == SAID_PER_TURN || more_channels || more_topics || more_ways || unplanned;
+    let more =
+        said.len() == SAID_PER_TURN || more_channels || more_topics || more_ways || unplanned || more_parked;
     for (peer, words) in said {
         if let Some(conn) = engine.state().links.conn_to(peer) {
             engine.storage().work.emit(Step(0), Effect::SendControl { conn, words });

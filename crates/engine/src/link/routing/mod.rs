@@ -5,6 +5,7 @@ pub(crate) mod demand;
 pub(crate) mod detour;
 pub(crate) mod gossip;
 pub(crate) mod hearsay;
+pub(crate) mod idle;
 pub(crate) mod interest;
 pub(crate) mod no_route;
 pub(crate) mod plan;

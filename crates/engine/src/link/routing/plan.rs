@@ -45,8 +45,9 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
             .is_some_and(|link| broker.storage.state.may_get(link, &subject))
     };
     exits.retain(|exit| may_get(exit.link));
-    let Some(network) = broker.storage.state.links.network.as_mut() else { return };
-    let (demand, consumers) = wanted_by(network, &of, &exits);
+    let State { links, stores, .. } = &mut broker.storage.state;
+    let Some(network) = links.network.as_mut() else { return };
+    let (demand, consumers) = wanted_by(network, &of, &exits, &stores[key].expect_queue().routes.demand);
     for exit in &mut exits {
         let way = |demand: &RemoteConsumers| {
             let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
@@ -101,8 +102,17 @@ pub(super) fn plan_static(broker: &mut Broker) {
 }
 
 /// The brokers that want a queue, and how many consumers each has; also the neighbours that always get it.
-fn wanted_by(network: &mut Network, of: &Key, exits: &[Exit]) -> (Vec<RemoteConsumers>, Vec<u64>) {
-    let selector = |text: &Arc<str>| Selector::parse(text).ok();
+fn wanted_by(
+    network: &mut Network,
+    of: &Key,
+    exits: &[Exit],
+    before: &[RemoteConsumers],
+) -> (Vec<RemoteConsumers>, Vec<u64>) {
+    // Of thousands of selectors mostly one is new.
+    let known: BTreeMap<&str, &Selector> =
+        before.iter().flat_map(|it| &it.selectors).map(|it| (it.source(), it)).collect();
+    let selector =
+        |text: &Arc<str>| known.get(&**text).copied().cloned().or_else(|| Selector::parse(text).ok());
     let (mut demand, mut consumers) = (Vec::new(), Vec::new());
     for wanting in network.demand(of) {
         let selectors = wanting.wanted.selectors().iter().filter_map(selector).collect();
@@ -110,6 +120,7 @@ fn wanted_by(network: &mut Network, of: &Key, exits: &[Exit]) -> (Vec<RemoteCons
             broker: wanting.broker,
             selectors,
             copies: wanting.wanted.copies.to_vec(),
+            is_idle: wanting.wanted.idle,
             always_over: None,
         });
         consumers.push(u64::from(wanting.wanted.consumers));
@@ -120,6 +131,7 @@ fn wanted_by(network: &mut Network, of: &Key, exits: &[Exit]) -> (Vec<RemoteCons
             broker: exit.peer,
             selectors: Vec::new(),
             copies: Vec::new(),
+            is_idle: false,
             always_over,
         });
         consumers.push(1);

@@ -2,20 +2,22 @@
 //! while they begin anew: with an empty path and an origin of their own, so that they may go back.
 
 use crate::broker::Broker;
+use crate::client::redelivery::Tries;
 use crate::ingest::event::Facts;
+use crate::link::flow::receive;
 use crate::link::routing::stays;
 use crate::queue::Queue;
 use crate::queue::routes::RemoteConsumers;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
-use crate::store::event_log::Hold;
+use crate::store::event_log::{Entry, Hold};
 use crate::view::View;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Reroute;
 use postroad_model::transit::Transit;
 use postroad_network::Key;
-use postroad_record::{Extra, Removal, StoredEvent};
+use postroad_record::{Extra, Place, Record, Removal, StoredEvent};
 use postroad_selector::Selector;
 use std::sync::Arc;
 
@@ -131,17 +133,39 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
         if here.all().any(|consumer| broker.consumer_wants(consumer, key, event.id)) {
             continue;
         }
-        let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_deref());
-        let fresh = transit.map(|transit| Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
-        let publisher = Extra::publisher_of(event.sender(), None);
-        let extra = Extra { transit: fresh, publisher, report: event.report_options(), ..Extra::default() };
-        broker.storage.prove_identity(key);
-        broker.store_event(key, event.body, &Facts::of(&event), Some(Arc::new(extra)));
-        broker.take_out(key, &[event.id], Removal::Forwarded);
+        begin_anew(broker, key, event.id);
         again += 1;
-        broker.storage.work.end_long_step();
     }
     (again, Some(at))
+}
+
+/// Stores a message of a queue anew, without its path and its origin. For consumers it stays the same message (NET-1105).
+pub(super) fn begin_anew(broker: &mut Broker, key: StoreKey, id: EventId) {
+    let store = &broker.storage.state.stores[key];
+    let Entry { event, failed, counted, on_disk, .. } = store.log[id].clone();
+    let before = event.extra.as_deref().cloned().unwrap_or_default();
+    let extra = Extra {
+        transit: before
+            .transit
+            .map(|transit| Arc::new(Transit { path: Vec::new(), ..Transit::clone(&transit) })),
+        publisher: Extra::publisher_of(event.sender(), None),
+        report: before.report,
+        message_id: before.message_id,
+        ..Extra::default()
+    };
+    let facts = Facts { expires: store.leaves_at(&event), ..Facts::of(&event) };
+    let failed = failed.max(u32::from(on_disk && id <= store.sent_before_start));
+    let added = store.outcome_annotations.get(id).map(|added| added.section.clone());
+    broker.storage.prove_identity(key);
+    let new = broker.store_event(key, event.body, &facts, Some(Arc::new(extra)));
+    receive::keep_tries(&mut broker.storage, key, new, Tries { failed, counted });
+    if let Some(annotations) = added {
+        broker
+            .storage
+            .record(Record::Annotated { place: Place::Store(key), event: new, annotations }, on_disk);
+    }
+    broker.take_out(key, &[id], Removal::Forwarded);
+    broker.storage.work.end_long_step();
 }
 
 /// Whether no consumer here takes every message of a queue.
@@ -170,7 +194,7 @@ pub(crate) fn brokers_that_want(state: &State, key: StoreKey, event: &StoredEven
 }
 
 /// Whether a message that has passed some brokers can reach one of those that want it.
-fn leads_on(state: &mut State, wanted: &[BrokerId], of: &Key, passed: &[BrokerId]) -> bool {
+pub(super) fn leads_on(state: &mut State, wanted: &[BrokerId], of: &Key, passed: &[BrokerId]) -> bool {
     let open = state.links.table.values().filter(|link| link.conn.is_some());
     let links: Vec<Arc<str>> = open.map(|link| Arc::clone(&link.name)).collect();
     let Some(network) = state.links.network.as_mut() else { return false };
@@ -179,7 +203,7 @@ fn leads_on(state: &mut State, wanted: &[BrokerId], of: &Key, passed: &[BrokerId
 }
 
 /// The brokers that a message has passed on its way to any consumer; `None` if it has passed none, or is for this queue alone.
-fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
+pub(super) fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
     let transit = event.extra.as_ref()?.transit.as_ref()?;
     (transit.destination.is_none() && !transit.path.is_empty()).then_some(transit.path.as_slice())
 }

@@ -1,0 +1,105 @@
+//! Queues that a broker makes for messages which only pass through it (NET-410). Such a queue has no opinion: the broker's defaults
+//! neither drop its messages nor change their order.
+
+use crate::access::Subject;
+use crate::command::ConnId;
+use crate::state::State;
+use crate::storage::Storage;
+use postroad_model::id::StoreKey;
+use postroad_model::name::check_queue_name;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::{Divert, QueueSettings, Reroute, StoreType};
+use postroad_model::transit::QueueTraits;
+use postroad_record::{MadeBy, Record, StoreDefinition};
+
+/// The settings that a queue tells the brokers on its messages' way.
+pub(super) fn traits_of(queue: &QueueSettings) -> QueueTraits {
+    QueueTraits {
+        is_persistent: queue.store_type == StoreType::Persistent,
+        keeps_order: queue.exclusive || queue.forwarding.divert == Divert::Never,
+        max_priority: Some(queue.max_priority),
+        expiry_queue: queue.expiry_queue.clone(),
+    }
+}
+
+fn settings_for(state: &State, traits: &QueueTraits) -> QueueSettings {
+    let usual = &state.settings.defaults.queue;
+    let is_persistent = traits.is_persistent || usual.store_type == StoreType::Persistent;
+    let mut settings = QueueSettings {
+        store_type: if is_persistent { StoreType::Persistent } else { StoreType::Mixed },
+        max_priority: traits.max_priority.map_or(9, |priority| priority.min(9)),
+        expiry_queue: traits.expiry_queue.clone(),
+        // These protect the broker, or concern only its own clients.
+        capacity: usual.capacity,
+        honour_capacity: true,
+        max_message_size: usual.max_message_size,
+        dedupe: usual.dedupe.clone(),
+        publisher_dedupe: usual.publisher_dedupe,
+        publisher_dedupe_window: usual.publisher_dedupe_window,
+        expose_origin: usual.expose_origin,
+        redelivery: usual.redelivery.clone(),
+        forwarding: usual.forwarding.clone(),
+        ..QueueSettings::default()
+    };
+    settings.forwarding.divert = if traits.keeps_order { Divert::Never } else { Divert::WhenFull };
+    settings.forwarding.reroute = Reroute::Auto;
+    settings
+}
+
+/// Whether this broker has no queue of this name for its own clients, and may have one for messages in transit. The channel that first
+/// use has made for a topic is not in the way.
+pub(crate) fn passes_through(state: &State, name: &str) -> bool {
+    let made_by = |key: &StoreKey| state.stores[*key].made_by;
+    match state.queues.get(name) {
+        Some(queue) => made_by(queue) == MadeBy::Transit,
+        None => {
+            let is_free = state.channels.get(name).is_none_or(|channel| made_by(channel) == MadeBy::FirstUse);
+            is_free && !state.has_definition(name) && !name.starts_with('$')
+        }
+    }
+}
+
+/// The queue for the messages in transit that a neighbour brings.
+pub(crate) fn queue_for(
+    storage: &mut Storage,
+    conn: ConnId,
+    name: &str,
+    traits: &QueueTraits,
+) -> Result<StoreKey, Refusal> {
+    let state = &storage.state;
+    let check = |name: &str| state.check_bringing(conn, &Subject::Queue(name.to_owned()));
+    check(name)?;
+    let may_fill = |queue: &String| queue != name && check_queue_name(queue).is_ok() && check(queue).is_ok();
+    let expiry_queue = traits.expiry_queue.clone().filter(may_fill);
+    let settings = settings_for(state, &QueueTraits { expiry_queue, ..traits.clone() });
+    let Some(&store) = state.queues.get(name) else { return make(storage, name, settings) };
+    let queue = &state.stores[store];
+    if queue.taken() == 0 && queue.expect_queue().settings != settings {
+        let definition = StoreDefinition::Queue(settings);
+        storage.record(Record::StoreAltered { store, definition, made_by: MadeBy::Transit }, true);
+    }
+    Ok(store)
+}
+
+/// A message expires in transit. Its expiry queue is shared like any other, so it may only pass through here as well.
+pub(crate) fn make_expiry_queue(storage: &mut Storage, key: StoreKey) {
+    let name = storage.state.stores[key].expiry_queue().filter(|name| storage.state.is_name_free(name));
+    let Some(name) = name.map(str::to_owned) else { return };
+    if let Err(refusal) = make(storage, &name, settings_for(&storage.state, &QueueTraits::default())) {
+        tracing::debug!(%refusal, "an expiry queue can't be made: the dead-letter queue takes its messages");
+    }
+}
+
+/// Makes such a queue. It goes when nothing uses it any more.
+fn make(storage: &mut Storage, name: &str, settings: QueueSettings) -> Result<StoreKey, Refusal> {
+    check_queue_name(name)?;
+    if *name == *storage.state.settings.name || storage.state.links.named_brokers.contains_key(name) {
+        let text = format!("'{name}' is the name of a broker, whose messages wait in a queue of that name");
+        return Err(Refusal::new(Code::NameTaken, name, text));
+    }
+    storage.state.check_disk(name)?;
+    let queue = storage.create_store(name, StoreDefinition::Queue(settings), MadeBy::Transit, true);
+    let now = storage.state.now.mono;
+    storage.state.links.demand.note_in_transit(queue, now);
+    Ok(queue)
+}
