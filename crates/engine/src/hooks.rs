@@ -8,6 +8,10 @@ pub(crate) use crate::link::routing::choice::choose_among_all;
 pub(crate) use crate::link::routing::choice::choose_route;
 pub(crate) use crate::link::routing::choice::window_of;
 
+// A queue dispatches: another broker may own a message's group, or all of the queue.
+pub(crate) use crate::link::owner::agree::review_soon as review_owners_soon;
+pub(crate) use crate::link::owner::is_kept_from_consumers;
+
 // A queue counts its messages: where they came from, and who wants them elsewhere.
 pub(crate) use crate::link::routing::demand::came_from;
 pub(crate) use crate::link::routing::replay::brokers_that_want;

@@ -13,6 +13,9 @@ pub(crate) type Rank = u32;
 /// Marks a broker that was not reached.
 const NONE: u32 = u32::MAX;
 
+/// The default of a link's hop limits. No way is expected to be longer.
+const USUAL_HOPS: usize = 16;
+
 /// One direction of a link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Edge {
@@ -114,8 +117,11 @@ impl Graph {
 
     /// See [`Network::circle`](crate::Network::circle).
     pub(crate) fn circle(&self, queue: &Key, counts: impl Fn(BrokerId) -> bool) -> BTreeSet<BrokerId> {
+        let longest =
+            self.joined.iter().filter(|is_joined| **is_joined).count().saturating_sub(1).min(USUAL_HOPS);
         let is_free = |gate: &Gate| {
-            gate.limits.message_ttl.or(gate.limits.consumer_ttl).is_none() && gate.admits(queue)
+            let mut limits = [gate.limits.message_ttl, gate.limits.consumer_ttl].into_iter().flatten();
+            limits.all(|hops| usize::from(hops) >= longest) && gate.admits(queue)
         };
         let free: Vec<bool> = self.limits.iter().map(is_free).collect();
         let open =

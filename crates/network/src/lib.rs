@@ -293,7 +293,7 @@ impl Network {
     }
 
     /// The brokers that share a queue with this one as equals, this one included: links lead from each to all others that let the
-    /// queue cross in both directions, without a hop limit. Only brokers that `counts` accepts are members, or lead to members.
+    /// queue cross in both directions, with hop limits that every way keeps. Only brokers that `counts` accepts are members, or lead to members.
     pub fn circle(&mut self, queue: &Key, counts: impl Fn(BrokerId) -> bool) -> BTreeSet<BrokerId> {
         self.refresh();
         self.ways.graph.circle(queue, counts)

@@ -427,7 +427,7 @@ impl Broker {
     /// Adds a consumer to its connection and its store.
     pub(crate) fn insert_consumer(&mut self, mut consumer: Consumer, priority: i32) -> ConsumerKey {
         let (conn, queue, source) = (consumer.conn, consumer.store, consumer.source);
-        let flow = consumer.flow;
+        let (flow, now) = (consumer.flow, self.storage.state.now.wall);
         consumer.held = self.clients.conns.get(&conn).is_some_and(|state| state.held);
         let key: ConsumerKey = self.clients.consumers.insert(|_| consumer);
         if let Some(state) = self.clients.conns.get_mut(&conn) {
@@ -447,6 +447,8 @@ impl Broker {
             let turn = state.rings.attach(key, priority);
             if let Some(consumer) = self.clients.consumers.get_mut(key) {
                 consumer.turn = Some(turn);
+                consumer.since =
+                    state.routes.owners.as_ref().map_or(0, |it| it.latest_attach.saturating_add(1)).max(now);
             }
             demand::note_demand(&mut self.storage, queue);
         }

@@ -54,6 +54,8 @@ pub(crate) struct Consumer {
     pub detour: Option<Detour>,
     /// Its turn among the consumers of a queue.
     pub turn: Option<Turn>,
+    /// When it attached to its queue, in wall-clock milliseconds, but later than all known consumers at other brokers.
+    pub since: u64,
     /// True while it stands among the consumers that have window.
     pub listed_open: bool,
     /// Deliveries it may ever have been sent.
@@ -100,6 +102,7 @@ impl Consumer {
             flow: None,
             detour: None,
             turn: None,
+            since: 0,
             listed_open: false,
             limit: 0,
             own_window: 0,

@@ -19,6 +19,7 @@
 
 pub(crate) mod apply;
 pub(crate) mod flow;
+pub(crate) mod owner;
 pub(crate) mod peer;
 pub(crate) mod roster;
 pub(crate) mod routing;
@@ -98,6 +99,8 @@ pub(crate) struct Links {
     pub(crate) rosters: roster::Rosters,
     /// Which rosters the neighbours were told.
     pub(crate) hearsay: crate::link::routing::hearsay::Hearsay,
+    /// The agreement about the owners of exclusive queues and groups.
+    pub(crate) contests: owner::agree::Contests,
     /// Addressed messages that wait for room in their stores.
     pub(crate) parked: flow::parked::Parked,
     /// The search for messages whose neighbour was renamed or has no link any more.

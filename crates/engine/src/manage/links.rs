@@ -256,9 +256,10 @@ pub(super) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
 
 /// The features that a neighbour lacks, if it is of release 115e5c04 or older.
 fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
-    const FEATURES: [&str; 6] = [
+    const FEATURES: [&str; 7] = [
         "receipts for publications",
         "delivery counts and message-ids of moved messages",
+        "one owner for exclusive queues and groups",
         "work for idle consumers",
         "more than 16 selectors",
         "waiting aside for a full queue",

@@ -184,6 +184,11 @@ fn list_resting(state: &mut State) -> Response {
     let mut looks = LOOKS;
     let mut items: Vec<_> =
         queues.into_iter().flat_map(|key| resting_views(state, key, &mut looks)).collect();
+    items.extend(state.queues.iter().filter_map(|(name, key)| {
+        let reason = state.links.contests.delay_of(name)?.to_owned();
+        let messages = state.stores[*key].expect_queue().ready.len();
+        (messages > 0).then(|| RestingView { queue: name.to_string(), messages, reason })
+    }));
     items.extend(state.queues.values().filter_map(|key| waiting_view(state, *key)));
     Response::Resting { items }
 }

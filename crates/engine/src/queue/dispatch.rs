@@ -123,6 +123,9 @@ impl Broker {
             && let Some(queue) = self.storage.state.store_mut(key).and_then(Store::queue_mut)
         {
             queue.passed_over = true;
+            if queue.routes.owners.as_mut().is_some_and(|owners| owners.wishes.get_mut().are_new) {
+                hooks::review_owners_soon(&mut self.storage, key);
+            }
         }
         done
     }
@@ -236,14 +239,21 @@ impl Broker {
         }
         let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
         let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.is_exclusive());
-        let offer = Offer { store, queue, bodies, turn, groups, now };
+        let shared = queue.routes.owners.as_ref().map(|_| &self.storage.state);
+        let offer = Offer { store, queue, bodies, turn, groups, shared, now };
         if queue.is_exclusive() && !queue.rings.is_empty() {
             if store.backlog_of.is_some() && !queue.delayed.is_empty() {
                 // Named objects that keep their order wait for an event that is delayed (AK-7).
                 return Found::Nothing;
             }
             let active = queue.rings.active().into_iter();
-            return best_of(active, &offer, &mut self.clients.consumers, tries, first);
+            return match best_of(active, &offer, &mut self.clients.consumers, tries, first) {
+                // The active consumer may be at another broker.
+                Found::Nothing if shared.is_some() && !only_here && *tries > 0 => {
+                    hooks::choose_route(self, key, tries)
+                }
+                found => found,
+            };
         }
         for ring in queue.rings.in_turn() {
             let best = best_of(ring, &offer, &mut self.clients.consumers, tries, first);
@@ -382,6 +392,8 @@ struct Offer<'a> {
     turn: &'a TurnBudget,
     /// Message groups, if consumers have some.
     groups: Option<&'a Groups>,
+    /// The state, if other brokers may own messages of the queue.
+    shared: Option<&'a State>,
     /// Monotonic time in milliseconds.
     now: u64,
 }
@@ -389,6 +401,9 @@ struct Offer<'a> {
 impl Offer<'_> {
     /// Whether a message waits for the consumer that has its group. What that one does not want is for all others.
     fn is_for_another(&self, id: EventId, consumer: ConsumerKey, consumers: &Slots<Consumer>) -> bool {
+        if self.shared.is_some_and(|state| hooks::is_kept_from_consumers(state, self.store, id)) {
+            return true;
+        }
         let owner = self.groups.and_then(|groups| {
             let message = self.bodies.get(self.store.log.get(id)?.event.body)?;
             groups.owner(message).filter(|owner| *owner != consumer)
@@ -439,7 +454,7 @@ fn candidate(
     consumers: &mut Slots<Consumer>,
     tries: &mut usize,
 ) -> Result<Option<(u8, EventId)>, EventId> {
-    let &Offer { store, queue, bodies, turn, groups, now } = offer;
+    let &Offer { store, queue, bodies, turn, groups, shared, now } = offer;
     let Some(state) = consumers.get_mut(consumer) else { return Ok(None) };
     state.withheld.forget_gone(&store.log);
     while let Some(id) = state.withheld.take_due(now) {
@@ -458,7 +473,8 @@ fn candidate(
         }
         *tries -= 1;
         if state.withheld.waits_until(id, now).is_none() {
-            if (state.filter.is_some() || groups.is_some()) && is_away(store, bodies, id) {
+            if (state.filter.is_some() || groups.is_some() || shared.is_some()) && is_away(store, bodies, id)
+            {
                 return Err(id);
             }
             if turn.puts_off_selector(state.filter.as_ref(), bodies, &store.log, id) {

@@ -7,7 +7,7 @@ use postroad_model::message::Message;
 use std::collections::BTreeMap;
 
 /// Groups are told apart by so many numbers, so that a million groups take no more memory than a thousand.
-const BUCKETS: u16 = 1_024;
+pub(crate) const BUCKETS: u16 = 1_024;
 /// Groups of one bucket of which is known that their consumer has begun with them.
 const BEGUN_PER_BUCKET: usize = 64;
 /// The `group-sequence` that ends a group: JMS clients write -1.
@@ -45,6 +45,11 @@ pub(crate) fn group_number(message: &Message) -> Option<u64> {
     Group::of(message).map(|group| group.hash)
 }
 
+/// The bucket of a message's group, which is the same at every broker.
+pub(crate) fn bucket_of(message: &Message) -> Option<u16> {
+    Group::of(message).map(|group| group.bucket)
+}
+
 /// Which consumers have which groups.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
@@ -69,6 +74,11 @@ impl Groups {
     /// Whether no consumer has a group.
     pub(crate) const fn is_empty(&self) -> bool {
         self.owned == 0
+    }
+
+    /// The buckets that have a consumer.
+    pub(crate) fn buckets(&self) -> impl Iterator<Item = u16> {
+        (0..).zip(&self.owners).filter_map(|(bucket, owner)| owner.map(|_| bucket))
     }
 
     /// The number of groups that go on.

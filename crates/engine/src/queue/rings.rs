@@ -143,12 +143,23 @@ impl Rings {
 
     /// The one consumer of an exclusive queue that is served, if it has window (QU-3).
     pub(crate) fn active(&self) -> Option<(Turn, ConsumerKey)> {
+        let (turn, ring, consumer) = self.first_in_ring()?;
+        ring.open.contains_key(&turn.number).then_some((turn, consumer))
+    }
+
+    /// The same, whether it has window or not.
+    pub(crate) fn first(&self) -> Option<(Turn, ConsumerKey)> {
+        self.first_in_ring().map(|(turn, _, consumer)| (turn, consumer))
+    }
+
+    fn first_in_ring(&self) -> Option<(Turn, &Ring, ConsumerKey)> {
         if let Some(&turn) = self.exclusive.first() {
-            return Some((turn, *self.rings.get(&turn.priority)?.open.get(&turn.number)?));
+            let ring = self.rings.get(&turn.priority)?;
+            return Some((turn, ring, *ring.all.get(&turn.number)?));
         }
         let (&priority, ring) = self.rings.first_key_value()?;
         let (&number, &consumer) = ring.all.first_key_value()?;
-        ring.open.contains_key(&number).then_some((Turn { priority, number }, consumer))
+        Some((Turn { priority, number }, ring, consumer))
     }
 
     /// For each priority, highest first, the consumers with window in the order of their turns.

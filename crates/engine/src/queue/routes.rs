@@ -1,6 +1,7 @@
 //! The routes of a queue to consumers at other brokers, and whose turn it is among them.
 
 use crate::command::ConsumerKey;
+use crate::queue::owners::Owners;
 use postroad_model::id::{BrokerId, EventId};
 use postroad_selector::Selector;
 use std::sync::Arc;
@@ -59,12 +60,18 @@ pub(crate) struct Routes {
     pub(crate) narrowed: Option<u64>,
     /// The next message that is looked at for idle consumers.
     pub(crate) offered_from: EventId,
+    /// Which brokers serve its groups, or all of it. `None` while no other broker shares it.
+    pub(crate) owners: Option<Box<Owners>>,
 }
 
 impl Routes {
     /// Whether no other broker has to do with the queue.
     pub(crate) fn is_empty(&self) -> bool {
-        self.are_closed() && self.demand.is_empty() && !self.compete && !self.told_idle
+        self.are_closed()
+            && self.demand.is_empty()
+            && !self.compete
+            && !self.told_idle
+            && self.owners.is_none()
     }
 
     /// Other brokers with consumers. Those that get everything without any are none.

@@ -375,9 +375,13 @@ impl Store {
 
     /// The origin that an event would have if it had been published here.
     pub(crate) fn own_origin(&self, event: &StoredEvent) -> Origin {
-        let at = self.identities.partition_point(|&(first, _)| first <= event.id);
-        let store = self.identities.get(at.saturating_sub(1)).map_or(self.uid, |&(_, uid)| uid);
-        Origin { store, event: event.id }
+        Origin { store: self.identity_at(event.id), event: event.id }
+    }
+
+    /// The identity under which it has given an id.
+    pub(crate) fn identity_at(&self, id: EventId) -> StoreUid {
+        let at = self.identities.partition_point(|&(first, _)| first <= id);
+        self.identities.get(at.saturating_sub(1)).map_or(self.uid, |&(_, uid)| uid)
     }
 
     /// An unused store is to number its events from here.

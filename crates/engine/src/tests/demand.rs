@@ -340,8 +340,9 @@ fn what_the_owner_of_a_group_does_not_want_goes_to_another_broker() {
     continue_with(&mut net.brokers[1], "queue jobs\nconsume B jobs selector=\"k = 2\"");
     continue_with(&mut net.brokers[0], "queue jobs\nconsume A jobs selector=\"k = 1\"");
     net.settle();
-    continue_with(&mut net.brokers[0], "publish jobs 1{k=1,group=g} 2{k=2,group=g}\ngot A = 1");
+    continue_with(&mut net.brokers[0], "publish jobs 1{k=1,group=g} 2{k=2,group=g}");
     net.settle();
+    continue_with(&mut net.brokers[0], "got A = 1");
     continue_with(&mut net.brokers[1], "got B = 2");
 }
 

@@ -171,6 +171,7 @@ fn hundreds_of_selectors_lead_each_reply_to_its_requester() {
          c: got R399 = 3; view replies stored_total=1
          b: stored replies = 4",
     );
+    proves("NET-411");
 }
 
 #[test]

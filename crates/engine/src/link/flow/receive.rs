@@ -11,11 +11,12 @@ use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
-use crate::link::flow::{parked, receiver};
+use crate::link::flow::{parked, receiver, transit};
+use crate::link::owner::home;
 use crate::link::peer::connect;
 use crate::link::peer::connect::Concern;
 use crate::link::roster;
-use crate::link::routing::no_route;
+use crate::link::routing::{demand, no_route};
 use crate::report::Reporter;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -35,7 +36,7 @@ use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{PublisherDedupe, Routing};
-use postroad_model::transit::{Carried, Destination, Transit};
+use postroad_model::transit::{Carried, Destination, QueueTraits, Transit};
 use postroad_record::{Extra, Feedback, Place, Record, StoredEvent};
 use postroad_resolver::{Ask, Intent};
 use std::sync::Arc;
@@ -165,6 +166,9 @@ impl Intake<'_> {
         let (storage, conn) = (&mut self.broker.storage, self.conn);
         storage.state.check_publication(conn, self.target, carried)?;
         check_origin(storage, conn, carried)?;
+        if self.target.is_none() && home::is_returning(&carried.path) {
+            return way_home(storage, conn, carried);
+        }
         if let (Some((known, way)), Some(transit)) = (&self.latest, &carried.transit)
             && Arc::ptr_eq(known, transit)
         {
@@ -194,11 +198,12 @@ impl Intake<'_> {
             check_room_for_origin(self.state(), store, origin.store)?;
         }
         let addressed = is_addressed(&carried);
+        let is_returning = self.target.is_none() && home::is_returning(&carried.path);
         let (ttl, tries) = (message.ttl_ms, Tries { failed: carried.failed, counted: carried.counted });
         let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
         let mut event =
             arriving_event(&mut self.broker.storage.state, self.conn, store, message, carried, transit);
-        if let Some(ttl) = ttl.filter(|ttl| self.on_demand && *ttl < u32::MAX) {
+        if let Some(ttl) = ttl.filter(|ttl| (self.on_demand || is_returning) && *ttl < u32::MAX) {
             // The shortest time to live counts from the send, and not anew at each broker.
             event.expires = event.expires.min(self.state().now.wall.saturating_add(ttl.into()));
         }
@@ -214,6 +219,11 @@ impl Intake<'_> {
             Some(topic) if self.target != Some(store) => return self.keep_repeated(store, event, topic),
             Some(_) => heir::renew_passed(self.state(), &mut event),
             None => {}
+        }
+        if is_returning && demand::is_public_queue(&self.state().stores[store]) {
+            let taken = home::take_back(self.broker, store, &event, tries);
+            self.broker.storage.state.bodies.release(event.body, false);
+            return taken;
         }
         retained::forget_older(self.broker, &event);
         if self.drops_second_name(store, &event) {
@@ -263,9 +273,13 @@ impl Intake<'_> {
         (origin, marks): (Option<Origin>, [Option<Mark>; 2]),
         tries: Tries,
     ) -> Result<(), Refusal> {
+        let is_returning = event.extra.as_ref().is_some_and(|extra| home::is_returning(&extra.path));
         let arrival = arrive(self.broker, store, event);
         if let Arrival::Stored(Some(id)) = arrival {
             keep_tries(&mut self.broker.storage, store, id, tries);
+            if is_returning {
+                home::note_passing(&mut self.broker.storage.state, store, id);
+            }
         }
         if let (Arrival::Stored(_), Some(origin), Some(log)) = (&arrival, origin, self.state().fanout.log) {
             marks.into_iter().flatten().for_each(|mark| mark.set(&mut self.broker.storage, log, origin));
@@ -469,6 +483,26 @@ fn way_of_repeated(storage: &mut Storage, topics: StoreKey, carried: &Carried) -
     Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
 }
 
+/// Where a message goes that returns to its queue. That may have been deleted meanwhile, or be one for messages in transit.
+fn way_home(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
+    let (state, to) =
+        (&storage.state, carried.transit.as_ref().and_then(|transit| transit.destination.as_ref()));
+    let Some(to) =
+        to.filter(|to| to.broker == state.settings.name && transit::passes_through(state, &to.store))
+    else {
+        let Way { store, transit } = way_of(storage, conn, carried)?;
+        return Ok(Way {
+            store,
+            transit: transit.map(|transit| storage.state.with_link_user(conn, store, transit)),
+        });
+    };
+    let store = match state.queues.get(to.store.as_str()) {
+        Some(&queue) => state.check_bringing_to(conn, queue).map(|()| queue)?,
+        None => transit::queue_for(storage, conn, &to.store, &QueueTraits::default())?,
+    };
+    Ok(Way { store, transit: carried.transit.clone() })
+}
+
 /// Where an addressed message goes on.
 fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
     let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
@@ -536,7 +570,7 @@ fn pinned(state: &State, store: StoreKey, carried: &Carried) -> Option<Arc<Trans
 /// The message-id by which a store recognises a message that a client has sent at another broker (DUP-11).
 fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
     let id = message.message_id.as_deref()?;
-    if !is_addressed(carried) {
+    if !is_addressed(carried) || home::is_returning(&carried.path) {
         return carried.known_by_id.then_some(id);
     }
     let dedupes = state.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
@@ -546,7 +580,7 @@ fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: 
 fn is_sent_again(state: &State, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {
     let Some(id) = known_by(state, store, message, carried) else { return false };
     let store = &state.stores[store];
-    if is_addressed(carried) {
+    if is_addressed(carried) && !home::is_returning(&carried.path) {
         state.repeats(store, Some(id)).is_some()
     } else {
         has_twin(state, store, id, message.durable)

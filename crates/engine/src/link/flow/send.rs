@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::client::consumer::Source;
 use crate::effect::{Effect, Step, Transfer};
 use crate::link::flow::{Outflow, Outline};
+use crate::link::owner::home;
 use crate::link::routing::demand;
 use crate::queue::dispatch::Choice;
 use crate::scheduler::Task;
@@ -202,14 +203,18 @@ impl<'a> Giver<'a> {
                 origin,
                 hops_left: extra.hops_left,
                 archived: extra.archived.then_some(extra.archive_duplicate),
-                path: extra.path.clone(),
+                path: home::ticket(store, event, &message)
+                    .into_iter()
+                    .chain(extra.path.iter().copied())
+                    .collect(),
                 transit,
                 interest_hops: extra.interest_hops,
                 topic: extra.topic.as_ref().map(ToString::to_string),
                 report: extra.report,
                 failed,
                 counted,
-                known_by_id: extra.message_id.is_some(),
+                known_by_id: extra.message_id.is_some()
+                    && (!store.is_transmission() || home::is_returning(&extra.path)),
             },
         };
         if let Some(user) = state.neighbour_user(self.line.conn) {

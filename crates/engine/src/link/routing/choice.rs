@@ -8,6 +8,7 @@
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
+use crate::link::owner::{self, Owner};
 use crate::link::routing::stays;
 use crate::message::bodies::Sight;
 use crate::queue::dispatch::{Choice, Found};
@@ -131,6 +132,10 @@ fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
     if queue.settings.forwarding.divert == Divert::WhenFull && !queue.is_exclusive() {
         return false;
     }
+    if matches!(owner_at(&broker.storage.state, key, offer.event), Owner::There(_)) {
+        // It has one way only.
+        return false;
+    }
     if !queue.rings.is_empty() {
         return true;
     }
@@ -138,9 +143,14 @@ fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
     let conns: Vec<_> = links.filter_map(|link| link.conn).collect();
     let mut ways = conns.into_iter();
     ways.any(|conn| {
-        let way = priority_of(&mut broker.storage.state, key, conn, offer.event);
+        let way = priority_of(&mut broker.storage.state, key, conn, (offer.event, Owner::Any));
         way.is_ok_and(|priority| priority > offer.priority.0)
     })
+}
+
+fn owner_at(state: &State, key: StoreKey, id: EventId) -> Owner {
+    let store = &state.stores[key];
+    owner::owner_of(state, store, &store.log[id].event)
 }
 
 /// Whether a consumer here has the group of a message, and wants it.
@@ -168,10 +178,8 @@ fn route_offer(
             return Ok(None);
         }
         *tries -= 1;
-        let state = &mut broker.storage.state;
-        let way = priority_of(state, key, consumer.conn, id);
-        match way.and_then(|priority| check_one_way(state, key, consumer.conn, id).map(|()| priority)) {
-            Ok(priority) if !waits_for_its_group(broker, key, id) => return Ok(Some((level, id, priority))),
+        match admit_to_route(broker, key, consumer.conn, id) {
+            Ok(priority) => return Ok(Some((level, id, priority))),
             Err(No::Unread) => return Err(id),
             _ if broker.storage.state.turn.have_looked_enough() => *tries = 0,
             _ => {}
@@ -182,12 +190,35 @@ fn route_offer(
     }
 }
 
+/// The priority of the way over a link, if a message may take it now.
+fn admit_to_route(broker: &mut Broker, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<i32, No> {
+    let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
+    let event = &store.log[id].event;
+    if store.expect_queue().routes.owners.is_some() && state.bodies.sight(event.body) == Sight::Away {
+        return Err(No::Unread);
+    }
+    let owner = owner::owner_of(state, store, event);
+    if owner::is_kept_from_routes(broker, key, id, owner) {
+        return Err(No::Never);
+    }
+    let priority = priority_of(&mut broker.storage.state, key, conn, (id, owner))?;
+    check_one_way(&mut broker.storage.state, key, conn, (id, owner))?;
+    let waits = !matches!(owner, Owner::There(_)) && waits_for_its_group(broker, key, id);
+    if waits { Err(No::Never) } else { Ok(priority) }
+}
+
 /// Refuses all ways but one for messages that must stay together: those of a group, and those of a queue that keeps its order.
 /// Of equal ways the first name counts; groups are spread over them.
-fn check_one_way(state: &mut State, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<(), No> {
+fn check_one_way(
+    state: &mut State,
+    key: StoreKey,
+    conn: crate::ConnId,
+    (id, owner): (EventId, Owner),
+) -> Result<(), No> {
     let (queue, body) = (state.stores[key].expect_queue(), state.stores[key].log[id].event.body);
     let group = match state.bodies.get(body) {
         _ if queue.routes.all.len() < 2 => return Ok(()),
+        _ if queue.routes.owners.as_ref().is_some_and(|owners| owners.known.is_exclusive) => None,
         _ if queue.is_exclusive() || queue.settings.forwarding.divert != Divert::WhenFull => None,
         None if state.bodies.sight(body) == Sight::Away => return Err(No::Unread),
         message => match message.and_then(group_number) {
@@ -202,7 +233,7 @@ fn check_one_way(state: &mut State, key: StoreKey, conn: crate::ConnId, id: Even
     let ways: Vec<_> = ways.collect();
     let ranks = ways.into_iter().filter_map(|(to, conn)| {
         let spread = group.map(|group| to.bytes().fold(group, |hash, byte| mix(hash ^ u64::from(byte))));
-        Some((Reverse(priority_of(state, key, conn, id).ok()?), spread, to))
+        Some((Reverse(priority_of(state, key, conn, (id, owner)).ok()?), spread, to))
     });
     let best = ranks.min().map(|(.., to)| to);
     let own = state.links.of_conn(conn).and_then(|link| link.neighbour_name());
@@ -210,7 +241,12 @@ fn check_one_way(state: &mut State, key: StoreKey, conn: crate::ConnId, id: Even
 }
 
 /// How good the way over a link is for a message: that to the best of the brokers that want it.
-fn priority_of(state: &mut State, key: StoreKey, conn: crate::ConnId, id: EventId) -> Result<i32, No> {
+fn priority_of(
+    state: &mut State,
+    key: StoreKey,
+    conn: crate::ConnId,
+    (id, owner): (EventId, Owner),
+) -> Result<i32, No> {
     let link = state.links.of_conn(conn).map(|link| Arc::clone(&link.name)).ok_or(No::Never)?;
     let store = state.stores.get(key).ok_or(No::Never)?;
     let event = &store.log.get(id).ok_or(No::Never)?.event;
@@ -242,6 +278,7 @@ fn priority_of(state: &mut State, key: StoreKey, conn: crate::ConnId, id: EventI
     let ways = demand
         .iter()
         .filter(|demand| !barred.contains(&demand.broker))
+        .filter(|demand| !matches!(owner, Owner::There(owner) if owner != demand.broker))
         .filter(leads_over)
         .filter(matches)
         .filter_map(|demand| {

@@ -4,6 +4,8 @@
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
 use crate::link::flow::sender;
+use crate::link::owner::agree;
+use crate::link::roster::KEEPS;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
 use crate::link::routing::{gossip, idle, plan, stays};
@@ -128,6 +130,8 @@ pub(super) fn tell_demand(broker: &mut Broker) {
             broker.storage.state.links.demand.forget(key);
             continue;
         };
+        // Other brokers must know that a consumer is exclusive before they know of the consumer.
+        agree::review(broker, &name);
         let wanted = wanted(broker, key).filter(|_| !broker.storage.state.is_out_of_reach(&name));
         let links = &mut broker.storage.state.links;
         if let Some(due) = links.demand.lingers(key, wanted.is_some(), now) {
@@ -167,13 +171,20 @@ pub(super) fn follow_demand(here: &mut Broker) -> bool {
             Key::Queue(name) => links.demand.learn(name),
             Key::Channel(name) => links.interest.look_at(Arc::clone(name)),
             Key::Topic(name) => here.storage.state.topics.distant.look_at(Arc::clone(name)),
-            Key::Awaited(broker) => here.storage.state.topics.distant.look_at_broker(broker),
+            Key::Awaited(broker) => {
+                here.storage.state.topics.distant.look_at_broker(broker);
+                links.contests.learn(broker);
+            }
             Key::Link(_) => {}
         }
     }
-    if std::mem::replace(&mut links.topology, topology) != topology {
+    let has_moved = std::mem::replace(&mut links.topology, topology) != topology;
+    if has_moved || changed.contains(&Key::Awaited(KEEPS.into())) {
         links.demand.plan_all();
-        links.interest.look_at_all();
+        agree::review_all_soon(&mut here.storage.state);
+    }
+    if has_moved {
+        here.storage.state.links.interest.look_at_all();
         here.storage.state.topics.distant.look_at_all();
         plan::plan_static(here);
         gossip::learn_ways(&mut here.storage);
@@ -260,7 +271,8 @@ pub(crate) fn withdraw_demand(storage: &mut Storage, key: StoreKey) {
     let links = &mut storage.state.links;
     links.demand.forget(key);
     if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
-        network.set(Key::Queue(name), None, now);
+        network.set(Key::Queue(Arc::clone(&name)), None, now);
+        links.contests.look_at(name);
         storage.work.schedule(Task::Talk);
     }
 }

@@ -4,6 +4,7 @@ use crate::command::ConnId;
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::flow::parked;
+use crate::link::owner::agree;
 use crate::link::peer::connect::{Concern, Link};
 use crate::link::peer::{connect, explain};
 use crate::link::roster;
@@ -61,6 +62,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     let now = engine.state().now.mono;
     let more_parked = parked::move_on(&mut engine.broker);
     if engine.state().links.table.is_empty() {
+        agree::end_all(&mut engine.broker);
         engine.broker.storage.state.topics.receipts.note_no_links();
         return distant::follow_topics(engine) | interest::follow_interest(&mut engine.broker) | more_parked;
     }
@@ -92,6 +94,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     demand::tell_demand(&mut engine.broker);
     abroad::tell_topics(&mut engine.broker);
     let unplanned = demand::follow_demand(&mut engine.broker);
+    let unplanned = agree::review_due(&mut engine.broker, is_tick) || unplanned;
     let more_topics = distant::follow_topics(engine);
     let more_channels = interest::follow_interest(&mut engine.broker);
     if is_tick {

@@ -29,7 +29,7 @@ fn shared_queues(state: &State) -> Vec<StoreKey> {
 }
 
 /// Whether a consumer would at once take any message that the queue's demand asks for.
-fn is_idle(broker: &Broker, key: StoreKey) -> bool {
+pub(crate) fn is_idle(broker: &Broker, key: StoreKey) -> bool {
     let (state, queue) = (&broker.storage.state, broker.storage.state.stores[key].expect_queue());
     let has_room =
         |consumer: &Consumer| consumer.window(state.settings.max_window) > 0 && consumer.withheld.is_empty();
@@ -69,7 +69,9 @@ pub(super) fn forget(storage: &mut Storage, name: &str) {
 fn may_give(store: &Store) -> bool {
     let may_move = |queue: &Queue| {
         let forwarding = &queue.settings.forwarding;
-        forwarding.reroute == Reroute::Auto && forwarding.divert == Divert::WhenFull && !queue.is_exclusive()
+        let is_exclusive =
+            queue.is_exclusive() || queue.routes.owners.as_ref().is_some_and(|it| it.known.is_exclusive);
+        forwarding.reroute == Reroute::Auto && forwarding.divert == Divert::WhenFull && !is_exclusive
     };
     let queue = store.expect_queue();
     !store.came_from.is_empty()

@@ -105,7 +105,7 @@ fn leads_back(state: &State, queue: &str, passed: &[BrokerId]) -> bool {
 }
 
 /// The transmission queue of the shortest open way to a broker that leads through none of these.
-pub(super) fn way_without(state: &mut State, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
+pub(crate) fn way_without(state: &mut State, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
     let broker = *state.links.named_brokers.get(state.links.rosters.renamed(to).unwrap_or(to))?;
     let next = state.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
     let queue = *state.queues.get(state.links.sending_link(next)?.transmission_queue()?)?;

@@ -4,6 +4,7 @@ use crate::access::Subject;
 use crate::broker::Broker;
 use crate::link::Links;
 use crate::link::flow::sender;
+use crate::link::owner::agree;
 use crate::link::routing::demand;
 use crate::queue::routes::{RemoteConsumers, SHARE};
 use crate::scheduler::Task;
@@ -67,9 +68,17 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
         let share = share_of(exit, &exits, &consumers);
         shares.push((Arc::clone(&exit.to), share, !exit.settings.hop_priority));
     }
+    let is_picky = demand.iter().any(|there| !there.selectors.is_empty() || !there.copies.is_empty());
     if let Some(queue) = broker.storage.state.store_mut(key).and_then(Store::queue_mut) {
         queue.routes.demand = demand;
         queue.routes.plan(&shares);
+    }
+    // Before any message takes a new route.
+    agree::review(broker, of.name());
+    let routes = &broker.storage.state.stores[key].expect_queue().routes;
+    if is_picky && routes.owners.as_ref().is_some_and(|owners| !owners.known.others.is_empty()) {
+        // A message that the owner of its group does not select is for the consumers here.
+        broker.look_again_everywhere(key);
     }
     for consumer in demand::route_consumers(&broker.storage.state, key) {
         if let Some(consumer) = broker.clients.consumers.get_mut(consumer) {

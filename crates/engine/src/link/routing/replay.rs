@@ -5,9 +5,10 @@ use crate::broker::Broker;
 use crate::client::redelivery::Tries;
 use crate::ingest::event::Facts;
 use crate::link::flow::receive;
+use crate::link::owner::{self, Owner};
 use crate::link::routing::stays;
 use crate::queue::Queue;
-use crate::queue::routes::RemoteConsumers;
+use crate::queue::routes::{RemoteConsumers, Routes};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
@@ -18,7 +19,6 @@ use postroad_model::settings::Reroute;
 use postroad_model::transit::Transit;
 use postroad_network::Key;
 use postroad_record::{Extra, Place, Record, Removal, StoredEvent};
-use postroad_selector::Selector;
 use std::sync::Arc;
 
 /// Milliseconds that a message rests at most where messages of the queue go back and forth.
@@ -112,12 +112,10 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
         let (event, is_ready) = (entry.event.clone(), matches!(entry.hold, Hold::Ready));
         at = event.id + 1;
         let Some(path) = passed(&event).filter(|_| is_ready) else { continue };
-        let is_selective = broker.storage.state.stores[key]
-            .expect_queue()
-            .routes
-            .consuming()
-            .any(|demand| !demand.selectors.is_empty());
-        if is_selective && !broker.load_or_wait(key, event.id, Task::Talk) {
+        let routes = &broker.storage.state.stores[key].expect_queue().routes;
+        let must_read =
+            has_other_owners(routes) || routes.consuming().any(|demand| !demand.selectors.is_empty());
+        if must_read && !broker.load_or_wait(key, event.id, Task::Talk) {
             broker.storage.state.links.demand.reads_resting = true;
             return (again, Some(event.id));
         }
@@ -129,8 +127,11 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
             }
             continue;
         }
-        let here = &broker.storage.state.stores[key].expect_queue().rings;
-        if here.all().any(|consumer| broker.consumer_wants(consumer, key, event.id)) {
+        let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
+        let is_for_another = matches!(owner::owner_of(state, store, &event), Owner::There(_));
+        if !is_for_another
+            && store.expect_queue().rings.all().any(|consumer| broker.consumer_wants(consumer, key, event.id))
+        {
             continue;
         }
         begin_anew(broker, key, event.id);
@@ -141,8 +142,7 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
 
 /// Stores a message of a queue anew, without its path and its origin. For consumers it stays the same message (NET-1105).
 pub(super) fn begin_anew(broker: &mut Broker, key: StoreKey, id: EventId) {
-    let store = &broker.storage.state.stores[key];
-    let Entry { event, failed, counted, on_disk, .. } = store.log[id].clone();
+    let event = &broker.storage.state.stores[key].log[id].event;
     let before = event.extra.as_deref().cloned().unwrap_or_default();
     let extra = Extra {
         transit: before
@@ -153,25 +153,42 @@ pub(super) fn begin_anew(broker: &mut Broker, key: StoreKey, id: EventId) {
         message_id: before.message_id,
         ..Extra::default()
     };
-    let facts = Facts { expires: store.leaves_at(&event), ..Facts::of(&event) };
+    broker.storage.prove_identity(key);
+    move_message(broker, (key, id), key, extra);
+}
+
+/// Moves a message to the end of a queue, with its time to live, its failed attempts and their annotations. Gives its id there.
+pub(crate) fn move_message(
+    broker: &mut Broker,
+    (key, id): (StoreKey, EventId),
+    to: StoreKey,
+    extra: Extra,
+) -> EventId {
+    let store = &broker.storage.state.stores[key];
+    let Entry { event, failed, counted, on_disk, .. } = store.log[id].clone();
+    let facts = Facts { expires: store.leaves_at(&event), stays_on_disk: on_disk, ..Facts::of(&event) };
     let failed = failed.max(u32::from(on_disk && id <= store.sent_before_start));
     let added = store.outcome_annotations.get(id).map(|added| added.section.clone());
-    broker.storage.prove_identity(key);
-    let new = broker.store_event(key, event.body, &facts, Some(Arc::new(extra)));
-    receive::keep_tries(&mut broker.storage, key, new, Tries { failed, counted });
+    let new = broker.store_event(to, event.body, &facts, Some(Arc::new(extra)));
+    receive::keep_tries(&mut broker.storage, to, new, Tries { failed, counted });
     if let Some(annotations) = added {
         broker
             .storage
-            .record(Record::Annotated { place: Place::Store(key), event: new, annotations }, on_disk);
+            .record(Record::Annotated { place: Place::Store(to), event: new, annotations }, on_disk);
     }
     broker.take_out(key, &[id], Removal::Forwarded);
     broker.storage.work.end_long_step();
+    new
 }
 
 /// Whether no consumer here takes every message of a queue.
 fn are_all_selective(broker: &Broker, key: StoreKey) -> bool {
-    let rings = &broker.storage.state.stores[key].expect_queue().rings;
-    rings.all().all(|consumer| broker.clients.consumers[consumer].is_selective())
+    let Queue { rings, routes, .. } = broker.storage.state.stores[key].expect_queue();
+    has_other_owners(routes) || rings.all().all(|consumer| broker.clients.consumers[consumer].is_selective())
+}
+
+fn has_other_owners(routes: &Routes) -> bool {
+    routes.owners.as_ref().is_some_and(|owners| !owners.known.others.is_empty())
 }
 
 fn may_concern(state: &State, key: StoreKey) -> bool {
@@ -180,17 +197,26 @@ fn may_concern(state: &State, key: StoreKey) -> bool {
 
 /// The other brokers with consumers that a message of a queue may go to, and whose selectors let it pass.
 pub(crate) fn brokers_that_want(state: &State, key: StoreKey, event: &StoredEvent) -> Vec<BrokerId> {
-    let view = state.bodies.get(event.body).map(|message| View { message, event });
-    let passes = |selector: &Selector| view.as_ref().is_some_and(|view| state.turn.passes(selector, view));
-    let wants =
-        |demand: &&RemoteConsumers| demand.selectors.is_empty() || demand.selectors.iter().any(passes);
-    let store = &state.stores[key];
-    let consuming = store.expect_queue().routes.consuming();
-    consuming
-        .filter(|it| stays::stays(state, store, event, it).is_none())
-        .filter(wants)
-        .map(|it| it.broker)
-        .collect()
+    let (store, routes) = (&state.stores[key], &state.stores[key].expect_queue().routes);
+    let owner = owner::owner_of(state, store, event);
+    let may_have = |there: &&RemoteConsumers| match owner {
+        Owner::There(owner) => there.broker == owner,
+        Owner::Unsettled(_) => {
+            routes.owners.as_ref().is_none_or(|it| !it.known.circle.contains(&there.broker))
+        }
+        Owner::Any | Owner::Here(_) => true,
+    };
+    let wants = |there: &&RemoteConsumers| {
+        stays::stays(state, store, event, there).is_none() && selects(state, event, there)
+    };
+    routes.consuming().filter(may_have).filter(wants).map(|there| there.broker).collect()
+}
+
+/// Whether the selectors of another broker's consumers let a message pass.
+pub(crate) fn selects(state: &State, event: &StoredEvent, there: &RemoteConsumers) -> bool {
+    let view = || state.bodies.get(event.body).map(|message| View { message, event });
+    there.selectors.is_empty()
+        || view().is_some_and(|view| there.selectors.iter().any(|it| state.turn.passes(it, &view)))
 }
 
 /// Whether a message that has passed some brokers can reach one of those that want it.
@@ -203,7 +229,7 @@ pub(super) fn leads_on(state: &mut State, wanted: &[BrokerId], of: &Key, passed:
 }
 
 /// The brokers that a message has passed on its way to any consumer; `None` if it has passed none, or is for this queue alone.
-pub(super) fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
+pub(crate) fn passed(event: &StoredEvent) -> Option<&[BrokerId]> {
     let transit = event.extra.as_ref()?.transit.as_ref()?;
     (transit.destination.is_none() && !transit.path.is_empty()).then_some(transit.path.as_slice())
 }

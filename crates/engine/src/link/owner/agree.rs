@@ -1,0 +1,432 @@
+//! How the brokers that share a queue agree on the owners of its keys.
+//!
+//! A broker claims keys in rounds. Another one answers a round when it knows of no owner, does not claim the keys itself, and has sent
+//! their messages home. A message is always at some broker, but may slip from one that has yet to answer to one that has. So the claim
+//! is won by two rounds between which no broker has moved a message.
+
+use crate::broker::Broker;
+use crate::command::ConsumerKey;
+use crate::link::owner::home::Sweep;
+use crate::link::owner::statement::{self, Answer, Claim, PREFIX, Rank, Statement};
+use crate::link::roster;
+use crate::link::routing::{demand, idle};
+use crate::queue::owners::{Keys, Known, WHOLE_QUEUE, Wishes};
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::store::Store;
+use postroad_model::id::{BrokerId, StoreKey};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Milliseconds that a broker which can't be reached any more stays an owner: its link may be back at once.
+const GRACE_MS: u64 = 5_000;
+/// Milliseconds after which a round counts as answered. A broker that hangs must not stop the others.
+const PATIENCE_MS: u64 = 10_000;
+/// Queues that one turn reviews.
+const AT_ONCE: usize = 256;
+
+/// The queues about whose keys brokers may have to agree, by name. A broker answers also for a queue that it does not have.
+#[derive(Debug, Default)]
+pub(crate) struct Contests {
+    all: BTreeMap<Arc<str>, Contest>,
+    /// Those of which another broker has a statement, whether it shares the queue or not.
+    told: BTreeSet<Arc<str>>,
+    /// Those that are to be reviewed.
+    due: BTreeSet<Arc<str>>,
+    /// Those that wait for a neighbour to confirm messages.
+    waiting: BTreeSet<Arc<str>>,
+    rounds: u64,
+}
+
+#[derive(Debug, Default)]
+struct Contest {
+    /// False while no other broker shares the queue.
+    is_open: bool,
+    own: Statement,
+    is_published: bool,
+    /// The statements of the others, and since when each can't be reached, if that is so.
+    others: BTreeMap<BrokerId, (Statement, Option<u64>)>,
+    /// When the present round began, in monotonic milliseconds.
+    asked_at: u64,
+    /// The keys of the round before, and the moves that each broker had made then.
+    before: Option<(Keys, Vec<(BrokerId, u64)>)>,
+    /// Keys whose last owner was another broker.
+    foreign: Keys,
+    /// Own groups that had no consumer at the last tick, and those that had none at the one before, too.
+    unused: (Keys, Keys),
+    sweep: Sweep,
+}
+
+impl Contests {
+    /// An entry about a broker has changed in the table.
+    pub(crate) fn learn(&mut self, name: &str) {
+        self.due.extend(name.strip_prefix(PREFIX).map(Arc::from));
+    }
+
+    /// A queue is to be reviewed.
+    pub(crate) fn look_at(&mut self, queue: Arc<str>) {
+        self.due.insert(queue);
+    }
+
+    /// Whether an answer waits for a neighbour to confirm messages.
+    pub(crate) fn are_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// The messages of a queue that go home.
+    pub(super) fn sweep_of(&mut self, queue: &str) -> Option<&mut Sweep> {
+        self.all.get_mut(queue).map(|contest| &mut contest.sweep)
+    }
+
+    /// Why messages of a queue wait for longer than a round trip, for operators.
+    pub(crate) fn delay_of(&self, queue: &str) -> Option<&'static str> {
+        let contest = self.all.get(queue)?;
+        if contest.others.values().any(|(_, lost)| lost.is_some()) {
+            return Some(
+                "the broker that serves the queue or their group can't be reached, and keeps it for 5 seconds",
+            );
+        }
+        let is_claimed =
+            contest.own.claim.is_some() || contest.others.values().any(|(it, _)| it.claim.is_some());
+        is_claimed.then_some("the brokers have yet to agree which of them serves the queue or their group")
+    }
+}
+
+/// The consumers of a queue have changed, or dispatch has met a key without an owner.
+pub(crate) fn review_soon(storage: &mut Storage, queue: StoreKey) {
+    storage.state.links.contests.due.insert(Arc::clone(&storage.state.stores[queue].name));
+    storage.work.schedule(Task::Talk);
+}
+
+/// Links have changed.
+pub(crate) fn review_all_soon(state: &mut State) {
+    let holding =
+        state.stores.awake().filter(|store| !store.came_from.is_empty() && demand::is_public_queue(store));
+    let names: Vec<Arc<str>> = holding.map(|store| Arc::clone(&store.name)).collect();
+    let contests = &mut state.links.contests;
+    contests.due.extend(contests.all.keys().chain(&contests.told).cloned().chain(names));
+}
+
+/// Reviews the queues that are due, and each second those of which somebody says something; whether there is more to do.
+pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
+    let Contests { all, due, waiting, .. } = &mut broker.storage.state.links.contests;
+    due.append(waiting);
+    if is_tick {
+        let busy = all.iter().filter(|(_, contest)| contest.is_published || !contest.others.is_empty());
+        let busy: Vec<Arc<str>> = busy.map(|(name, _)| Arc::clone(name)).collect();
+        due.extend(busy.iter().cloned());
+        busy.iter().for_each(|name| note_unused(&mut broker.storage.state, name));
+    }
+    for _ in 0..AT_ONCE {
+        let Some(name) = broker.storage.state.links.contests.due.pop_first() else { return false };
+        review(broker, &name);
+    }
+    true
+}
+
+/// The last link is deleted: this broker serves all of its queues.
+pub(crate) fn end_all(broker: &mut Broker) {
+    let links = &mut broker.storage.state.links;
+    let Contests { all, rounds, .. } = std::mem::take(&mut links.contests);
+    links.contests.rounds = rounds;
+    all.keys().for_each(|name| end(broker, name));
+}
+
+/// No other broker shares a queue any more.
+fn end(broker: &mut Broker, name: &str) {
+    let state = &mut broker.storage.state;
+    if let Some(network) = state.links.network.as_mut() {
+        statement::publish(network, name, None, state.now.mono);
+    }
+    let key = queue_named(state, name);
+    if let Some(key) = key.filter(|key| state.stores[*key].expect_queue_mut().routes.owners.take().is_some())
+    {
+        dispatch_again(broker, key);
+    }
+}
+
+fn note_unused(state: &mut State, name: &str) {
+    let used =
+        queue_named(state, name).map(|key| state.stores[key].expect_queue().groups.buckets().collect());
+    let Some(contest) = state.links.contests.all.get_mut(name) else { return };
+    let unused = contest.own.owns - used.unwrap_or_default();
+    contest.unused = (unused, unused & contest.unused.0);
+}
+
+fn queue_named(state: &State, name: &str) -> Option<StoreKey> {
+    state.queues.get(name).copied().filter(|key| demand::is_public_queue(&state.stores[*key]))
+}
+
+/// The facts about a queue at this broker.
+#[derive(Default)]
+struct Here {
+    first: Option<ConsumerKey>,
+    rank: Option<Rank>,
+    /// The groups that its consumers have.
+    groups: Keys,
+    /// Messages of other brokers lie here, and no consumer takes them. A new owner must not overtake them.
+    has_leftovers: bool,
+    /// Other brokers with consumers.
+    takers: BTreeSet<BrokerId>,
+    /// A consumer is idle, here or at another broker.
+    is_one_idle: bool,
+}
+
+fn look_at(broker: &Broker, key: StoreKey) -> Here {
+    let store = &broker.storage.state.stores[key];
+    let (queue, first) = (store.expect_queue(), store.expect_queue().rings.first());
+    let rank = first.filter(|_| queue.is_exclusive()).map(|(turn, consumer)| Rank {
+        asked: queue.rings.has_exclusive(),
+        priority: turn.priority(),
+        since: broker.clients.consumers[consumer].since,
+    });
+    let has_groups =
+        !queue.groups.is_empty() || queue.routes.owners.as_ref().is_some_and(|it| !it.known.own.is_empty());
+    Here {
+        first: first.map(|(_, consumer)| consumer),
+        rank,
+        groups: queue.groups.buckets().collect(),
+        has_leftovers: first.is_none() && !store.came_from.is_empty(),
+        takers: queue.routes.consuming().map(|there| there.broker).collect(),
+        is_one_idle: has_groups
+            && (queue.routes.consuming().any(|there| there.is_idle) || idle::is_idle(broker, key)),
+    }
+}
+
+/// Brings this broker's statement about a queue up to date, and with it the queue's dispatch.
+pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
+    let key = queue_named(&broker.storage.state, name);
+    let here = key.map(|key| look_at(broker, key)).unwrap_or_default();
+    let state = &mut broker.storage.state;
+    let (own, now, follows_rules) = (BrokerId(state.broker_id), state.now.mono, roster::has_rosters(state));
+    let Some(network) = state.links.network.as_mut().filter(|_| follows_rules) else { return };
+    let circle = statement::circle(network, own, name);
+    let mut contest = state.links.contests.all.remove(name).unwrap_or_default();
+    match statement::is_told(network, name) {
+        true => state.links.contests.told.insert(Arc::clone(name)),
+        false => state.links.contests.told.remove(name),
+    };
+    contest.hear(statement::read(network, name, &circle), &circle, now);
+    let is_used = here.rank.is_some()
+        || here.has_leftovers
+        || !contest.own.owns.is_empty()
+        || !here.takers.is_disjoint(&circle);
+    let is_shared = !contest.others.is_empty() || (circle.len() > 1 && is_used);
+    if !is_shared {
+        // An exclusive queue is reviewed again when links change.
+        state.links.contests.all.extend(here.rank.map(|_| (Arc::clone(name), Contest::default())));
+        if contest.is_open {
+            end(broker, name);
+        }
+        return;
+    }
+    let mut wishes = take_wishes(state, key);
+    contest.keep_and_give_up(own, &here);
+    let wanted = contest.wanted(own, &here, &mut wishes);
+    if let Some(key) = key {
+        // Dispatch stops sending before this broker answers that it has.
+        contest.tell_dispatch(broker, key, &circle, &here);
+        let owners =
+            broker.storage.state.stores[key].expect_queue_mut().routes.owners.get_or_insert_default();
+        *owners.wishes.get_mut() = Wishes { are_new: false, ..wishes };
+    }
+    contest.claim_and_answer(broker, (name, key), &circle, wanted);
+    key.into_iter().for_each(|key| contest.tell_dispatch(broker, key, &circle, &here));
+    let links = &mut broker.storage.state.links;
+    let said = Some(&contest.own).filter(|said| here.has_leftovers || **said != Statement::default());
+    if let Some(network) = links.network.as_mut().filter(|_| said.is_some() || contest.is_published) {
+        statement::publish(network, name, said, now);
+    }
+    contest.is_published = said.is_some();
+    links.contests.all.insert(Arc::clone(name), contest);
+}
+
+fn take_wishes(state: &mut State, key: Option<StoreKey>) -> Wishes {
+    let queue = key.and_then(|key| state.store_mut(key)).and_then(Store::queue_mut);
+    queue
+        .and_then(|queue| queue.routes.owners.as_mut())
+        .map(|owners| owners.wishes.take())
+        .unwrap_or_default()
+}
+
+fn dispatch_again(broker: &mut Broker, key: StoreKey) {
+    broker.look_again_everywhere(key);
+    broker.storage.work.schedule(Task::Dispatch(key));
+}
+
+impl Contest {
+    fn hear(&mut self, said: BTreeMap<BrokerId, Statement>, circle: &BTreeSet<BrokerId>, now: u64) {
+        self.others.retain(|broker, (statement, lost)| {
+            let Statement { rank, owns, .. } = *statement;
+            *statement = Statement { rank, owns, ..Statement::default() };
+            !circle.contains(broker) && !owns.is_empty() && now < *lost.get_or_insert(now) + GRACE_MS
+        });
+        self.others.extend(said.into_iter().map(|(broker, statement)| (broker, (statement, None))));
+        self.foreign = (self.foreign | self.of_others(|_, it| it.owns)) - self.own.owns;
+    }
+
+    fn of_others(&self, keys: impl Fn(BrokerId, &Statement) -> Keys) -> Keys {
+        Keys::union(self.others.iter().map(|(broker, (statement, _))| keys(*broker, statement)))
+    }
+
+    /// The broker whose consumer is the first of an exclusive queue; `None` if the queue is not exclusive.
+    fn first(&self, own: BrokerId) -> Option<BrokerId> {
+        let ranks =
+            self.others.iter().map(|(broker, (it, _))| (it.rank, *broker)).chain([(self.own.rank, own)]);
+        ranks.filter_map(|(rank, broker)| Some((rank?.order(), broker))).min().map(|(_, broker)| broker)
+    }
+
+    /// Gives up the keys that this broker can't serve, or that another one owns with a better right after a partition.
+    fn keep_and_give_up(&mut self, own: BrokerId, here: &Here) {
+        let whole = Keys::of(WHOLE_QUEUE);
+        self.own.rank = here.rank;
+        if !std::mem::replace(&mut self.is_open, true) {
+            // Its consumers were served while it was alone.
+            self.own.owns = (here.groups | whole) - self.of_others(|_, it| it.owns);
+        }
+        let owns = self.own.owns;
+        self.own.owns = match self.first(own) {
+            Some(first) if first == own => owns & whole,
+            None if here.first.is_some() => {
+                let unused = if here.is_one_idle { self.unused.1 - here.groups } else { Keys::default() };
+                owns - whole
+                    - unused
+                    - self.of_others(|broker, it| if broker < own { it.owns } else { Keys::default() })
+            }
+            _ => Keys::default(),
+        };
+        self.unused = (self.unused.0 & self.own.owns, self.unused.1 & self.own.owns);
+    }
+
+    /// The keys that this broker is to claim. Also brings its offers up to date.
+    fn wanted(&mut self, own: BrokerId, here: &Here, wishes: &mut Wishes) -> Keys {
+        let (none, whole) = (Keys::default(), Keys::of(WHOLE_QUEUE));
+        let (owned, first) = (self.own.owns | self.of_others(|_, it| it.owns), self.first(own));
+        let takes_groups = first.is_none() && here.first.is_some();
+        wishes.here = if takes_groups { wishes.here - owned - whole } else { none };
+        wishes.elsewhere.retain(|taker, keys| {
+            *keys = *keys - owned - wishes.here;
+            first.is_none() && here.takers.contains(taker) && !keys.is_empty()
+        });
+        self.own.offers = wishes.elsewhere.iter().map(|(taker, keys)| (*taker, *keys)).collect();
+        if !takes_groups {
+            return if first == Some(own) { whole - owned } else { none };
+        }
+        let offered =
+            self.of_others(|_, it| Keys::union(it.offers.iter().filter(|(to, _)| *to == own).map(|it| it.1)));
+        // Of two claims that cross, that of the lower id stays. A later one does not begin.
+        let claimed = self.own.claimed();
+        let taken =
+            self.of_others(|broker, it| if broker < own { it.claimed() } else { it.claimed() - claimed });
+        (wishes.here | offered) - whole - owned - taken
+    }
+
+    fn claim_and_answer(
+        &mut self,
+        broker: &mut Broker,
+        (name, key): (&Arc<str>, Option<StoreKey>),
+        circle: &BTreeSet<BrokerId>,
+        wanted: Keys,
+    ) {
+        if self.own.claim.is_none_or(|claim| !(claim.keys - wanted).is_empty()) {
+            self.ask(&mut broker.storage.state, wanted);
+        }
+        // A claimant has the oldest messages, and keeps them, unless they were on their way to another owner.
+        let owned = self.own.owns | self.of_others(|_, it| it.owns);
+        let moving = (self.of_others(|_, it| it.claimed()) | (self.own.claimed() & self.foreign)) - owned;
+        let is_clear = self.sweep.go_on(broker, key, moving, circle);
+        let state = &mut broker.storage.state;
+        if !is_clear {
+            state.links.contests.waiting.insert(Arc::clone(name));
+        }
+        if self.count_answers(state, circle, wanted, is_clear) {
+            // The next round may have further keys, whose messages have to go home first.
+            state.links.contests.waiting.insert(Arc::clone(name));
+            broker.storage.work.schedule(Task::Talk);
+        }
+        let taken = self.own.claimed() | self.own.owns | owned;
+        let answers = self.others.iter().filter_map(|(&to, (statement, _))| {
+            let Claim { round, keys } = statement.claim?;
+            let given =
+                self.own.answers.iter().find(|answer| (answer.to, answer.round) == (to, round)).copied();
+            given.or_else(|| {
+                (is_clear && (keys & taken).is_empty()).then_some(Answer {
+                    to,
+                    round,
+                    moves: self.sweep.moves,
+                })
+            })
+        });
+        self.own.answers = answers.collect();
+    }
+
+    /// Begins a round, or ends the claim if no key is wanted.
+    fn ask(&mut self, state: &mut State, keys: Keys) {
+        state.links.contests.rounds += 1;
+        let round = (state.links.incarnation, state.links.contests.rounds);
+        self.own.claim = (!keys.is_empty()).then_some(Claim { round, keys });
+        self.before = self.before.take().map(|(before, moves)| (before & keys, moves));
+        self.asked_at = state.now.mono;
+    }
+
+    /// Ends the round if all brokers have answered it; whether it has ended.
+    fn count_answers(
+        &mut self,
+        state: &mut State,
+        circle: &BTreeSet<BrokerId>,
+        wanted: Keys,
+        is_clear: bool,
+    ) -> bool {
+        let (own, Some(claim)) = (BrokerId(state.broker_id), self.own.claim) else { return false };
+        let moves_of = |broker: &BrokerId| {
+            let answers = self.others.get(broker).into_iter().flat_map(|(statement, _)| &statement.answers);
+            let mut moves = answers.filter(|it| (it.to, it.round) == (own, claim.round)).map(|it| it.moves);
+            Some((
+                *broker,
+                if *broker == own { is_clear.then_some(self.sweep.moves)? } else { moves.next()? },
+            ))
+        };
+        let won = match circle.iter().map(moves_of).collect::<Option<Vec<_>>>() {
+            Some(moves) => {
+                let before = self.before.replace((claim.keys, moves.clone()));
+                before
+                    .filter(|(_, before)| *before == moves)
+                    .map_or_else(Keys::default, |(keys, _)| keys & claim.keys)
+            }
+            None if state.now.mono >= self.asked_at + PATIENCE_MS => {
+                tracing::warn!(
+                    "a broker has not agreed in time: this one serves an exclusive queue or a group without it"
+                );
+                claim.keys
+            }
+            None => return false,
+        };
+        self.own.owns = self.own.owns | won;
+        self.ask(state, wanted - won);
+        true
+    }
+
+    fn tell_dispatch(&self, broker: &mut Broker, key: StoreKey, circle: &BTreeSet<BrokerId>, here: &Here) {
+        let others = self
+            .others
+            .iter()
+            .map(|(broker, (it, _))| (*broker, it.owns))
+            .filter(|(_, keys)| !keys.is_empty());
+        let known = Known {
+            circle: circle.clone(),
+            is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some(),
+            active: here.first.filter(|_| self.own.owns.has(WHOLE_QUEUE)),
+            own: self.own.owns,
+            others: others.collect(),
+        };
+        let queue = broker.storage.state.stores[key].expect_queue_mut();
+        let owners = queue.routes.owners.get_or_insert_default();
+        let attaches = self.others.values().filter_map(|(it, _)| it.rank).map(|rank| rank.since);
+        owners.latest_attach = attaches.max().unwrap_or(0);
+        if owners.known != known {
+            owners.known = known;
+            dispatch_again(broker, key);
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! One owner in the network for each *key*: an exclusive queue, or a bucket of message groups (docs/adr/0010).
+//!
+//! Only the owner delivers the messages of a key, and the others send theirs to it. Without an owner they wait. Brokers `agree` on a
+//! new owner, and before that the messages that were under way go `home` to their places. Flows carry all of them as ever, so these
+//! rules can delay a message, but can neither lose nor double it.
+
+pub(crate) mod agree;
+pub(crate) mod home;
+mod statement;
+
+use crate::broker::Broker;
+use crate::link::routing::{replay, stays};
+use crate::queue::owners::{Keys, Owners, WHOLE_QUEUE};
+use crate::queue::routes::RemoteConsumers;
+use crate::scheduler::mix;
+use crate::state::State;
+use crate::store::Store;
+use postroad_model::id::{BrokerId, EventId, StoreKey};
+use postroad_network::Key;
+use postroad_record::StoredEvent;
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+/// The broker whose consumers may have a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Owner {
+    /// Any: the message has no key, or its owner is not to get it.
+    Any,
+    /// This one, which owns this key.
+    Here(u16),
+    There(BrokerId),
+    /// None yet, for this key.
+    Unsettled(u16),
+}
+
+fn owners_of(store: &Store) -> Option<&Owners> {
+    store.expect_queue().routes.owners.as_deref()
+}
+
+/// The owner of a message of a queue. One that is not in memory counts as having no group.
+pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Owner {
+    let (queue, Some(owners)) = (store.expect_queue(), owners_of(store)) else { return Owner::Any };
+    let Some(key) =
+        owners.key_of(queue, state.bodies.get(event.body)).filter(|_| event.destination().is_none())
+    else {
+        return Owner::Any;
+    };
+    if owners.known.own.has(key) {
+        // The next consumer here may be younger than one at another broker.
+        let is_served =
+            key != WHOLE_QUEUE || queue.rings.first().map(|(_, first)| first) == owners.known.active;
+        return if is_served { Owner::Here(key) } else { Owner::Unsettled(key) };
+    }
+    let Some(&(owner, _)) = owners.known.others.iter().find(|(_, keys)| keys.has(key)) else {
+        return Owner::Unsettled(key);
+    };
+    // As on one broker, a message that the owner of its group does not select, or has refused, is for all others (QU-11).
+    let was_passed_on = replay::passed(event).is_some_and(|path| path.contains(&owner));
+    let is_not_for = |there: &RemoteConsumers| {
+        stays::stays(state, store, event, there).is_some()
+            || (key != WHOLE_QUEUE && (was_passed_on || !replay::selects(state, event, there)))
+    };
+    if queue.routes.consuming().any(|there| there.broker == owner && is_not_for(there)) {
+        Owner::Any
+    } else {
+        Owner::There(owner)
+    }
+}
+
+/// Whether a consumer here that wants a message must not have it now. If its key has no owner, this broker will claim it.
+pub(crate) fn is_kept_from_consumers(state: &State, store: &Store, id: EventId) -> bool {
+    match (owner_of(state, store, &store.log[id].event), owners_of(store)) {
+        (Owner::Unsettled(key), Some(owners)) => {
+            let mut wishes = owners.wishes.borrow_mut();
+            wishes.are_new |= !wishes.here.has(key);
+            wishes.here = wishes.here | Keys::of(key);
+            true
+        }
+        (owner, _) => matches!(owner, Owner::There(_)),
+    }
+}
+
+/// Whether a message must not take any route now. If its group has no owner, a broker with consumers is asked to claim it.
+pub(crate) fn is_kept_from_routes(broker: &mut Broker, queue: StoreKey, id: EventId, owner: Owner) -> bool {
+    match owner {
+        Owner::Any | Owner::There(_) => false,
+        Owner::Here(WHOLE_QUEUE) | Owner::Unsettled(WHOLE_QUEUE) => true,
+        Owner::Here(_) => {
+            let here = &broker.storage.state.stores[queue].expect_queue().rings;
+            here.all().any(|consumer| broker.consumer_wants(consumer, queue, id))
+        }
+        Owner::Unsettled(key) => offer(&mut broker.storage.state, queue, id, key),
+    }
+}
+
+/// Asks the nearest broker that wants a message to take its group; idle ones come first. False if none that shares the queue wants it.
+fn offer(state: &mut State, queue: StoreKey, id: EventId, key: u16) -> bool {
+    let store = &state.stores[queue];
+    let Some(owners) = owners_of(store) else { return false };
+    let wishes = owners.wishes.borrow();
+    if wishes.here.has(key) || wishes.elsewhere.values().any(|keys| keys.has(key)) {
+        return true;
+    }
+    drop(wishes);
+    let event = &store.log[id].event;
+    let wants = |there: &&RemoteConsumers| {
+        owners.known.circle.contains(&there.broker)
+            && stays::stays(state, store, event, there).is_none()
+            && replay::selects(state, event, there)
+    };
+    let takers: Vec<_> =
+        store.expect_queue().routes.consuming().filter(wants).map(|it| (it.broker, it.is_idle)).collect();
+    let of = Key::Queue(Arc::clone(&store.name));
+    let Some(network) = state.links.network.as_mut() else { return false };
+    let ranks = takers.into_iter().map(|(broker, is_idle)| {
+        let ways = state.links.names.keys().filter_map(|link| network.way(link, broker, &[], Some(&of)).ok());
+        let spread = broker.0.iter().fold(u64::from(key), |hash, byte| mix(hash ^ u64::from(*byte)));
+        (!is_idle, Reverse(ways.map(|way| way.priority).max()), spread, broker)
+    });
+    let (Some((.., taker)), Some(owners)) = (ranks.min(), owners_of(&state.stores[queue])) else {
+        return false;
+    };
+    let mut wishes = owners.wishes.borrow_mut();
+    let offered = wishes.elsewhere.entry(taker).or_default();
+    *offered = *offered | Keys::of(key);
+    wishes.are_new = true;
+    true
+}

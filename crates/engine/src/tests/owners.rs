@@ -1,0 +1,198 @@
+//! An exclusive queue and a message group have one consumer in the network, and keep their order when it changes.
+
+use super::meaning::{linked, play, stuck};
+use super::network::Network;
+use super::script::continue_with;
+use postroad_model::definition::{Direction, LinkSettings};
+use postroad_testkit::proves;
+
+/// Brokers `a`, `c` and `d` around the hub `b`. At most three messages wait behind each link.
+fn star() -> Network {
+    let mut net = Network::new(&["a", "b", "c", "d"]);
+    for (spoke, name) in [(0, "a"), (2, "c"), (3, "d")] {
+        net.link(spoke, "b", 1, LinkSettings { prefetch: 3, ..LinkSettings::default() });
+        net.link(1, name, spoke, LinkSettings { prefetch: 3, ..LinkSettings::default() });
+    }
+    play(&mut net, "pass 2");
+    net
+}
+
+fn part(net: &mut Network, is_apart: bool) {
+    net.apart = is_apart;
+    if is_apart {
+        net.cut();
+    }
+}
+
+#[test]
+fn only_the_first_consumer_of_an_exclusive_queue_is_served() {
+    let mut net = star();
+    play(
+        &mut net,
+        "acd: queue jobs exclusive=true
+         d: consume D jobs
+         c: consume C jobs
+         a: consume A jobs; publish jobs 1..3; got A =
+         c: publish jobs 4; got C =
+         d: consume D2 jobs; got D = 1..4; ack D 1; close D
+         c: got C = 4 2 3; ack C 2 3 4
+         a: consume first jobs priority=1
+         d: publish jobs 5; got D2 =
+         a: got A =; got first = 5",
+    );
+    proves("NET-1301");
+}
+
+#[test]
+fn messages_on_the_way_to_a_consumer_that_leaves_keep_their_order_for_the_next_one() {
+    for (queue, facts) in [("exclusive=true", ""), ("", "{group=g}")] {
+        for next in ["a", "b", "c", "d"] {
+            let mut net = star();
+            play(
+                &mut net,
+                &format!(
+                    "abcd: queue jobs {queue}
+                     c: consume C jobs credit=2
+                     a: publish jobs 1..12{facts}
+                     c: got C = 1 2; ack C 1; fail C 2; close C
+                     pass 2
+                     {next}: consume N jobs credit=3
+                     a: publish jobs 13{facts}
+                     {next}: got N = 2*1 3 4; close N
+                     c: consume C2 jobs
+                     pass 1
+                     c: got C2 = 2*1 3..13"
+                ),
+            );
+        }
+    }
+    proves("NET-1303");
+}
+
+#[test]
+fn the_copies_of_a_join_keep_their_order_too() {
+    let mut net = star();
+    play(
+        &mut net,
+        "acd: queue jobs exclusive=true
+         c: consume C jobs credit=1
+         a: channel events; join events->jobs; publish events 1..12
+         c: got C = 1; close C
+         d: consume D jobs
+         d: got D = 1..12",
+    );
+}
+
+#[test]
+fn messages_are_back_in_their_places_after_a_restart() {
+    for restart in ["crash", "restart", "restart checkpoint"] {
+        let mut net = star();
+        play(
+            &mut net,
+            "acd: queue jobs exclusive=true
+             c: consume C jobs credit=0
+             a: publish jobs 1..12
+             c: close C
+             pass 1
+             a: consume A jobs credit=0
+             a: stored jobs = 1..12; close A",
+        );
+        continue_with(&mut net.brokers[0], restart);
+        net.cut();
+        play(
+            &mut net,
+            "a: stored jobs = 1..12\npass 8\nd: consume D jobs\nd: view jobs depth=12; stored jobs = 1..12",
+        );
+    }
+}
+
+#[test]
+fn a_group_stays_with_its_consumer_wherever_its_messages_are_sent() {
+    let mut net = star();
+    play(
+        &mut net,
+        "acd: queue jobs
+         c: consume C jobs
+         a: publish jobs 1{group=g}
+         a: consume A jobs
+         a: publish jobs 2{group=g} 3{group=h} 4
+         d: consume D jobs
+         d: publish jobs 5{group=g} 6{group=h}
+         c: got C = 1 2 5
+         a: got A = 4 3 6
+         d: got D =",
+    );
+    proves("NET-1302");
+}
+
+#[test]
+fn a_message_that_the_consumer_of_its_group_refuses_is_for_other_brokers() {
+    let mut net = linked(&[(0, 1)]);
+    play(
+        &mut net,
+        "ab: queue jobs; consume X jobs
+         a: publish jobs 1{group=g} 2{group=g}
+         a: got X = 1 2; refuse X 2
+         b: got X = 2",
+    );
+}
+
+#[test]
+fn two_brokers_that_begin_a_group_at_the_same_time_agree_on_one_consumer() {
+    let mut net = star();
+    play(&mut net, "ac: queue jobs; consume X jobs");
+    for (broker, message) in [(0, "publish jobs 1{group=g}"), (2, "publish jobs 2{group=g}")] {
+        continue_with(&mut net.brokers[broker], message);
+    }
+    net.settle();
+    let mut got = [0, 2].map(|broker| net.brokers[broker].consumers["X"].got.len());
+    got.sort_unstable();
+    assert_eq!(got, [0, 2]);
+}
+
+#[test]
+fn a_group_that_no_consumer_has_begun_goes_to_an_idle_one() {
+    let mut net = linked(&[(0, 1)]);
+    play(
+        &mut net,
+        "ab: queue jobs
+         b: consume B jobs credit=1
+         a: publish jobs 1{group=g} 2..4{group=h} 5{group=g}
+         a: consume A jobs
+         pass 5
+         a: got A = 2..4
+         b: got B = 1",
+    );
+}
+
+#[test]
+fn each_part_of_a_cut_network_has_an_owner_after_a_while_and_the_older_one_stays() {
+    let mut net = linked(&[(0, 1)]);
+    play(&mut net, "ab: queue jobs exclusive=true\nb: consume B jobs\na: consume A jobs");
+    part(&mut net, true);
+    play(&mut net, "a: publish jobs 1\nb: publish jobs 2; got B = 2\npass 3\na: got A =");
+    assert!(stuck(&mut net, 0)[0].contains("keeps it for 5 seconds"));
+    play(&mut net, "pass 4\na: got A = 1");
+    part(&mut net, false);
+    play(&mut net, "pass 40\na: publish jobs 3; got A =\nb: got B = 3");
+    proves("NET-1304");
+}
+
+#[test]
+fn a_broker_that_does_not_answer_holds_up_a_new_owner_for_ten_seconds() {
+    let mut net = linked(&[(0, 1), (0, 2)]);
+    play(&mut net, "ab: queue jobs; consume X jobs");
+    (net.stalled, net.is_mute) = (Some(2), true);
+    play(&mut net, "a: publish jobs 1{group=g} 2\npass 8\na: got X = 2\npass 3\na: got X = 1");
+}
+
+#[test]
+fn brokers_that_do_not_share_a_queue_in_both_directions_serve_their_own_consumers() {
+    let mut net = Network::new(&["a", "b"]);
+    net.link(0, "b", 1, LinkSettings { direction: Direction::Out, ..LinkSettings::default() });
+    play(
+        &mut net,
+        "ab: queue jobs exclusive=true; consume X jobs
+         ab: publish jobs 1; got X = 1",
+    );
+}

@@ -1,0 +1,283 @@
+//! Twins: one history of clients runs on a single broker and on a random network, and both must yield the same.
+//!
+//! Consumers come, go and hang at any broker. Each message says how often its delivery fails. The twins must agree on the deliveries of
+//! each message, on their counts, and on its end. In both, a key is with one consumer at a time, the messages of a key keep the order of
+//! their entry broker, and no message waits beside a consumer that may take it. `POSTROAD_CASES_FACTOR` multiplies the histories.
+
+use super::broker::Broker;
+use super::histories::config;
+use super::meaning::play;
+use super::network::Network;
+use super::script::{attempted, stored};
+use crate::command::Settlement;
+use postroad_model::definition::LinkSettings;
+use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+
+const QUEUES: [(&str, &str); 4] =
+    [("plain", ""), ("once", "publisher_dedupe=message-id"), ("solo", "exclusive=true"), ("grouped", "")];
+const ONCE: usize = 1;
+const SOLO: usize = 2;
+const GROUPED: usize = 3;
+/// Brokers with clients. Further ones only pass messages on.
+const SITES: usize = 3;
+
+#[derive(Clone, Debug)]
+enum Deed {
+    /// So many messages with one message-id or group, each of which fails so often.
+    Send { site: usize, queue: usize, count: usize, name: u8, failures: u32 },
+    /// A consumer attaches. It takes so many messages, and then hangs.
+    Attach { site: usize, queue: usize, credit: u64 },
+    /// One of the consumers leaves.
+    Leave(usize),
+}
+
+fn deed() -> impl Strategy<Value = Deed> {
+    let (credit, failures) =
+        (prop::sample::select(vec![0, 1, 3, 1_000]), prop::sample::select(vec![0, 0, 1, 2, 3]));
+    prop_oneof![
+        3 => (0..SITES, 0..4usize, 1..7usize, 0..3u8, failures)
+            .prop_map(|(site, queue, count, name, failures)| Deed::Send { site, queue, count, name, failures }),
+        3 => (0..SITES, 0..4usize, credit).prop_map(|(site, queue, credit)| Deed::Attach { site, queue, credit }),
+        2 => (0..8usize).prop_map(Deed::Leave),
+    ]
+}
+
+/// For each broker but the first: the earlier one that it is linked with, perhaps a second one, and the links' `prefetch`.
+type Shape = Vec<(usize, Option<usize>, u32)>;
+
+fn shape() -> impl Strategy<Value = Shape> {
+    let links = (0..6usize, prop::option::weighted(0.3, 0..6usize), prop::sample::select(vec![1, 2, 1_000]));
+    prop::collection::vec(links, 1..6)
+}
+
+fn network(shape: &Shape) -> Network {
+    let names = &["a", "b", "c", "d", "e", "f"][..=shape.len()];
+    let mut net = Network::new(names);
+    net.brokers.iter_mut().for_each(|broker| broker.rests = false);
+    for (from, &(first, second, prefetch)) in (1..).zip(shape) {
+        for to in BTreeSet::from_iter([Some(first), second].into_iter().flatten().map(|to| to % from)) {
+            net.link(from, names[to], to, LinkSettings { prefetch, ..LinkSettings::default() });
+            net.link(to, names[from], from, LinkSettings { prefetch, ..LinkSettings::default() });
+        }
+    }
+    net
+}
+
+/// Runs a line of a script. The journals are checked once, at the end of the history.
+fn perform(broker: &mut Broker, line: &str) {
+    attempted(broker, line).unwrap();
+}
+
+struct Sent {
+    queue: usize,
+    site: usize,
+    name: u8,
+    failures: u32,
+    /// The delivery count of each of its deliveries.
+    counts: Vec<u32>,
+    is_done: bool,
+}
+
+impl Sent {
+    /// Its queue and its group, if it has one consumer at a time.
+    fn key(&self) -> Option<(usize, u8)> {
+        [(SOLO, 0), (GROUPED, self.name)].into_iter().find(|(queue, _)| *queue == self.queue)
+    }
+}
+
+struct Client {
+    name: String,
+    site: usize,
+    queue: usize,
+    credit: u64,
+}
+
+/// The delivery counts of each message or message-id, and the dead letters.
+type Yield = (BTreeMap<String, Vec<u32>>, BTreeSet<String>);
+
+/// One of the twins.
+struct World {
+    net: Network,
+    /// Few messages fill the window of some link.
+    is_narrow: bool,
+    sent: Vec<Sent>,
+    /// In the order of their attach.
+    clients: Vec<Client>,
+    attached: usize,
+    owners: BTreeMap<(usize, u8), String>,
+    /// The latest message of each key and entry broker that was delivered for the first time.
+    latest: BTreeMap<((usize, u8), usize), usize>,
+}
+
+impl World {
+    fn new(shape: &Shape) -> Self {
+        let (net, is_narrow) = (network(shape), shape.iter().any(|(.., prefetch)| *prefetch < 1_000));
+        let (sent, clients, owners, latest) = Default::default();
+        let mut world = Self { net, is_narrow, sent, clients, attached: 0, owners, latest };
+        for (site, (name, settings)) in (0..SITES).flat_map(|site| QUEUES.map(|queue| (site, queue))) {
+            perform(world.at(site), &format!("queue {name} max_delivery_attempts=3 {settings}"));
+        }
+        play(&mut world.net, "pass 2");
+        world
+    }
+
+    /// The sites are the last brokers, so that the first ones are in between.
+    fn at(&mut self, site: usize) -> &mut Broker {
+        let count = self.net.brokers.len();
+        &mut self.net.brokers[count - 1 - site % count]
+    }
+
+    fn act(&mut self, deed: &Deed) -> Result<(), TestCaseError> {
+        match *deed {
+            Deed::Send { site, queue, count, name, failures } => {
+                let (first, last) = (self.sent.len(), self.sent.len() + count - 1);
+                let facts = ["".into(), format!("id=m{name}"), "".into(), format!("group=g{name}")];
+                perform(
+                    self.at(site),
+                    &format!("publish {} {first}..{last}{{{}}}", QUEUES[queue].0, facts[queue]),
+                );
+                let failures = if queue == ONCE { 0 } else { failures };
+                self.sent.resize_with(last + 1, || Sent {
+                    queue,
+                    site,
+                    name,
+                    failures,
+                    counts: Vec::new(),
+                    is_done: false,
+                });
+            }
+            Deed::Attach { site, queue, credit } => {
+                // Twins of a message-id are told apart only where they meet, so these consumers share a broker.
+                let (name, site) = (format!("C{}", self.attached), if queue == ONCE { 0 } else { site });
+                self.attached += 1;
+                perform(self.at(site), &format!("consume {name} {} credit={credit}", QUEUES[queue].0));
+                self.clients.push(Client { name, site, queue, credit });
+            }
+            Deed::Leave(_) if self.clients.is_empty() => {}
+            Deed::Leave(which) => {
+                let Client { name, site, .. } = self.clients.remove(which % self.clients.len());
+                perform(self.at(site), &format!("close {name}"));
+                self.owners.retain(|_, owner| *owner != name);
+            }
+        }
+        self.come_to_rest()
+    }
+
+    /// Lets time pass until no message waits beside a consumer that may take it.
+    fn come_to_rest(&mut self) -> Result<(), TestCaseError> {
+        for _ in 0..150 {
+            self.net.settle();
+            while self.answer()? {
+                self.net.settle();
+            }
+            if self.starved().is_none() {
+                return Ok(());
+            }
+            self.net.wait(1_000);
+        }
+        Err(TestCaseError::fail(format!("message {:?} waits beside an idle consumer", self.starved())))
+    }
+
+    fn starved(&mut self) -> Option<usize> {
+        let places: Vec<(usize, String)> =
+            self.clients.iter().map(|client| (client.site, client.name.clone())).collect();
+        let got: Vec<usize> =
+            places.iter().map(|(site, name)| self.at(*site).consumers[name].got.len()).collect();
+        let idle = self.clients.iter().zip(got).filter(|(client, got)| (*got as u64) < client.credit);
+        let idle: Vec<&Client> = idle.map(|(client, _)| client).collect();
+        let is_twin = |sent: &Sent| {
+            sent.queue == ONCE
+                && self.sent.iter().any(|it| (it.queue, it.name, it.is_done) == (ONCE, sent.name, true))
+        };
+        // The messages of a group whose consumer hangs can fill the window of a link, which other groups need, too.
+        let hangs = |owner: &String| idle.iter().all(|client| client.name != *owner);
+        let mut waiting = self.sent.iter().filter(|sent| sent.queue == GROUPED && !sent.is_done);
+        let is_jammed =
+            self.is_narrow && waiting.any(|sent| self.owners.get(&(GROUPED, sent.name)).is_some_and(hangs));
+        self.sent.iter().position(|sent| {
+            let first = self.clients.iter().find(|client| client.queue == SOLO).map(|client| &client.name);
+            let owner =
+                if sent.queue == SOLO { first } else { sent.key().and_then(|key| self.owners.get(&key)) };
+            let may_take = |client: &&Client| {
+                client.queue == sent.queue && owner.is_none_or(|owner| *owner == client.name)
+            };
+            !(sent.is_done || is_twin(sent) || (is_jammed && sent.queue == GROUPED))
+                && idle.iter().any(may_take)
+        })
+    }
+
+    /// Consumers settle their new deliveries; whether there were any.
+    fn answer(&mut self) -> Result<bool, TestCaseError> {
+        let mut any = false;
+        for (name, site) in
+            self.clients.iter().map(|client| (client.name.clone(), client.site)).collect::<Vec<_>>()
+        {
+            let consumer = self.at(site).consumers.get_mut(&name).unwrap();
+            let from = std::mem::replace(&mut consumer.read, consumer.got.len());
+            let new = consumer.got[from..].to_vec();
+            for got in new {
+                let fails = self.note_delivery(&name, got.text.parse().unwrap(), got.count)?;
+                let failed =
+                    Settlement::Modified { failed: true, undeliverable_here: false, annotations: None };
+                self.at(site).settle(
+                    &name,
+                    got.tag,
+                    got.tag,
+                    if fails { failed } else { Settlement::Accepted },
+                );
+                any = true;
+            }
+        }
+        Ok(any)
+    }
+
+    /// Checks a delivery; whether it is to fail.
+    fn note_delivery(&mut self, consumer: &str, number: usize, count: u32) -> Result<bool, TestCaseError> {
+        let sent = &mut self.sent[number];
+        prop_assert!(!sent.is_done, "message {number} is delivered after its end");
+        if let Some(key) = sent.key() {
+            let first =
+                self.clients.iter().find(|client| client.queue == sent.queue).filter(|_| sent.queue == SOLO);
+            let owner =
+                self.owners.entry(key).or_insert_with(|| first.map_or(consumer, |it| &it.name).to_owned());
+            prop_assert_eq!(owner.as_str(), consumer, "the consumer of message {}", number);
+            let before =
+                sent.counts.is_empty().then(|| self.latest.insert((key, sent.site), number)).flatten();
+            prop_assert!(before < Some(number), "message {number} comes after {before:?}");
+        }
+        sent.counts.push(count);
+        let fails = sent.counts.len() <= sent.failures as usize;
+        sent.is_done = !fails || sent.counts.len() == 3;
+        Ok(fails)
+    }
+
+    /// Runs a history, and drains the queues.
+    fn run(mut self, deeds: &[Deed]) -> Result<Yield, TestCaseError> {
+        deeds.iter().try_for_each(|deed| self.act(deed))?;
+        while !self.clients.is_empty() {
+            self.act(&Deed::Leave(0))?;
+        }
+        (0..QUEUES.len()).try_for_each(|queue| self.act(&Deed::Attach { site: 1, queue, credit: 1_000 }))?;
+        play(&mut self.net, "pass 3");
+        self.come_to_rest()?;
+        let mut yielded = BTreeMap::<String, Vec<u32>>::new();
+        for (number, sent) in self.sent.iter().enumerate() {
+            let name = if sent.queue == ONCE { format!("m{}", sent.name) } else { number.to_string() };
+            yielded.entry(name).or_default().extend(&sent.counts);
+        }
+        self.net.brokers.iter_mut().for_each(Broker::check_digest);
+        Ok((yielded, self.net.brokers.iter_mut().flat_map(|broker| stored(broker, "DLQ").unwrap()).collect()))
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..config(20) })]
+
+    #[test]
+    fn a_network_yields_what_one_broker_yields(shape in shape(), deeds in prop::collection::vec(deed(), 5..30)) {
+        let alone = World::new(&Shape::new()).run(&deeds);
+        prop_assert!(alone.is_ok(), "on one broker: {alone:?}");
+        prop_assert_eq!(World::new(&shape).run(&deeds)?, alone?);
+    }
+}
