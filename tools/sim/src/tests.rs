@@ -180,7 +180,7 @@ fn the_ledger_finds_publications_that_the_ways_have_lost() {
 fn the_ledger_finds_other_faults_of_operators_days() {
     // Without a sabotage these histories are sound.
     for (sabotage, seed) in
-        [(Sabotage::NoHearsay, 22), (Sabotage::CopyAccepted, 2), (Sabotage::NoDeadLetters, 1)]
+        [(Sabotage::NoHearsay, 22), (Sabotage::CopyAccepted, 4), (Sabotage::NoDeadLetters, 1)]
     {
         let found =
             network::run_operators(&Plan { seed, sabotage, operations: 40, trace: 0, ..PLAN }).violation;
