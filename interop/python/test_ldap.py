@@ -120,6 +120,9 @@ def test_others_go_on_while_the_directory_is_away(directory, make_broker):
     directory.end()
     away = ask(broker, "ann")
     assert (away.status, away.message) == (503, "login refused: the LDAP directory is not available: try again later")
+    for command in (["status"], ["send", "orders", "x", "--url", broker.url]):
+        said = broker.cli(*command, "--user", "ann", "--password", "x").stderr
+        assert "try again later" in said and "password" not in said, said
     directory.start()
     assert ask(broker, "ann").status == 200
     proves("LGN-5")

@@ -17,6 +17,9 @@ def test_everything_that_a_release_offered_is_offered(kept, make_broker):
     sites.define(a, b)
     sites.fill(a)
     gone = set((kept / "offers.txt").read_text().splitlines()).difference(offers.of_program(a.folder))
+    # The release named these keys among the known ones, and refused each of them.
+    if (kept / "refused.txt").exists():
+        gone.difference_update((kept / "refused.txt").read_text().splitlines())
     cluster = Cluster(lambda words: make_broker(arguments=words))
 
     def still_gone():

@@ -64,6 +64,9 @@ def test_revoking_a_certificate_ends_its_logins(make_broker):
         for _ in $(seq 200); do grep -q x got && break; sleep 0.05; done
         postroad certificate revoke till.pem; ! wait $!""")
     assert "revoked" in (broker.folder / "why").read_text()
+    for command in (f"send q x {login}", f"status {login.replace(f'amqps://127.0.0.1:{amqp}', f'https://127.0.0.1:{https}')}"):
+        refused = broker.shell(f"postroad {command}")
+        assert refused.returncode != 2 and "get another client certificate" in refused.stderr, refused.stderr
     assert not is_in(till) and not is_in(connection(broker, https, "till")) and is_in(other)
     checked = broker.shell("openssl verify -crl_check -CAfile tls/client-ca.pem -CRLfile tls/client-crl.pem old.pem till.pem")
     assert checked.stderr.count("certificate revoked") == 2

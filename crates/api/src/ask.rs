@@ -3,12 +3,13 @@
 //! A new request is a row of the table below, under its answer.
 
 use crate::{
-    Change, ClientCount, ConsoleRequest, CountRequest, Counts, Custody, DefinitionView, DeletedRequest,
-    DeletedView, DemandView, Difference, EventView, ExplainedInterest, InterestRequest, InterestView,
-    JoinView, LinkOrder, MatchView, NetworkRequest, ObjectChange, ObjectView, Page, PublicationView, Purged,
-    Request, Resent, Response, RestingView, Retirement, RetirementView, RightOn, RightView, RouteView,
-    ScheduledView, SearchPlace, Selection, SettingsView, StatusView, StoreCount, StoreKind, StoreView,
-    TopicRequest, TopicView, Topology, TransactionRequest, TransactionView, Written,
+    BodyPiece, Change, ClientCount, ConsoleRequest, CountRequest, Counts, Custody, DefinitionView,
+    DeletedRequest, DeletedView, DemandView, Difference, EventView, ExplainedInterest, InterestRequest,
+    InterestView, JoinView, LinkOrder, MatchView, NetworkRequest, ObjectChange, ObjectQuery, ObjectView,
+    Page, PublicationView, Purged, Request, Resent, Response, RestingView, Retirement, RetirementView,
+    RightOn, RightView, RouteView, ScheduledView, SearchPlace, Selection, SettingsView, StatusView,
+    StoreCount, StoreKind, StoreView, TopicRequest, TopicView, Topology, TransactionRequest, TransactionView,
+    Written,
 };
 use bytes::Bytes;
 use postroad_model::definition::{Definition, Noun, Plain, Right};
@@ -118,6 +119,7 @@ table! {
     }
     Vec<ObjectView> = Response::Objects { items } => items, {
         list_objects(channel: Option<String>) => ListObjects { channel };
+        page_objects(query: ObjectQuery, after: Option<String>, limit: usize) => PageObjects { query, after, limit };
     }
     JoinView = Response::Join(view) => *view, {
         create_join(name: Option<String>, settings: JoinSettings) => CreateJoin { name, settings };
@@ -127,6 +129,7 @@ table! {
     }
     Vec<JoinView> = Response::Joins { items } => items, {
         list_joins(store: Option<String>) => ListJoins { store };
+        page_joins(store: Option<String>, after: Option<String>, limit: usize) => PageJoins { store, after, limit };
     }
     (String, u64) = Response::JoinDeleted { name, not_forwarded } => (name, not_forwarded), {
         delete_join(name: String, drain: bool) => DeleteJoin { name, drain };
@@ -217,6 +220,10 @@ table! {
     Vec<ClientCount> = Response::Counted(Counts::Clients(counts)) => counts, {
         count_clients(after: Option<u64>, limit: usize) =>
             Console(ConsoleRequest::Count(CountRequest::Clients { after, limit }));
+    }
+    BodyPiece<Bytes> = Response::Body(piece) => piece, {
+        body(kind: StoreKind, name: String, event: EventId, range: std::ops::Range<usize>) =>
+            Console(ConsoleRequest::Body { kind, name, event, range });
     }
     Custody = Response::Custody(custody) => custody, {
         custody(kind: StoreKind, name: String, event: EventId) => Console(ConsoleRequest::Custody { kind, name, event });

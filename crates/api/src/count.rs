@@ -3,6 +3,7 @@
 
 use crate::{StoreCounters, StoreKind};
 use postroad_model::id::WallMs;
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -50,6 +51,8 @@ pub struct StoreCount {
     pub kind: StoreKind,
     /// Whether its messages wait for a link to another broker.
     pub transmission: bool,
+    /// Whether it is a queue that an operator has paused.
+    pub paused: bool,
     /// Whether it is the broker's dead-letter queue, or another queue that begins with a dead letter.
     pub dead_letters: bool,
     /// Events stored.
@@ -99,7 +102,7 @@ pub struct ClientCount {
 pub const MAX_ENDS: usize = 16;
 
 /// A producer or consumer of a client.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct EndCount {
     /// The number of its link.
     pub link: u32,

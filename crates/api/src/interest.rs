@@ -3,6 +3,7 @@
 use crate::shown::{Word, word};
 use postroad_model::id::WallMs;
 use postroad_model::settings::InterestFilter;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Requests about interest.
@@ -32,7 +33,7 @@ pub enum InterestRequest {
 }
 
 /// A channel, and the neighbours that have something to do with it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct InterestView {
     /// The channel.
@@ -54,7 +55,7 @@ pub struct InterestView {
 }
 
 /// A neighbour with a channel of the same name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct InterestedView {
     /// Its name.
@@ -77,7 +78,7 @@ pub struct InterestedView {
 }
 
 /// Why a channel goes from one broker to another, or does not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ExplainedInterest {
     /// The channel.
@@ -91,7 +92,7 @@ pub struct ExplainedInterest {
 }
 
 /// One condition for events to cross.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConditionView {
     /// The condition that must hold.

@@ -24,21 +24,25 @@ pub use network::{
     AbsentView, Disposal, LinkOrder, NetworkRequest, RestingView, Retirement, RetirementView, RouteView,
 };
 pub use overview::{
-    Alarm, BrokerOverview, LinkOverview, NetworkLink, NetworkOverview, Notice, Overview, Severity,
+    Alarm, BrokerOverview, History, LinkOverview, MachineView, NetworkLink, NetworkOverview, Notice,
+    Overview, Severity,
 };
 pub use past::{Custody, DeletedRequest, DeletedView, PublicationView, ReturnView, SearchPlace};
-pub use request::{ConsoleRequest, ObjectChange, Page, Request, Resend, RightOn, Selection, StoreKind};
+pub use request::{
+    ConsoleRequest, ObjectChange, ObjectQuery, Page, Request, Resend, RightOn, Selection, StoreKind,
+};
 pub use rest::{
     ClientRow, Concerns, ConfigDiff, Conflict, Digest, Invited, Items, MemberView, Missing, Port, Problem,
-    Purged, Remarks, Resent, Session, Station, StoreRow, StreamAt, StreamCheck, Topology, Unasked,
+    Purged, Remarks, Resent, Rights, Session, Station, StoreRow, StreamAt, StreamCheck, Topology, Unasked,
 };
 pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
 pub use transactions::{TransactionRequest, TransactionView};
 pub use view::{
-    ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView, FlowView, JobView, JoinCounters,
-    JoinView, LinkView, NeighbourView, NetworkBrokerView, NetworkLinkView, ObjectView, Response, RightView,
-    ScheduledView, SettingsView, StatusView, StoreCounters, StoreView, Stuck, property_bytes,
+    BodyPiece, ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView, FlowView, JobView,
+    JoinCounters, JoinView, LinkView, NeighbourView, NetworkBrokerView, NetworkLinkView, ObjectView,
+    Response, RightView, ScheduledView, SettingsView, StatusView, StoreCounters, StoreView, Stuck,
+    property_bytes,
 };
 pub use written::{
     Change, Changed, Difference, Refused, Reload, Thing, Written, changed, differences, settled,

@@ -1,6 +1,7 @@
 //! Requests about the network of brokers, and the routes of queues in it.
 
 use crate::shown::{Word, word};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -47,7 +48,7 @@ pub enum Disposal {
 }
 
 /// What waits at one broker for another one that is gone, and what became of it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RetirementView {
     /// The broker that answers.
@@ -81,7 +82,7 @@ pub struct RetirementView {
 }
 
 /// A broker that is away, for whose subscribers messages wait.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AbsentView {
     /// Its name.
@@ -111,7 +112,7 @@ pub enum LinkOrder {
 }
 
 /// A link, and what it is to messages of a queue that no consumer here takes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RouteView {
     /// The link.
@@ -145,7 +146,7 @@ impl fmt::Display for RouteView {
 }
 
 /// Messages of a queue that can't go to the brokers which want them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RestingView {
     /// The queue.

@@ -1,11 +1,12 @@
 //! Overviews of a broker, and of a network of them: figures, links, alarms, recent events.
 
 use postroad_model::id::WallMs;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 /// How urgent something is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
     /// A notice: nobody needs to act.
@@ -19,7 +20,7 @@ pub enum Severity {
 }
 
 /// Something that lasts and needs somebody.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Alarm {
     /// The stable code.
@@ -43,7 +44,7 @@ pub struct Alarm {
 }
 
 /// Something that happened.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Notice {
     /// When, in wall-clock milliseconds.
@@ -61,7 +62,7 @@ pub struct Notice {
 }
 
 /// A broker at one look. Rates are messages a second over the last ten, samples are two minutes of them, oldest first.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Overview {
     /// Its name.
@@ -96,6 +97,12 @@ pub struct Overview {
     pub channels: usize,
     /// Joins defined.
     pub joins: usize,
+    /// Its disk and memory.
+    pub machine: Option<MachineView>,
+    /// Bytes of the messages that are in memory now.
+    pub message_memory: u64,
+    /// The limit for them.
+    pub message_memory_limit: u64,
     /// Samples of `in_rate`.
     pub stored: Vec<f64>,
     /// Samples of `out_rate`.
@@ -110,8 +117,40 @@ pub struct Overview {
     pub changes: Vec<Notice>,
 }
 
+/// The disk and the memory of a broker's process, in bytes. A figure that the system does not give is absent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MachineView {
+    /// The size of the file system with the data folder.
+    pub disk_bytes: Option<u64>,
+    /// The room on it that the broker may use.
+    pub disk_free_bytes: Option<u64>,
+    /// The free room below which `DISK_LOW` is raised.
+    pub disk_low_bytes: u64,
+    /// The resident memory of the process, without files that the system can drop.
+    pub memory_bytes: Option<u64>,
+    /// The limit of its container.
+    pub memory_limit_bytes: Option<u64>,
+}
+
+/// Up to a day of a broker or a store since the start. Each sample is a mean over `step_ms`; the oldest comes first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct History {
+    /// Milliseconds between two samples.
+    pub step_ms: u64,
+    /// When the step of the last sample began, in wall-clock milliseconds.
+    pub last: WallMs,
+    /// Messages stored in a second.
+    pub stored: Vec<f64>,
+    /// Messages delivered in a second.
+    pub delivered: Vec<f64>,
+    /// Messages held.
+    pub depth: Vec<f64>,
+}
+
 /// A link, as the broker at one end sees it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct LinkOverview {
     /// Its name.
@@ -139,7 +178,7 @@ pub struct LinkOverview {
 }
 
 /// The whole network at one look, as one of its brokers sees it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkOverview {
     /// The broker that was asked.
@@ -157,7 +196,7 @@ pub struct NetworkOverview {
 }
 
 /// A broker of the network. One that does not answer is shown as it answered last.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BrokerOverview {
     /// Whether it answers now.
@@ -174,7 +213,7 @@ pub struct BrokerOverview {
 }
 
 /// A link between two brokers. What only a broker knows that does not answer is absent.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkLink {
     /// One end: the first by name.

@@ -2,6 +2,7 @@
 
 use crate::StoreKind;
 use postroad_model::id::WallMs;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ pub enum DeletedRequest {
 }
 
 /// A deleted store that can be brought back.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DeletedView {
     /// Tells it from others of the same name.

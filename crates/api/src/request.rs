@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The kind of a store, when a request means only one kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum StoreKind {
     /// A channel.
@@ -55,6 +55,29 @@ pub struct Page {
     pub after: Option<String>,
     /// At most so many events.
     pub limit: usize,
+}
+
+/// Which named objects a list means.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObjectQuery {
+    /// Only those of this channel.
+    pub channel: Option<String>,
+    /// Only those of this owner: `native`, `global` or `client:ID`.
+    pub owner: Option<String>,
+    /// Only those with this text in their channel, owner or name, in small letters.
+    pub text: Option<String>,
+    /// Only those that clients made, or that read topics.
+    pub only_subscriptions: bool,
+    /// The cursors are the ids alone, without the channel.
+    pub by_id: bool,
+}
+
+impl ObjectQuery {
+    /// The place of an object in the list. The separator sorts before whatever a channel's name may hold.
+    #[must_use]
+    pub fn cursor(&self, channel: &str, id: &str) -> String {
+        if self.by_id { id.to_owned() } else { format!("{channel} {id}") }
+    }
 }
 
 /// The thing that a right is for.
@@ -217,6 +240,15 @@ pub enum Request {
         /// Which channel.
         channel: Option<String>,
     },
+    /// Lists a page of named objects, in the order of their cursors.
+    PageObjects {
+        /// Which ones.
+        query: ObjectQuery,
+        /// Only cursors after this one.
+        after: Option<String>,
+        /// At most so many.
+        limit: usize,
+    },
     /// Deletes a named object (OP-6).
     DeleteObject {
         /// Its channel.
@@ -286,6 +318,15 @@ pub enum Request {
     ListJoins {
         /// Only those from or to this store.
         store: Option<String>,
+    },
+    /// Lists a page of joins, in the order of their names.
+    PageJoins {
+        /// Only those from or to this store.
+        store: Option<String>,
+        /// Only names after this one.
+        after: Option<String>,
+        /// At most so many.
+        limit: usize,
     },
     /// Deletes a join (DEL-1, DEL-2).
     DeleteJoin {
@@ -443,6 +484,17 @@ pub enum ConsoleRequest {
         name: String,
         /// The event.
         event: EventId,
+    },
+    /// Reads a piece of the body of a stored message.
+    Body {
+        /// The kind of its store.
+        kind: StoreKind,
+        /// The store.
+        name: String,
+        /// The event.
+        event: EventId,
+        /// The bytes of the body that are wanted.
+        range: std::ops::Range<usize>,
     },
     /// Looks through a part of the subscriptions, sessions and retained publications.
     Publications {

@@ -6,6 +6,7 @@
 use crate::shown::{Word, word};
 use crate::{Difference, NetworkBrokerView, NetworkLinkView, Refused, Severity, StoreKind, Stuck};
 use postroad_model::id::EventId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ pub struct Items<T> {
 }
 
 /// A refusal.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
     /// Stable, for programs.
     pub code: String,
@@ -32,7 +33,7 @@ pub struct Problem {
 }
 
 /// What the answer about any one thing may say, besides its view.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Remarks {
     pub name: String,
@@ -55,14 +56,14 @@ pub struct Remarks {
 }
 
 /// How many events were removed.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Purged {
     pub purged: u64,
 }
 
 /// Dead letters went to where they belong, but for those that are `stuck`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Resent<S = Stuck> {
     pub resent: u64,
     pub stuck: Vec<S>,
@@ -72,7 +73,7 @@ pub struct Resent<S = Stuck> {
 }
 
 /// The other brokers of the network, and all links.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Topology {
     pub brokers: Vec<NetworkBrokerView>,
@@ -80,7 +81,7 @@ pub struct Topology {
 }
 
 /// Where a broker runs differently from its configuration file.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConfigDiff {
     pub file: Option<PathBuf>,
@@ -89,7 +90,7 @@ pub struct ConfigDiff {
 }
 
 /// An invitation for another broker.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Invited {
     pub broker: String,
@@ -103,7 +104,7 @@ pub struct Invited {
 }
 
 /// Who is logged in, and where clients connect.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Session {
     pub broker: String,
@@ -113,8 +114,16 @@ pub struct Session {
     pub amqp: Vec<Port>,
 }
 
+/// The caller's rights for the broker, or for one queue or topic.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Rights {
+    pub browse: bool,
+    pub manage: bool,
+}
+
 /// The port of a listener.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Port {
     pub port: u16,
@@ -122,14 +131,14 @@ pub struct Port {
 }
 
 /// The digest of a segment in a backup, in Base64.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Digest {
     pub sha256: String,
 }
 
 /// The streams of all brokers, compared.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StreamCheck {
     pub items: Vec<Conflict>,
@@ -138,7 +147,7 @@ pub struct StreamCheck {
 }
 
 /// A stream that these brokers lack.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Missing {
     pub stream: String,
@@ -146,7 +155,7 @@ pub struct Missing {
 }
 
 /// A broker that could not be asked.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Unasked {
     pub broker: String,
@@ -167,13 +176,15 @@ pub struct Station {
 }
 
 /// A queue or channel in a list.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StoreRow {
     pub name: String,
     pub kind: StoreKind,
     /// Whether it holds messages for a link.
     pub transmission: bool,
+    /// Whether it is a queue that an operator has paused.
+    pub paused: bool,
     /// Whether it takes dead letters.
     pub dead_letters: bool,
     /// For a queue its messages; for a channel those that its slowest join has yet to forward.
@@ -198,7 +209,7 @@ pub struct StoreRow {
 }
 
 /// A client in a list.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ClientRow {
     /// The number of its connection, as text: it has more digits than a number of JavaScript.
@@ -225,7 +236,7 @@ pub struct ClientRow {
 }
 
 /// A member, as operators see it.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MemberView {
     /// Its number.
@@ -257,7 +268,7 @@ pub struct MemberView {
 }
 
 /// The leader's findings about itself.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Concerns {
     /// The first damage on its disk.
@@ -267,7 +278,7 @@ pub struct Concerns {
 }
 
 /// A stream with the topic string that it has at one broker.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StreamAt {
     pub broker: String,
@@ -276,7 +287,7 @@ pub struct StreamAt {
 }
 
 /// Two streams that mix.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Conflict {
     pub first: StreamAt,

@@ -3,6 +3,7 @@
 
 use postroad_model::definition::{Reach, Switch};
 use postroad_model::id::WallMs;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One question about topics.
@@ -32,7 +33,7 @@ pub enum TopicRequest {
 }
 
 /// A setting of a topic, and the topic object that sets it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Inherited<T> {
     /// Its value.
     pub value: T,
@@ -41,7 +42,7 @@ pub struct Inherited<T> {
 }
 
 /// The state of a topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicView {
     /// The topic string.
     pub topic: String,
@@ -66,7 +67,7 @@ pub struct TopicView {
 }
 
 /// A subscription that matches a topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MatchView {
     /// The subscription, as `owner/name`; of a neighbour broker its name.

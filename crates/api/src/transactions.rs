@@ -1,6 +1,7 @@
 //! XA transactions that are prepared, and wait for their manager's decision (OW-17).
 
 use postroad_model::id::WallMs;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A request about prepared transactions.
@@ -18,7 +19,7 @@ pub enum TransactionRequest {
 }
 
 /// A prepared branch of an XA transaction.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TransactionView {
     /// Its Xid: format, global id and branch qualifier in hexadecimal digits, with colons between them.

@@ -10,8 +10,10 @@ use postroad_model::fields::Described;
 use postroad_model::id::{EventId, WallMs};
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
 use postroad_resolver::Explanation;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// An answer that is no refusal.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -189,6 +191,8 @@ pub enum Response {
     Counted(Counts),
     /// The clients that have or had a message.
     Custody(crate::Custody),
+    /// A piece of the body of a message.
+    Body(BodyPiece<bytes::Bytes>),
     /// Publications that a search has found.
     Publications {
         /// Those of this part.
@@ -216,14 +220,16 @@ pub enum Response {
 }
 
 /// A channel or queue as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, bound(serialize = "S: Serialize", deserialize = "S: Described"))]
+#[schemars(bound = "S: Default")]
 pub struct StoreView<S = SettingsView> {
     /// Its name.
     pub name: String,
     /// `channel` or `queue`.
     pub kind: StoreKind,
     /// Whether this answer made it.
+    #[schemars(skip)]
     pub created: bool,
     /// Its identity as an origin.
     pub store_uid: String,
@@ -232,6 +238,7 @@ pub struct StoreView<S = SettingsView> {
     pub made_by: Word,
     /// The settings, by the names of the specification.
     #[serde(flatten, serialize_with = "store_settings", deserialize_with = "settings")]
+    #[schemars(skip)]
     pub settings: S,
     /// Events stored.
     pub depth: u64,
@@ -264,7 +271,7 @@ pub struct StoreView<S = SettingsView> {
 }
 
 /// A purge, or the deletion of a store, that goes on in pieces.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JobView {
     /// Its number.
@@ -297,7 +304,7 @@ pub enum SettingsView {
 }
 
 /// Counters of a store since the broker started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StoreCounters {
     /// Events stored.
@@ -325,7 +332,7 @@ pub struct StoreCounters {
 }
 
 /// A named object as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ObjectView {
     /// `owner/name`, percent-encoded (NO-7).
@@ -337,12 +344,14 @@ pub struct ObjectView {
     /// Its channel.
     pub channel: String,
     /// Whether this answer made it.
+    #[schemars(skip)]
     pub created: bool,
     /// Its maker.
     #[serde(deserialize_with = "word")]
     pub created_by: Word,
     /// Its settings.
     #[serde(flatten, deserialize_with = "settings")]
+    #[schemars(skip)]
     pub settings: NamedObjectSettings,
     /// The selector that consumers brought to a shared object without one (SH-9).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -371,13 +380,14 @@ pub struct ObjectView {
     pub last_write_time: Option<WallMs>,
     /// Consumers attached.
     #[serde(rename(deserialize = "attached_consumers"))]
+    #[schemars(skip)]
     pub consumers: Vec<ConsumerView>,
     /// Purges under way.
     pub jobs: Vec<JobView>,
 }
 
 /// An attached consumer as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConsumerView {
     /// Client id.
@@ -389,18 +399,20 @@ pub struct ConsumerView {
 }
 
 /// A join as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinView {
     /// Its name.
     pub name: String,
     /// Whether this answer made it.
+    #[schemars(skip)]
     pub created: bool,
     /// Its maker.
     #[serde(deserialize_with = "word")]
     pub made_by: Word,
     /// Its settings.
     #[serde(flatten, deserialize_with = "settings")]
+    #[schemars(skip)]
     pub settings: JoinSettings,
     /// Its state.
     pub state: JoinState,
@@ -419,7 +431,7 @@ pub struct JoinView {
 }
 
 /// Counters of a join since the broker started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinCounters {
     /// Events stored at the destination.
@@ -443,8 +455,9 @@ pub struct JoinCounters {
 }
 
 /// A definition as operators see it: an alias, a remote queue, a broker alias or a link.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, bound(deserialize = "S: Described"))]
+#[schemars(bound = "S: Default")]
 pub struct DefinitionView<S = Definition> {
     /// Its name.
     pub name: String,
@@ -456,9 +469,11 @@ pub struct DefinitionView<S = Definition> {
     pub made_by: Word,
     /// Its kind, and its settings.
     #[serde(flatten, skip_serializing, deserialize_with = "settings")]
+    #[schemars(skip)]
     pub definition: S,
     /// For a link: its state.
     #[serde(flatten, deserialize_with = "link")]
+    #[schemars(skip)]
     pub link: Option<Box<LinkView>>,
     /// Why it leads nowhere now; only in answers about it alone (RES-6).
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -469,7 +484,7 @@ pub struct DefinitionView<S = Definition> {
 }
 
 /// The state of a link to another broker.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct LinkView {
     /// Its state.
@@ -499,7 +514,7 @@ pub struct LinkView {
 }
 
 /// A neighbour broker as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NeighbourView {
     /// Its name.
@@ -514,7 +529,7 @@ pub struct NeighbourView {
 }
 
 /// The flow of one queue over a link.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FlowView {
     /// The queue.
@@ -530,7 +545,7 @@ pub struct FlowView {
 }
 
 /// A dead letter that could not go where it should.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Stuck {
     /// Its id in the queue.
@@ -540,7 +555,7 @@ pub struct Stuck {
 }
 
 /// A broker of the network, and the way to it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkBrokerView {
     /// Its name.
@@ -556,7 +571,7 @@ pub struct NetworkBrokerView {
 }
 
 /// A link between two brokers of the network, as the broker at one end tells it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkLinkView {
     /// The broker that tells it.
@@ -572,7 +587,7 @@ pub struct NetworkLinkView {
 }
 
 /// A broker's demand for a queue, topic or channel.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DemandView {
     /// `queue`, `topic` or `channel`.
@@ -589,7 +604,7 @@ pub struct DemandView {
 }
 
 /// An event as a browse shows it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EventView {
     /// Its id.
@@ -626,11 +641,35 @@ pub struct EventView {
     pub message_id: Option<String>,
     /// Application properties as text values.
     #[serde(deserialize_with = "pairs")]
+    #[schemars(with = "BTreeMap<String, String>")]
     pub properties: Vec<(String, String)>,
     /// The body as text, if it is text.
     pub body: Option<String>,
+    /// The beginning of a body of bytes that are no text, in hexadecimal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_hex: Option<String>,
+    /// The entries of a body that is a map, as text values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_map: Option<BTreeMap<String, String>>,
+    /// The other fields of its AMQP properties as text values, such as `correlation_id` and `reply_to`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// Its message annotations as text values.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
     /// Whether a text was cut to 4 KiB, or properties were left out.
     pub cut: bool,
+}
+
+/// A piece of the body of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct BodyPiece<D = String> {
+    /// `text` (UTF-8), `bytes`, or `amqp`: the encoded sections of any other body.
+    pub form: Word,
+    /// Bytes of the whole body.
+    pub size: usize,
+    /// The piece; in JSON as Base64.
+    pub data: D,
 }
 
 /// Bytes of an item besides its texts, about.
@@ -644,7 +683,10 @@ impl EventView {
     pub fn bytes(&self) -> usize {
         let dead = self.dead_letter.as_ref();
         let dead = dead.map_or(0, |dead| dead.text.len() + dead.address.as_ref().map_or(0, String::len));
-        dead + texts(self.message_id.as_ref(), &self.properties, self.body.as_ref())
+        let maps = [&self.headers, &self.annotations].into_iter().chain(&self.body_map).flatten();
+        let maps: usize = maps.map(|(key, value)| PROPERTY_BYTES + key.len() + value.len()).sum();
+        let hex = self.body_hex.as_ref().map_or(0, String::len);
+        dead + maps + hex + texts(self.message_id.as_ref(), &self.properties, self.body.as_ref())
     }
 }
 
@@ -668,7 +710,7 @@ pub const fn property_bytes((key, value): &(String, String)) -> usize {
 }
 
 /// A message that waits for its delivery time as a list shows it (QU-9).
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScheduledView {
     /// Its number among those of its store, by which it can be cancelled.
@@ -689,6 +731,7 @@ pub struct ScheduledView {
     pub message_id: Option<String>,
     /// Application properties as text values.
     #[serde(deserialize_with = "pairs")]
+    #[schemars(with = "BTreeMap<String, String>")]
     pub properties: Vec<(String, String)>,
     /// The body as text, if it is text.
     pub body: Option<String>,
@@ -697,7 +740,7 @@ pub struct ScheduledView {
 }
 
 /// The dead-letter header in the form of the REST interface (DLQ-3).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DeadLetterView {
     /// The reason's word.
@@ -723,7 +766,7 @@ pub struct DeadLetterView {
 }
 
 /// The broker as operators see it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StatusView {
     /// Its name.
@@ -758,6 +801,10 @@ pub struct StatusView {
     pub messages: usize,
     /// Their bytes.
     pub message_bytes: u64,
+    /// Bytes of the messages that are in memory now.
+    pub message_memory: u64,
+    /// The limit for them: `memory` of `[limits]`. Above it producers wait.
+    pub message_memory_limit: u64,
     /// The disk has no room, so publishers are refused.
     pub disk_full: bool,
     /// The queue that takes dead letters.
@@ -767,7 +814,7 @@ pub struct StatusView {
 }
 
 /// Whether a user has a right, and why.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RightView {
     /// The user.

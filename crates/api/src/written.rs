@@ -5,6 +5,7 @@
 
 use postroad_model::definition::Noun;
 use postroad_model::fields::{self, Fault, Members, Settings};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -29,7 +30,7 @@ impl Written {
 }
 
 /// A setting that has another value now; both as people write them.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Change {
     /// Which one.
     pub setting: String,
@@ -40,9 +41,10 @@ pub struct Change {
 }
 
 /// Where the broker runs differently from the configuration file.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Difference {
     /// The kind of thing.
+    #[schemars(with = "String")]
     pub noun: Noun,
     /// Its name, of a named object `CHANNEL::NAME`.
     pub name: String,
@@ -58,7 +60,7 @@ pub struct Difference {
 }
 
 /// Result of reading the configuration file again.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Reload {
     /// Things that the file defines and that were not there.
@@ -78,16 +80,17 @@ pub struct Reload {
 }
 
 /// Something that is defined.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Thing {
     /// Its kind.
+    #[schemars(with = "String")]
     pub noun: Noun,
     /// Its name, of a named object `CHANNEL::NAME`.
     pub name: String,
 }
 
 /// A setting of a thing that has another value now.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Changed {
     /// The thing.
     #[serde(flatten)]
@@ -98,7 +101,7 @@ pub struct Changed {
 }
 
 /// A definition that could not be applied.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refused {
     /// The thing.
     #[serde(flatten)]

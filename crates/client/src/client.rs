@@ -174,7 +174,7 @@ async fn dial(options: &ConnectOptions) -> Result<TcpStream, Error> {
     let unreachable =
         |error: std::io::Error| Error::Unreachable { address: url.authority(), reason: error.to_string() };
     let connect = async {
-        let stream = TcpStream::connect((url.host.as_str(), url.port)).await.map_err(unreachable)?;
+        let stream = postroad_dial::connect(&url.host, url.port).await.map_err(unreachable)?;
         stream.set_nodelay(true).map_err(unreachable)?;
         Ok(stream)
     };

@@ -49,6 +49,9 @@ pub enum Error {
         /// The broker's reason.
         reason: String,
     },
+    /// The broker can't check the login now, as when its LDAP directory does not answer.
+    #[error("the broker can't check the login now")]
+    LoginUnchecked,
     /// One side broke the protocol.
     #[error("the protocol was broken: {0}")]
     Protocol(String),
@@ -88,7 +91,11 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn lost(error: &io::Error) -> Self {
-        Self::Lost { reason: error.to_string() }
+        // With TLS 1.3 a client hears only after its handshake that its certificate is refused.
+        match postroad_tls::reason(error) {
+            Some(reason) => Self::Insecure { address: "the broker".to_owned(), reason },
+            None => Self::Lost { reason: error.to_string() },
+        }
     }
 
     /// The broker's error, if it sent one.

@@ -282,10 +282,16 @@ impl State {
 
 /// The error for the user of a connection that failed.
 fn connection_error(error: &postroad_amqp::Error) -> Error {
+    use postroad_amqp::Error::PeerIncompatible as Peer;
+    use postroad_amqp_codec::sasl::SaslCode;
     match error {
-        postroad_amqp::Error::PeerIncompatible(
-            why @ (PeerIncompatible::Authentication(_) | PeerIncompatible::NoMechanism(_)),
-        ) => Error::Login { reason: why.to_string() },
+        Peer(PeerIncompatible::Authentication(SaslCode::Auth)) => {
+            Error::Login { reason: "unknown user or wrong password".to_owned() }
+        }
+        Peer(PeerIncompatible::Authentication(_)) => Error::LoginUnchecked,
+        Peer(why @ PeerIncompatible::NoMechanism(_)) => {
+            Error::Login { reason: format!("it wants another login ({why})") }
+        }
         other => Error::Protocol(other.to_string()),
     }
 }

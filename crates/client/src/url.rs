@@ -99,19 +99,11 @@ fn split_place(place: &str, default_port: u16) -> Result<(String, u16), UrlError
 
 /// Undoes percent-encoding.
 fn decode(text: &str) -> Result<String, UrlError> {
-    let bad = || UrlError::Encoding(text.to_owned());
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte == b'%' {
-            let mut digit = || rest.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or_else(bad);
-            let value = digit()? * 16 + digit()?;
-            bytes.push(u8::try_from(value).map_err(|_| bad())?);
-        } else {
-            bytes.push(byte);
-        }
-    }
-    String::from_utf8(bytes).map_err(|_| bad())
+    let is_escape =
+        |behind: &str| behind.get(..2).is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit()));
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8().ok();
+    let decoded = decoded.filter(|_| text.split('%').skip(1).all(is_escape));
+    decoded.map(String::from).ok_or_else(|| UrlError::Encoding(text.to_owned()))
 }
 
 impl fmt::Display for Url {

@@ -50,6 +50,8 @@ pub struct Config {
     pub oauth: Option<Provider<OauthSettings>>,
     /// `[tls]`.
     pub tls: TlsSettings,
+    /// `[proxy]`.
+    pub proxy: Option<crate::ProxySettings>,
     /// `[cluster]`.
     pub cluster: crate::ClusterSettings,
     /// `[[listener]]`.
@@ -71,6 +73,18 @@ impl Config {
         config.broker.auto_create_channels = vec![String::from("#")];
         config.listeners = Listener::development();
         config
+    }
+
+    /// Lowers the limits for memory that are not written, so that they fit into a container of so many bytes.
+    pub fn fit_into(&mut self, container: u64) {
+        let BrokerSettings { memory, client_memory, cache, .. } = &mut self.broker;
+        for ((limit, parts), is_written) in
+            [(memory, 4), (client_memory, 8), (cache, 16)].into_iter().zip(self.limits.sized)
+        {
+            if !is_written {
+                *limit = (*limit).min(container / parts).max(1 << 20);
+            }
+        }
     }
 
     /// Whether a directory or a token issuer has users for this broker.
@@ -108,6 +122,7 @@ impl Config {
             ldap: None,
             oauth: None,
             tls: TlsSettings::default(),
+            proxy: None,
             cluster: crate::ClusterSettings::default(),
             listeners: Vec::new(),
             definitions: Vec::new(),
@@ -124,8 +139,9 @@ impl Config {
         }
         self.ldap.iter_mut().for_each(|ldap| ldap.anchor(folder));
         self.oauth.iter_mut().for_each(|oauth| oauth.anchor(folder));
-        for user in &mut self.users {
-            if let Some(Password::File(path)) = &mut user.password {
+        let of_proxy = self.proxy.iter_mut().map(|proxy| &mut proxy.password);
+        for password in self.users.iter_mut().map(|user| &mut user.password).chain(of_proxy) {
+            if let Some(Password::File(path)) = password {
                 *path = folder.join(&*path);
             }
         }
@@ -173,11 +189,15 @@ pub struct StorageSettings {
     pub segment_size: u64,
     /// Bytes of journal after which a checkpoint is written; bounds the time of a restart.
     pub checkpoint_every: u64,
+    /// Freed segment files that are kept for reuse.
+    pub spare_segments: usize,
+    /// Free bytes of the disk below which `DISK_LOW` is raised; `None`: 2 GiB, or an eighth of a smaller disk.
+    pub warn_below: Option<u64>,
 }
 
 impl Default for StorageSettings {
     fn default() -> Self {
-        Self { segment_size: 64 << 20, checkpoint_every: 256 << 20 }
+        Self { segment_size: 64 << 20, checkpoint_every: 256 << 20, spare_segments: 16, warn_below: None }
     }
 }
 
@@ -202,6 +222,8 @@ pub struct LimitSettings {
     pub show_sender: bool,
     /// Bytes of the disk that are kept for administrators; `None`: 256 MiB, or a sixteenth of a smaller disk.
     pub admin_disk: Option<u64>,
+    /// Whether `memory`, `client_memory` and `cache` are written. Those that are not follow the limit of the container.
+    pub sized: [bool; 3],
 }
 
 impl Default for LimitSettings {
@@ -216,6 +238,7 @@ impl Default for LimitSettings {
             max_session_expiry: 30 * 24 * 3_600_000,
             show_sender: false,
             admin_disk: None,
+            sized: [false; 3],
         }
     }
 }

@@ -24,6 +24,8 @@ pub(crate) struct Table<'t> {
     title: String,
     pub(crate) at: Span,
     known: Vec<&'static str>,
+    /// Keys that have an error of their own. No advice names them.
+    refused: Vec<&'static str>,
     places: Places,
 }
 
@@ -62,7 +64,7 @@ impl<'t> Table<'t> {
         at: Span,
     ) -> Self {
         let places = Places { at, keys: BTreeMap::new() };
-        Self { sink, entries, title: title.into(), at, known: Vec::new(), places }
+        Self { sink, entries, title: title.into(), at, known: Vec::new(), refused: Vec::new(), places }
     }
 
     /// Whether the key is written with a text.
@@ -338,7 +340,7 @@ impl<'t> Table<'t> {
     /// Keys of features that exist and are not part of this version: an error of its own for each that is written.
     pub(crate) fn unsupported(&mut self, keys: &[&'static str]) {
         for key in keys {
-            self.known.push(key);
+            self.refused.push(key);
             if let Some((written, _)) = self.entries.get_key_value(*key) {
                 let message = format!("'{key}' in {} is not supported by this version", self.title);
                 self.sink.error(Code::NotSupported, written.span().into(), message, "remove it");
@@ -362,7 +364,7 @@ impl<'t> Table<'t> {
     pub(crate) fn finish(self) -> Places {
         for (key, _) in self.entries {
             let written = key.get_ref().as_ref();
-            if !self.known.contains(&written) && !self.sink.is_full() {
+            if !self.known.contains(&written) && !self.refused.contains(&written) && !self.sink.is_full() {
                 let message = format!("{} has no key {}", self.title, quote(written));
                 let advice = suggest::advice(written, &self.known);
                 self.sink.error(Code::UnknownKey, key.span().into(), message, advice);

@@ -52,3 +52,6 @@ pub(crate) use crate::manage::rules::note_dead_letter;
 
 // The job of a deleted store runs: it may be kept for `undelete`.
 pub(crate) use crate::manage::deleted::wait as keep_deleted;
+
+/// The order of the latest list of named objects, which its next pages use.
+pub(crate) use crate::manage::object_pages::ObjectOrder;

@@ -220,6 +220,8 @@ codes! {
     ObjectNotFound = "OBJECT_NOT_FOUND", "amqp:not-found", 404, None;
     /// No message waits for its delivery time under that number (QU-9).
     ScheduledNotFound = "SCHEDULED_NOT_FOUND", "amqp:not-found", 404, None;
+    /// The store holds no message with that event id.
+    MessageNotFound = "MESSAGE_NOT_FOUND", "amqp:not-found", 404, None;
     /// A queued program asks for the retained publications of a filter, and there is none.
     NothingRetained = "NOTHING_RETAINED", "amqp:not-found", 404, None;
     /// A thing of this name exists with other attributes (ERR-3).

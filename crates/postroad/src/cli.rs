@@ -83,6 +83,8 @@ enum Command {
         /// The data folder; overrides the configuration
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
+        #[command(flatten)]
+        form: print::Form,
     },
     /// Print a completion script for a shell
     ///
@@ -147,11 +149,47 @@ fn engine_thread(text: &str) -> Result<EngineThread, String> {
     }
 }
 
+/// The commands of `--help` by their purpose. Those that are missing here stand last.
+const GROUPS: [(&str, &str); 7] = [
+    ("Run a broker", "serve init check status config member demo"),
+    ("Send and receive", "send receive browse publish subscribe bench"),
+    (
+        "Queues, channels and topics",
+        "queue channel topic join named-object subscription stream template dlq undelete",
+    ),
+    ("Clients and rights", "client transaction user authority certificate"),
+    ("Networks of brokers", "link net broker interest alias remote broker-alias explain"),
+    ("Data", "backup restore recover upgrade journal import"),
+    ("This program", "context manual completions"),
+];
+
+/// The whole command line, with the commands of its help in groups.
+fn program() -> clap::Command {
+    let (program, mut listed) = (Cli::command(), String::new());
+    let group_of =
+        |name: &str| GROUPS.iter().position(|(_, names)| names.split(' ').any(|known| known == name));
+    for (at, (title, names)) in GROUPS.iter().enumerate() {
+        listed.push_str(&format!("{title}:\n"));
+        let others = program
+            .get_subcommands()
+            .filter(|command| at + 1 == GROUPS.len() && group_of(command.get_name()).is_none());
+        for command in names.split(' ').filter_map(|name| program.find_subcommand(name)).chain(others) {
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            listed.push_str(&format!("  {:<14}{about}\n", command.get_name()));
+        }
+        listed.push('\n');
+    }
+    program.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{listed}Options:\n{{options}}{{after-help}}"
+    ))
+}
+
 impl Cli {
     /// Reads the command line of this process. Ends the process on bad usage, and after a help text.
     pub(crate) fn read() -> Self {
         if std::env::args_os().nth(1).is_none_or(|first| first != "serve") {
-            return flags::parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+            return flags::parse(program, flags::command_first(std::env::args_os().collect()))
+                .unwrap_or_else(|error| error.exit());
         }
         let ServeOnly::Serve(serve) = ServeOnly::parse();
         Self { command: Command::Serve(serve) }
@@ -164,8 +202,8 @@ impl Cli {
             Command::Serve(serve) => serve.run(),
             Command::Operators(command) => command.run(),
             Command::Demo { what } => what.run().map_err(|error| Failure::failed(error.to_string())),
-            Command::Manual(manual) => manual.run(Cli::command()),
-            Command::Recover { config, data_dir } => recover(config, data_dir),
+            Command::Manual(manual) => manual.run(program()),
+            Command::Recover { config, data_dir, form } => recover(config, data_dir, form),
             Command::Completions { shell } => completions(shell),
         };
         match outcome {
@@ -201,10 +239,11 @@ impl ServeCommand {
     }
 }
 
-fn recover(config_file: Option<PathBuf>, data_dir: Option<PathBuf>) -> Outcome {
+fn recover(config_file: Option<PathBuf>, data_dir: Option<PathBuf>, form: print::Form) -> Outcome {
     let options = ServeOptions { config_file, data_dir, allow_open_remote: true, ..ServeOptions::default() };
     postroad_server::recover(&options).map_err(|error| Failure::failed(error.to_string()))?;
-    print::line(
+    form.tell(
+        &serde_json::json!({ "recovered": true }),
         "this is a broker of its own now: start it with 'postroad serve', and let others join it again",
     )
 }

@@ -130,6 +130,9 @@ pub enum ServeError {
     /// A certificate or its key can't be used.
     #[error(transparent)]
     Certificate(#[from] postroad_tls::FileError),
+    /// The exporter of spans can't be started.
+    #[error("traces can't be sent: {0}")]
+    Traces(#[source] std::io::Error),
     /// The system gives no thread.
     #[error("a thread can't be started: {0}")]
     Thread(#[source] std::io::Error),
@@ -232,6 +235,13 @@ pub fn recover(options: &ServeOptions) -> Result<(), ServeError> {
     Ok(reading.leave_cluster().map(drop).map_err(MemberError::from)?)
 }
 
+/// Tells systemd, if that has started the process, that the start is over.
+fn tell_ready() {
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!(%error, "systemd can't be told that the broker is ready");
+    }
+}
+
 /// How a broker came to its end.
 enum End {
     /// Stop.
@@ -258,6 +268,7 @@ fn serve_alone(
              channels are made when first used"
         );
     }
+    tell_ready();
     let mut reloads = broker.reload_requests();
     let end = runtime.block_on(async {
         loop {
@@ -303,6 +314,9 @@ pub fn configuration(options: &ServeOptions) -> Result<Config, ServeError> {
             }
         }
     };
+    if let Some(container) = stats::memory_limit() {
+        config.fit_into(container);
+    }
     if let Some(folder) = &options.data_dir {
         config.data_dir.clone_from(folder);
     }

@@ -132,6 +132,8 @@ pub(super) fn storage(mut table: Table<'_>, storage: &mut StorageSettings) {
         );
     }
     set(&mut storage.checkpoint_every, table.size("checkpoint_every", 1 << 20..=1 << 40));
+    set(&mut storage.spare_segments, table.integer("spare_segments", 2..=1_024));
+    storage.warn_below = table.size("warn_below", 0..=1 << 50);
     table.finish();
 }
 
@@ -147,6 +149,7 @@ pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &
     set(&mut limits.idle_timeout, at_least_one(&mut table, "idle_timeout"));
     set(&mut limits.login_timeout, at_least_one(&mut table, "login_timeout"));
     limits.admin_disk = table.size("admin_disk", 0..=1 << 50);
+    limits.sized = ["memory", "client_memory", "cache"].map(|key| table.has(key));
     set(&mut broker.memory, table.size("memory", 1 << 20..=1 << 50));
     set(&mut broker.client_memory, table.size("client_memory", 1 << 20..=1 << 50));
     set(&mut broker.cache, table.size("cache", 1 << 20..=1 << 50));

@@ -1,9 +1,10 @@
-//! `[ldap]` and `[oauth]`.
+//! The company's services: `[ldap]`, `[oauth]` and `[proxy]`.
 
 use super::broker::at_least_one;
 use super::set;
 use crate::company::{LdapSettings, OauthSettings, Provider};
 use crate::config::{Listener, Password, Protocol};
+use crate::proxy::ProxySettings;
 use crate::table::Table;
 use crate::value::quote;
 use postroad_model::refusal::Code;
@@ -39,8 +40,8 @@ pub(super) fn ldap(mut table: Table<'_>) -> Provider<LdapSettings> {
     }
     settings.user_dn = pattern(&mut table, "user_dn", &["{user}"]);
     settings.bind_dn = text(&mut table, "bind_dn");
-    settings.user_base = text(&mut table, "user_base");
-    settings.group_base = text(&mut table, "group_base");
+    settings.user_base = base(&mut table, "user_base");
+    settings.group_base = base(&mut table, "group_base");
     set(&mut settings.user_attribute, text(&mut table, "user_attribute"));
     let by_name = || format!("({}={{user}})", settings.user_attribute);
     settings.user_filter = pattern(&mut table, "user_filter", &["{user}"]).unwrap_or_else(by_name);
@@ -113,6 +114,58 @@ pub(super) fn oauth(mut table: Table<'_>) -> Provider<OauthSettings> {
     let ca = text(&mut table, "ca").map(PathBuf::from);
     table.finish();
     Provider { settings, secret, ca }
+}
+
+/// Reads `[proxy]`.
+pub(super) fn proxy(mut table: Table<'_>) -> Option<ProxySettings> {
+    let server = table.text("url").and_then(|url| match server_of(&url.value) {
+        Some(("http", server, "" | "/"))
+            if url.value.trim_end_matches('/').ends_with(&format!(":{}", server.port)) =>
+        {
+            Some(server)
+        }
+        _ => {
+            let advice = "write http://HOST:PORT. A login belongs into 'user' and 'password_file'";
+            table.bad_value("url", url.span, "is no URL of a proxy", advice);
+            None
+        }
+    });
+    let (user, except) = (text(&mut table, "user"), texts(&mut table, "except"));
+    let password = secret(&mut table, ["password", "password_env", "password_file"]);
+    for (is_needed, key, example) in [
+        (true, "url", "\"http://proxy.example.com:3128\""),
+        (password.is_some(), "user", "\"the user who has this password\""),
+        (user.is_some() && password.is_none(), "password_file", "\"a file that holds its password\""),
+    ] {
+        if is_needed && !table.has(key) {
+            table.missing(Code::MissingKey, key, example);
+        }
+    }
+    table.finish();
+    server.map(|Listener { host, port, .. }| ProxySettings { host, port, user, password, except })
+}
+
+/// The distinguished name of an entry below which a search begins (RFC 4514).
+fn base(table: &mut Table<'_>, key: &'static str) -> Option<String> {
+    let name = text(table, key)?;
+    let mut is_escaped = false;
+    let ends_part = |c: char| {
+        let was_escaped = is_escaped;
+        is_escaped = c == '\\' && !was_escaped;
+        !was_escaped && matches!(c, ',' | '+')
+    };
+    let is_part = |part: &str| {
+        let (attribute, value) = part.split_once('=').unwrap_or_default();
+        let attribute = attribute.trim();
+        !attribute.is_empty()
+            && !value.is_empty()
+            && attribute.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+    };
+    if !name.is_empty() && !name.split(ends_part).all(is_part) {
+        let advice = "write ATTRIBUTE=VALUE between the commas, such as \"ou=people,dc=example,dc=com\"";
+        table.bad_value(key, table.place(key), "is no distinguished name", advice);
+    }
+    Some(name)
 }
 
 /// The scheme, the server and the path of a URL.

@@ -122,6 +122,7 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     if let Some(table) = root.table("cluster", "[cluster]") {
         config.cluster = cluster::cluster(table);
     }
+    config.proxy = root.table("proxy", "[proxy]").and_then(company::proxy);
     if let Some(table) = root.table("interest", "[interest]") {
         broker::interest(table, &mut config.broker);
     }

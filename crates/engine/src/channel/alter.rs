@@ -89,10 +89,12 @@ impl State {
         Some(format!("{}::{name}", filter.filter(|filter| !filter.is_empty()).unwrap_or(channel)))
     }
 
-    /// Whether an operator keeps the messages of a queue from its consumers: it is that of a paused object.
+    /// Whether an operator keeps the messages of a queue from its consumers: it is paused, or that of a paused object.
     pub(crate) fn is_paused(&self, queue: StoreKey) -> bool {
-        let object = self.store(queue).and_then(|store| self.objects.get(&store.backlog_of?));
-        object.is_some_and(|object| !object.settings.enabled)
+        self.store(queue).is_some_and(|store| match store.backlog_of {
+            Some(object) => self.objects.get(&object).is_some_and(|object| !object.settings.enabled),
+            None => store.queue().is_some_and(|queue| queue.settings.paused),
+        })
     }
 }
 

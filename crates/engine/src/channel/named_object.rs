@@ -148,7 +148,7 @@ impl Object {
     }
 
     /// The channel as people know it: for a subscription to topics this is its filter.
-    fn channel_name(&self, store: &Store) -> String {
+    pub(crate) fn channel_name(&self, store: &Store) -> String {
         // An MQTT session has its filters itself.
         let topics = self.settings.topics.as_ref().filter(|topics| !topics.filter.is_empty());
         topics.map_or_else(|| store.name.to_string(), |topics| topics.filter.clone())

@@ -1,8 +1,8 @@
 //! Browsing for operators, a page at a time: what a page costs does not grow with the store (OP-1, QU-2).
 
-use super::excerpt::Budget;
+use super::excerpt::{Budget, single_value};
 use super::views::Deliveries;
-use crate::admin::{Page, Response, Selection, StoreKind};
+use crate::admin::{BodyPiece, Page, Response, Selection, StoreKind};
 use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending};
 use crate::client::consume::parse_selector;
@@ -11,6 +11,7 @@ use crate::manage::{objects, stores, views};
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::view::View;
+use postroad_amqp_codec::message::ValueRef;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::RedeliverySettings;
@@ -37,6 +38,29 @@ pub(super) fn browse_store(
 ) -> Result<Response, Refusal> {
     let key = stores::store_key(&broker.storage.state, kind, name)?;
     browse_events(broker, key, name, selection, page)
+}
+
+/// A piece of the body of a message. The message stays where it is.
+pub(super) fn body_piece(
+    broker: &Broker,
+    (kind, name): (StoreKind, &str),
+    event: EventId,
+    range: std::ops::Range<usize>,
+) -> Result<Response, Refusal> {
+    let key = stores::store_key(&broker.storage.state, kind, name)?;
+    let Some(entry) = broker.storage.state.stores[key].log.get(event) else {
+        let text = format!("'{name}' holds no message {event}: it may have been consumed");
+        return Err(Refusal::new(Code::MessageNotFound, name, text));
+    };
+    let unread = || Refusal::new(Code::MessageDamaged, name, "the bytes of the message can't be read");
+    let message = broker.look_at(entry.event.body).ok_or_else(unread)?;
+    let (form, body) = match single_value(message) {
+        Some(ValueRef::Text(text)) => ("text", text.as_bytes()),
+        Some(ValueRef::Binary(bytes)) => ("bytes", bytes),
+        _ => ("amqp", message.body()),
+    };
+    let piece = body.get(range.start..range.end.min(body.len())).unwrap_or_default();
+    Ok(Response::Body(BodyPiece { form, size: body.len(), data: message.bytes().slice_ref(piece) }))
 }
 
 pub(super) fn browse_events(

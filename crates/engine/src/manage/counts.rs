@@ -55,6 +55,7 @@ fn count_store(broker: &Broker, store: &Store) -> StoreCount {
         name: Arc::clone(&store.name),
         kind,
         transmission: store.is_transmission(),
+        paused: store.queue().is_some_and(|queue| queue.settings.paused),
         dead_letters: store.is_queue() && !store.is_transmission() && (is_dead || is_brokers),
         depth: store.log.len(),
         bytes: store.bytes,

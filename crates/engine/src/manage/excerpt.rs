@@ -3,11 +3,14 @@
 
 use crate::admin::property_bytes;
 use postroad_amqp_codec::Reader;
-use postroad_amqp_codec::message::{ValueRef, map_entries};
+use postroad_amqp_codec::message::{MessageId, ValueRef, map_entries};
 use postroad_model::message::Message;
+use std::collections::BTreeMap;
 
 /// Bytes of one text that a view shows.
 const TEXT_SHOWN: usize = 4 * 1024;
+/// Bytes of a binary body that a view shows.
+const HEX_SHOWN: usize = 256;
 /// Properties of one message that a view shows.
 const PROPERTIES_SHOWN: usize = 128;
 /// Bytes of them, before which the last one begins.
@@ -38,12 +41,23 @@ impl Budget {
     }
 }
 
+/// The value of a body that has one section.
+pub(super) fn single_value(message: &Message) -> Option<ValueRef<'_>> {
+    let mut reader = Reader::new(message.body());
+    reader.descriptor().ok()?;
+    ValueRef::read(&mut reader).ok().filter(|_| reader.is_at_end())
+}
+
 /// The texts of a message.
 #[derive(Default)]
 pub(super) struct Excerpt {
     pub(super) message_id: Option<String>,
     pub(super) properties: Vec<(String, String)>,
     pub(super) body: Option<String>,
+    pub(super) body_hex: Option<String>,
+    pub(super) body_map: Option<BTreeMap<String, String>>,
+    pub(super) headers: BTreeMap<String, String>,
+    pub(super) annotations: BTreeMap<String, String>,
     /// Whether something is shorter than in the message, or left out.
     pub(super) cut: bool,
 }
@@ -53,8 +67,11 @@ impl Excerpt {
         let mut excerpt = Self::default();
         let Some(message) = message else { return excerpt };
         excerpt.message_id = message.message_id().map(|id| excerpt.value(id));
-        excerpt.properties = excerpt.properties_of(message);
-        excerpt.body = excerpt.body_of(message);
+        excerpt.properties = excerpt.entries(message.application_properties()).unwrap_or_default();
+        let annotations = message.annotations().and_then(|section| excerpt.entries(section));
+        excerpt.annotations = annotations.into_iter().flatten().collect();
+        excerpt.headers = excerpt.headers_of(message);
+        excerpt.take_body(message);
         excerpt
     }
 
@@ -82,34 +99,61 @@ impl Excerpt {
         }
     }
 
-    fn properties_of(&mut self, message: &Message) -> Vec<(String, String)> {
+    /// The entries of a section, if it is a map.
+    fn entries(&mut self, section: &[u8]) -> Option<Vec<(String, String)>> {
         let (mut properties, mut bytes) = (Vec::new(), 0);
-        let Ok(entries) = map_entries(message.application_properties()) else { return properties };
-        for entry in entries.map_while(Result::ok) {
+        for entry in map_entries(section).ok()?.map_while(Result::ok) {
             if properties.len() == PROPERTIES_SHOWN || bytes >= PROPERTIES_BYTES {
                 self.cut = true;
                 break;
             }
-            let (Some(key), Ok(value)) = (entry.key.as_str(), entry.value_ref()) else { continue };
-            let property = (self.text(key), self.value(value));
+            let Ok(value) = entry.value_ref() else { continue };
+            let property = (self.value(entry.key), self.value(value));
             bytes += property_bytes(&property);
             properties.push(property);
         }
-        properties
+        Some(properties)
     }
 
-    /// The body, where it is text or bytes whose beginning reads as text.
-    fn body_of(&mut self, message: &Message) -> Option<String> {
-        let mut reader = Reader::new(message.body());
-        reader.descriptor().ok()?;
-        let value = ValueRef::read(&mut reader).ok()?;
-        match value {
-            // With several sections there is no one body.
-            _ if !reader.is_at_end() => None,
-            ValueRef::Text(text) => Some(self.text(text)),
-            ValueRef::Binary(bytes) => self.bytes(bytes),
-            _ => None,
+    fn headers_of(&mut self, message: &Message) -> BTreeMap<String, String> {
+        let Ok(all) = message.owned_properties() else { return BTreeMap::new() };
+        let correlation_id = match &all.correlation_id {
+            Some(MessageId::Binary(bytes)) => Some(self.hex(bytes)),
+            _ => message.correlation_id().map(|id| self.value(id)),
+        };
+        let fields = [
+            ("correlation_id", correlation_id),
+            ("user_id", all.user_id.map(|id| String::from_utf8_lossy(&id).into_owned())),
+            ("to", all.to),
+            ("subject", all.subject),
+            ("reply_to", all.reply_to),
+            ("content_type", all.content_type.map(|word| word.as_str().to_owned())),
+            ("content_encoding", all.content_encoding.map(|word| word.as_str().to_owned())),
+            ("absolute_expiry_time", all.absolute_expiry_time.map(|time| time.0.to_string())),
+            ("creation_time", all.creation_time.map(|time| time.0.to_string())),
+            ("group_id", all.group_id),
+            ("group_sequence", all.group_sequence.map(|number| number.to_string())),
+            ("reply_to_group_id", all.reply_to_group_id),
+        ];
+        fields.into_iter().filter_map(|(name, text)| Some((name.to_owned(), self.text(&text?)))).collect()
+    }
+
+    /// Takes the body as text where its beginning reads so, else in hexadecimal or as a map.
+    fn take_body(&mut self, message: &Message) {
+        match single_value(message) {
+            Some(ValueRef::Text(text)) => self.body = Some(self.text(text)),
+            Some(ValueRef::Binary(bytes)) => {
+                self.body = self.bytes(bytes);
+                self.body_hex = self.body.is_none().then(|| self.hex(bytes));
+            }
+            Some(ValueRef::Other(_)) => self.body_map = self.entries(message.body()).map(BTreeMap::from_iter),
+            _ => {}
         }
+    }
+
+    fn hex(&mut self, bytes: &[u8]) -> String {
+        self.cut |= bytes.len() > HEX_SHOWN;
+        bytes.iter().take(HEX_SHOWN).map(|byte| format!("{byte:02x}")).collect()
     }
 
     fn bytes(&mut self, bytes: &[u8]) -> Option<String> {

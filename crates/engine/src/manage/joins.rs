@@ -381,13 +381,16 @@ pub(super) fn show_join(state: &State, name: &str) -> Result<Response, Refusal> 
     join_response(state, join_key(state, name)?, false)
 }
 
-pub(super) fn list_joins(state: &State, store: Option<&str>) -> Result<Response, Refusal> {
+pub(super) fn list_joins(state: &State, store: Option<&str>, after: Option<&str>, limit: usize) -> Response {
+    use std::ops::Bound::{Excluded, Unbounded};
     let at = |join: &JoinView| {
         store.is_none_or(|name| join.settings.source == name || join.settings.destination == name)
     };
-    let defined = state.join_names.iter().filter(|(name, _)| !name.starts_with(INTEREST_JOIN));
-    let keys = defined.map(|(_, key)| key);
-    Ok(Response::Joins { items: keys.filter_map(|&key| join_view(state, key, false)).filter(at).collect() })
+    let behind = state.join_names.range::<str, _>((after.map_or(Unbounded, Excluded), Unbounded));
+    let keys = behind.filter(|(name, _)| !name.starts_with(INTEREST_JOIN)).map(|(_, key)| *key);
+    Response::Joins {
+        items: keys.filter_map(|key| join_view(state, key, false)).filter(at).take(limit).collect(),
+    }
 }
 
 /// Whether a join leaves everything to its primary now (ORD-3).

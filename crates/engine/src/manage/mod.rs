@@ -13,6 +13,7 @@ mod kept_readers;
 pub(crate) mod links;
 pub(crate) mod network;
 mod object_changes;
+pub(crate) mod object_pages;
 mod objects;
 mod publications;
 pub(crate) mod retire;
@@ -68,6 +69,8 @@ impl Engine {
                 .sum(),
             messages: self.state().bodies.len(),
             message_bytes: self.state().bodies.bytes(),
+            message_memory: self.state().bodies.resident(),
+            message_memory_limit: self.state().settings.memory,
             disk_full: self.state().disk_full,
             dead_letter_queue: self.state().settings.dead_letter_queue.clone(),
             jobs: self.state().job_views(|_| true),
@@ -113,8 +116,9 @@ fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option
         Request::ShowObject { channel, owner, name } => {
             return objects::show_object(broker, reply, &channel, owner, &name);
         }
-        Request::ListObjects { channel } => {
-            return objects::list_objects(broker, reply, channel.as_deref());
+        Request::ListObjects { channel } => return objects::list_objects(broker, reply, channel.as_deref()),
+        Request::PageObjects { query, after, limit } => {
+            return object_pages::page(broker, reply, query, after.as_deref(), limit);
         }
         Request::DeleteObject { channel, owner, name, force } => {
             objects::delete_object(broker, &channel, owner, &name, force)?
@@ -133,10 +137,7 @@ fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option
         }
         Request::AlterJoin { name, settings } => joins::alter_join_asked(engine.storage(), &name, settings)?,
         Request::ShowJoin { name } => joins::show_join(engine.state(), &name)?,
-        Request::ListJoins { store } => joins::list_joins(engine.state(), store.as_deref())?,
-        Request::DeleteJoin { name, drain } => {
-            return joins::delete_join(broker, reply, &name, drain);
-        }
+        Request::DeleteJoin { name, drain } => return joins::delete_join(broker, reply, &name, drain),
         Request::EnableJoin { name, enabled } => joins::switch_join(broker, &name, enabled)?,
         Request::PutDefinition { name, definition } => {
             definitions::put_definition(engine, &name, definition)?
@@ -160,6 +161,10 @@ fn carry_out_for_broker(
     request: Request,
 ) -> Result<Option<Response>, Refusal> {
     let response = match request {
+        Request::ListJoins { store } => joins::list_joins(engine.state(), store.as_deref(), None, usize::MAX),
+        Request::PageJoins { store, after, limit } => {
+            joins::list_joins(engine.state(), store.as_deref(), after.as_deref(), limit)
+        }
         Request::Link { name, order } => links::order_link(engine, &name, order)?,
         Request::Explain { address, intent } => {
             Response::Explained(Box::new(routes::explained(&mut engine.broker, &address, intent)?))
@@ -252,6 +257,9 @@ fn serve_console(
         ConsoleRequest::Custody { kind, name, event } => {
             let store = stores::store_key(engine.state(), kind, &name)?;
             Response::Custody(engine.broker.clients.custody(engine.state(), store, event))
+        }
+        ConsoleRequest::Body { kind, name, event, range } => {
+            browse::body_piece(&engine.broker, (kind, &name), event, range)?
         }
         ConsoleRequest::Publications { filter, from } => publications::search(engine, filter, from)?,
         ConsoleRequest::Deleted(request) => deleted::answer(engine, request)?,

@@ -21,6 +21,9 @@ use postroad_model::suggest::{did_you_mean, nearest_in};
 use postroad_record::{MadeBy, Record, StoreDefinition, Work};
 use std::ops::Bound;
 
+/// The level of records from which on every member knows the setting `paused`.
+const PAUSE_LEVEL: u8 = 2;
+
 pub(super) fn put_channel(
     broker: &mut Broker,
     name: &str,
@@ -62,6 +65,10 @@ pub(super) fn put_queue(
     check_queue_name(name)?;
     settings.check(name)?;
     check_dead_event_store(name, settings.dead_event_store.as_deref())?;
+    if settings.paused && broker.storage.state.level < PAUSE_LEVEL {
+        let text = "an older member of this cluster would go on delivering: upgrade all members before you pause a queue";
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
     let key = broker.storage.state.queues.get(name).copied();
     if key.is_none() {
         definitions::check_name_is_free(&broker.storage.state, name, None)?;

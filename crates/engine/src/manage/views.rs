@@ -103,6 +103,10 @@ pub(super) fn event_view(
         message_id: excerpt.message_id,
         properties: excerpt.properties,
         body: excerpt.body,
+        body_hex: excerpt.body_hex,
+        body_map: excerpt.body_map,
+        headers: excerpt.headers,
+        annotations: excerpt.annotations,
         cut: excerpt.cut,
     }
 }

@@ -12,6 +12,7 @@ pub(crate) fn take_request(engine: &mut Engine, reply: u64, request: Request) {
         Request::BrowseStore { .. }
             | Request::BrowseObject { .. }
             | Request::Console(crate::admin::ConsoleRequest::Publications { .. })
+            | Request::Console(crate::admin::ConsoleRequest::Body { .. })
             | Request::ListScheduled { .. }
             | Request::Resend { .. }
     );

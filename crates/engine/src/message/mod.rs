@@ -9,6 +9,7 @@ pub(crate) mod page;
 pub(crate) mod spill;
 
 use crate::channel::backlog_count::BacklogCount;
+use crate::hooks::ObjectOrder;
 use crate::message::compaction::Compaction;
 use crate::message::loading::Loading;
 use crate::message::spill::Spill;
@@ -23,6 +24,7 @@ pub(crate) struct Reads {
     pub(crate) spill: Spill,
     pub(crate) backlog_counts: BTreeMap<u64, BacklogCount>,
     pub(crate) next_backlog_count: u64,
+    pub(crate) object_order: ObjectOrder,
     /// The first store whose events are to be cooled next.
     pub(crate) cool_from: StoreKey,
 }

@@ -19,6 +19,7 @@ impl Storage {
     pub(crate) fn apply_stored(&mut self, key: StoreKey, event: StoredEvent, durable: bool) {
         let size = self.state.bodies.hold(event.body, durable);
         let under_way = self.work.step_under_way();
+        let is_replayed = self.work.replaying;
         let Some(store) = self.state.store_mut(key) else { return };
         let id = event.id;
         let next = store.next_id;
@@ -36,6 +37,9 @@ impl Storage {
         let after = store.last_after;
         let is_plain = event.extra.is_none() && store.backlog_of.is_none();
         let entry = Entry { event, on_disk: durable, after, failed: 0, counted: 0, hold: Hold::Ready };
+        if is_replayed && EventLog::page_of(id) != EventLog::page_of(next.saturating_sub(1)) {
+            store.log.cool_replayed(is_plain);
+        }
         if is_plain {
             store.log.push(entry);
         } else {

@@ -275,6 +275,13 @@ impl EventLog {
         self.pages.cool_all();
     }
 
+    /// Cools pages before a replay begins a new one: it has no turns in which that would happen. Events that are not plain take
+    /// more memory, and may have a copy in each of thousands of subscriptions.
+    #[cold]
+    pub(crate) fn cool_replayed(&mut self, are_plain: bool) {
+        if !are_plain && self.len >= PAGE / 2 { self.cool_all() } else { self.cool() }
+    }
+
     /// Cools pages that nobody uses.
     pub(crate) fn cool(&mut self) {
         self.pages.cool();

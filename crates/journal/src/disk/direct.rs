@@ -238,6 +238,7 @@ impl<'a> Call<'a> {
 }
 
 /// Opens a file for direct writes; `None` where the file system has none.
+#[cfg(target_os = "linux")]
 pub(super) fn open_direct(path: &Path) -> io::Result<Option<File>> {
     let direct = i32::try_from(rustix::fs::OFlags::DIRECT.bits()).map_err(io::Error::other)?;
     match OpenOptions::new().write(true).custom_flags(direct).open(path) {
@@ -245,6 +246,11 @@ pub(super) fn open_direct(path: &Path) -> io::Result<Option<File>> {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn open_direct(_: &Path) -> io::Result<Option<File>> {
+    Ok(None)
 }
 
 /// Writes whole blocks, and says where they end. The system may take a part of them only; it goes on at the last block's beginning.

@@ -69,6 +69,13 @@ pub struct Word {
 
 type Read = Result<Value, Vec<Fault>>;
 
+/// Whether a selector has something like `region = "EU"` outside its texts.
+fn compares_with_quoted_name(selector: &str) -> bool {
+    let mut behind_operators =
+        selector.split('\'').step_by(2).flat_map(|code| code.split(['=', '>']).skip(1));
+    behind_operators.any(|behind| behind.trim_start().starts_with('"'))
+}
+
 impl Bounds {
     /// The advice for a value, in terms of `show`. A bound that only the type has is not mentioned.
     fn advice(self, what: &str, show: impl Fn(u64) -> String) -> String {
@@ -133,6 +140,10 @@ impl Kind {
                 let doubts =
                     |(at, item)| fields.warnings(item).into_iter().map(move |fault| within(fault, at));
                 return tables.flat_map(doubts).collect();
+            }
+            (Self::Selector, Value::String(text)) if compares_with_quoted_name(text) => {
+                let why = "compares with a name in double quotes, which means a property";
+                return vec![Fault::new("", why, "write a text in single quotes: region = 'EU'")];
             }
             _ => return Vec::new(),
         };

@@ -44,6 +44,10 @@ pub struct QueueSettings {
     pub transmission: bool,
     /// Whether its messages are commands of queued programs, which the broker carries out. Clients do not consume from it.
     pub stream: bool,
+    /// Whether consumers get no messages for now. Producers go on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub paused: bool,
     /// Whether one consumer at a time gets messages, and the others wait.
     pub exclusive: bool,
     /// How many consumers must be there before any of them gets a message. 0: one.
@@ -95,6 +99,7 @@ impl Default for QueueSettings {
             no_expiry: false,
             transmission: false,
             stream: false,
+            paused: false,
             exclusive: false,
             consumers_before_dispatch: 0,
             delay_before_dispatch: 0,

@@ -1,6 +1,6 @@
 //! The way to the broker: its REST interface.
 
-use super::failure::{Failure, Outcome, UNTRUSTED};
+use super::failure::{Failure, Outcome, tls_advice};
 use super::target::{Resolved, Target};
 use clap::Args;
 use postroad_api::{Items, Problem, Session};
@@ -10,6 +10,7 @@ use postroad_tls::{Trust, read_pem};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::io::{BufRead, BufReader};
+use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use ureq::Timeout;
 use ureq::http::request::Builder;
@@ -22,6 +23,8 @@ const DEFAULT_URL: &str = "http://127.0.0.1:8161";
 const DEFAULT_PORT: u16 = 8161;
 /// A broker that takes longer than this to connect is not there.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// A member of a cluster that takes longer than this to say that it is ready is passed over.
+const READY_WITHIN: Duration = Duration::from_secs(3);
 /// Long enough for a purge or a drain of a full store.
 const ANSWER_WITHIN: Duration = Duration::from_secs(300);
 /// Items of a page, where the caller chooses.
@@ -61,6 +64,16 @@ impl ApiArgs {
     pub(crate) fn at(&self, url: &str) -> Self {
         let target = Target { url: Some(url.to_owned()), ..self.target.0.clone() };
         Self { target: Resolved(target), ..self.clone() }
+    }
+
+    /// The broker and the login, for work that is done over AMQP.
+    pub(crate) fn into_target(self) -> Outcome<Target> {
+        match self.at {
+            Some(_) => Err(Failure::usage(
+                "this command talks to the broker itself: name it with --url instead of --at",
+            )),
+            None => Ok(self.target.0),
+        }
     }
 
     /// The interface of the broker that is meant.
@@ -104,6 +117,21 @@ pub(crate) fn amqp_port(target: &Target, tls: bool) -> Outcome<Option<u16>> {
     let kind = if tls { "with" } else { "without" };
     port.map(Some)
         .ok_or_else(|| Failure::failed(format!("the broker at {} has no AMQP listener {kind} TLS", api.root)))
+}
+
+/// Whether the broker of a target takes clients now. Without HTTP, whether it takes a connection.
+pub(super) fn is_ready(target: &Target) -> bool {
+    let url = target.url.as_deref().unwrap_or(DEFAULT_URL);
+    if let Ok(Url { host, port, .. }) = url.parse() {
+        let mut addresses = (host, port).to_socket_addrs().into_iter().flatten();
+        return addresses.any(|address| TcpStream::connect_timeout(&address, READY_WITHIN).is_ok());
+    }
+    let api = ApiArgs { target: Resolved(target.clone()), at: None, json: false }.connect();
+    api.is_ok_and(|api| {
+        let request =
+            api.agent.get(format!("{}/readyz", api.root)).config().timeout_global(Some(READY_WITHIN));
+        request.build().call().is_ok_and(|answer| answer.status().is_success())
+    })
 }
 
 /// The TLS settings of the HTTP client.
@@ -153,8 +181,11 @@ impl Place {
             return Err(bad("it names no host"));
         }
         let root = match scheme {
-            "http" | "https" if path.is_empty() => format!("{scheme}://{name}:{port}"),
-            "http" | "https" => return Err(bad("operators' commands know the paths themselves")),
+            "http" | "https" if path.split('/').any(|part| part == "api") || path.contains(['?', '#']) => {
+                return Err(bad("operators' commands know the paths themselves"));
+            }
+            // A proxy may serve the broker below a prefix.
+            "http" | "https" => format!("{scheme}://{name}:{port}/{path}").trim_end_matches('/').to_owned(),
             // Set for clients; the broker's HTTP listener is on the same host.
             "amqp" => format!("http://{name}:{DEFAULT_PORT}"),
             "amqps" => format!("https://{name}:{DEFAULT_PORT}"),
@@ -351,9 +382,12 @@ impl Api {
             && let Some(reason) = postroad_tls::reason(error)
         {
             return Failure::unreachable(format!("no secure connection to {}: {reason}", self.root))
-                .with_advice(UNTRUSTED);
+                .with_advice(tls_advice(&reason));
         }
         let advice = match error {
+            ureq::Error::Protocol(_) if self.root.ends_with(":5672") || self.root.ends_with(":5671") => {
+                "that is the port of AMQP: name the HTTP listener, usually at port 8161"
+            }
             ureq::Error::Protocol(_) if self.root.starts_with("http://") => {
                 "what answers there speaks no plain HTTP. A broker with TLS needs https:// in --url or POSTROAD_URL"
             }
@@ -477,6 +511,7 @@ mod tests {
             ("amqps://broker:5671", Some("https://broker:8161")),
             ("broker:8161", None),
             ("http://", None),
+            ("http://proxy:80/mq/hamburg/", Some("http://proxy:80/mq/hamburg")),
             ("http://broker/api/v1", None),
         ] {
             assert_eq!(root(url).as_deref(), expected, "{url}");

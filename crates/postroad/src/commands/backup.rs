@@ -67,6 +67,8 @@ pub(crate) struct RestoreCommand {
     /// The new data folder
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    #[command(flatten)]
+    form: print::Form,
 }
 
 /// Upgrades: whether this version can go on with the data of another one
@@ -76,6 +78,8 @@ Examples:
   postroad upgrade check /backup/hamburg
   postroad upgrade check /var/lib/postroad")]
 pub(crate) struct UpgradeCommand {
+    #[command(flatten)]
+    form: print::Form,
     #[command(subcommand)]
     verb: UpgradeVerb,
 }
@@ -134,14 +138,24 @@ impl Segment {
 }
 
 impl Manifest {
+    fn progress(&self, done: &str) -> indicatif::ProgressBar {
+        let total = self.segments.iter().map(|segment| segment.used).sum();
+        print::progress(
+            Some(total),
+            &format!("{{wide_bar}} {{binary_bytes}} of {{binary_total_bytes}} {done}"),
+        )
+    }
+
     /// Refuses a backup whose files have changed. The journal's own check takes a missing end for a crash.
     fn check_files(&self, backup: &FilePath) -> Outcome {
+        let progress = self.progress("checked");
         for (place, segment) in self.segments.iter().enumerate() {
             let file = backup.join(file_name(place));
             if !segment.is_in(&file).map_err(|error| unusable(&file, &error))? {
                 return Err(Failure::failed(format!("{} is damaged or incomplete", file.display()))
                     .with_advice("copy this backup again, or name another one"));
             }
+            progress.inc(segment.used);
         }
         Ok(())
     }
@@ -180,6 +194,7 @@ impl BackupCommand {
     pub(crate) fn run(self) -> Outcome {
         let api = self.api.connect()?;
         private_folder(&self.folder)?;
+        let _running = clear_unfinished(&self.folder).map_err(|error| unusable(&self.folder, &error))?;
         let before = newest(&self.folder)?;
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let name = free_name(&self.folder, u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
@@ -213,6 +228,35 @@ impl BackupCommand {
     }
 }
 
+/// Removes the backups that were broken off, unless another one is running. The lock that it gives tells that this one is.
+fn clear_unfinished(folder: &FilePath) -> io::Result<File> {
+    let lock = File::open(folder)?;
+    match lock.try_lock() {
+        Ok(()) => {
+            for entry in fs::read_dir(folder)? {
+                let entry = entry?;
+                if entry
+                    .file_name()
+                    .to_str()
+                    .and_then(|name| name.strip_suffix(".unfinished"))
+                    .is_some_and(is_time)
+                {
+                    fs::remove_dir_all(entry.path())?;
+                }
+            }
+        }
+        Err(fs::TryLockError::WouldBlock) => {}
+        // A file system without locks keeps them.
+        Err(fs::TryLockError::Error(_)) => return Ok(lock),
+    }
+    lock.lock_shared()?;
+    Ok(lock)
+}
+
+fn is_time(name: &str) -> bool {
+    name.len() >= 16 && name.bytes().all(|byte| byte.is_ascii_digit() || b"TZ-".contains(&byte))
+}
+
 /// The time as a name, with a number behind it where there was another backup in this second.
 fn free_name(folder: &FilePath, now: u64) -> String {
     let time = print::time(now).replace(['-', ':'], "");
@@ -235,7 +279,7 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
     });
     let old = old.filter(|old| old.journal == begun.manifest.journal);
     let path = Path::of("backups").name(&begun.id.to_string()).word("segments");
-    let (mut read, mut shared) = (0, 0);
+    let (mut read, mut shared, progress) = (0, 0, begun.manifest.progress("saved"));
     for (place, segment) in begun.manifest.segments.iter_mut().enumerate() {
         let digest: Digest = api.view(&path.clone().name(&segment.number.to_string()).word("digest"))?;
         segment.sha256 = digest.sha256;
@@ -245,6 +289,7 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
             && fs::hard_link(file, &target).is_ok()
         {
             shared += segment.used;
+            progress.inc(segment.used);
             continue;
         }
         let file = new_file(&target)?;
@@ -262,6 +307,7 @@ fn copy(api: &Api, begun: &mut Begun, folder: &FilePath, before: Option<&FilePat
                 }
             }
             at += piece.len() as u64;
+            progress.inc(piece.len() as u64);
         }
         file.set_len(segment.size)
             .and_then(|()| file.sync_all())
@@ -301,9 +347,6 @@ fn check(folder: &FilePath, last: u64) -> Outcome {
 fn newest(folder: &FilePath) -> Outcome<Option<PathBuf>> {
     let entries = fs::read_dir(folder).map_err(|error| unusable(folder, &error))?;
     let folders = entries.filter_map(|entry| Some(entry.ok()?.path()));
-    let is_time = |name: &str| {
-        name.len() >= 16 && name.bytes().all(|byte| byte.is_ascii_digit() || b"TZ-".contains(&byte))
-    };
     let is_named_by_time =
         |path: &PathBuf| path.file_name().and_then(|name| name.to_str()).is_some_and(is_time);
     Ok(folders.filter(is_named_by_time).filter(|path| path.join(BACKUP).exists()).max())
@@ -326,8 +369,10 @@ fn restore(
 ) -> Outcome<(Vec<String>, Vec<String>)> {
     let unfinished = data.join(UNFINISHED_RESTORE);
     private_folder(&unfinished)?;
+    let progress = manifest.progress("restored");
     for (place, segment) in manifest.segments.iter().enumerate() {
         put_back(backup, &unfinished, &file_name(place), Some(segment.size))?;
+        progress.inc(segment.used);
     }
     put_back(backup, &unfinished, CONTROL, None)?;
     check(&unfinished, manifest.last)?;
@@ -375,6 +420,13 @@ impl RestoreCommand {
         let manifest = manifest(&backup)?;
         manifest.check_files(&backup)?;
         let (links, joins) = restore(&backup, &manifest, data, self.beside.as_deref())?;
+        if self.form.json {
+            let (backup, data) = (backup.display().to_string(), data.display().to_string());
+            let broker = self.beside.unwrap_or(manifest.broker);
+            return print::json(
+                &json!({ "backup": backup, "data_dir": data, "broker": broker, "stopped_links": links, "stopped_joins": joins }),
+            );
+        }
         if manifest.cluster {
             print::line(
                 "the backup is of a cluster, and becomes a single broker: other machines join it with empty folders",
@@ -426,10 +478,14 @@ impl UpgradeCommand {
         let found =
             postroad_server::check_data(&folder).map_err(|error| Failure::failed(error.to_string()))?;
         let (version, stores) = (env!("CARGO_PKG_VERSION"), found.queues + found.channels);
-        print::line(&format!(
-            "version {version} can go on with {shown}: {stores} queues and channels, {} messages",
-            found.events
-        ))
+        let fields = json!({ "version": version, "folder": shown.to_string(), "stores": stores, "messages": found.events });
+        self.form.tell(
+            &fields,
+            &format!(
+                "version {version} can go on with {shown}: {stores} queues and channels, {} messages",
+                found.events
+            ),
+        )
     }
 }
 

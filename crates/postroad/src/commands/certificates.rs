@@ -2,10 +2,11 @@
 
 use super::failure::{Failure, Outcome};
 use super::init::{replace, write};
-use super::print;
+use super::print::{self, Form};
 use clap::{Args, Subcommand};
 use postroad_model::name::check_object_name;
 use postroad_tls::{Authority, Facts, SERVER_DAYS};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ Examples:
   postroad certificate issue shop-1 --days 365
   postroad certificate revoke shop-1.pem")]
 pub(crate) struct CertificateCommand {
+    #[command(flatten)]
+    form: Form,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -74,16 +77,16 @@ impl CertificateCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
         match self.verb {
-            Verb::Show { file, dir } => show(&file.unwrap_or_else(|| dir.join("broker.pem"))),
-            Verb::Renew { host, signing } => signing.renew(host),
-            Verb::Issue { user, signing } => signing.issue(&user),
-            Verb::Revoke { certificate, dir } => revoke(&certificate, &dir),
+            Verb::Show { file, dir } => show(&file.unwrap_or_else(|| dir.join("broker.pem")), self.form),
+            Verb::Renew { host, signing } => signing.renew(host, self.form),
+            Verb::Issue { user, signing } => signing.issue(&user, self.form),
+            Verb::Revoke { certificate, dir } => revoke(&certificate, &dir, self.form),
         }
     }
 }
 
 impl Signing {
-    fn renew(&self, more: Vec<String>) -> Outcome {
+    fn renew(&self, more: Vec<String>, form: Form) -> Outcome {
         let (authority, life) = self.authority("ca", SERVER_DAYS)?;
         if self.days.is_some_and(|days| days > SERVER_DAYS) {
             print::note(&format!(
@@ -103,10 +106,10 @@ impl Signing {
         let issued = authority.for_broker(&hosts, life).map_err(failed)?;
         replace(&self.dir.join("broker.key"), &issued.key, 0o600)?;
         replace(&file, &issued.certificate, 0o644)?;
-        show(&file)
+        show(&file, form)
     }
 
-    fn issue(&self, user: &str) -> Outcome {
+    fn issue(&self, user: &str, form: Form) -> Outcome {
         check_object_name(user).map_err(|refusal| Failure::usage(refusal.message))?;
         let [file, key] = ["pem", "key"].map(|ending| file_of(user, ending));
         if let Some(there) = [&file, &key].into_iter().find(|file| file.exists()) {
@@ -121,14 +124,14 @@ impl Signing {
             let (_, own) = Authority::create(&owner).map_err(failed)?;
             write(&ca.with_extension("key"), &own.key, false, 0o600)?;
             write(&ca, &own.certificate, false, 0o644)?;
-            print::line(&format!("{} written: name it as client_ca under [tls]", ca.display()))?;
+            form.remark(&format!("{} written: name it as client_ca under [tls]", ca.display()))?;
         }
         let (authority, life) = self.authority("client-ca", CLIENT_DAYS)?;
         let issued = authority.for_user(user, life).map_err(failed)?;
         write(&key, &issued.key, false, 0o600)?;
         write(&file, &issued.certificate, false, 0o644)?;
-        show(&file)?;
-        print::line(&format!("{} is its secret key. The user needs the setting 'certificate'", key.display()))
+        show(&file, form)?;
+        form.remark(&format!("{} is its secret key. The user needs the setting 'certificate'", key.display()))
     }
 
     /// An authority of the folder, and how long its next certificate lasts: not longer than the authority does.
@@ -149,29 +152,29 @@ fn file_of(user: &str, ending: &str) -> PathBuf {
     PathBuf::from(format!("{}.{ending}", user.replace('%', "%25").replace('/', "%2F")))
 }
 
-fn revoke(certificate: &str, dir: &Path) -> Outcome {
+fn revoke(certificate: &str, dir: &Path, form: Form) -> Outcome {
     let file = Some(PathBuf::from(certificate))
         .filter(|file| file.is_file())
         .unwrap_or_else(|| file_of(certificate, "pem"));
     let (own, list) = (dir.join("client-ca.pem"), dir.join("client-crl.pem"));
     let authority = Authority::read(&own, &own.with_extension("key")).map_err(failed)?;
     replace(&list, &authority.revoke(&own, &file, &list).map_err(failed)?, 0o644)?;
-    print::line(&format!(
+    form.tell(&json!({ "file": file.display().to_string(), "list": list.display().to_string() }), &format!(
         "{} is on the list {}. That counts if client_crl under [tls] names the list: if it does not, write that and reload",
         file.display(),
         list.display()
     ))
 }
 
-fn show(file: &Path) -> Outcome {
+fn show(file: &Path, form: Form) -> Outcome {
     let Facts { name, hosts, expires } = Facts::of_file(file).map_err(failed)?;
+    let fields =
+        json!({ "file": file.display().to_string(), "name": name, "hosts": hosts, "expires": expires });
     let names = if hosts.is_empty() { name.unwrap_or_else(|| "nobody".to_owned()) } else { hosts.join(", ") };
-    print::line(&format!(
-        "{}: for {}, until {}",
-        file.display(),
-        print::harmless(&names),
-        print::time(expires)
-    ))
+    form.tell(
+        &fields,
+        &format!("{}: for {}, until {}", file.display(), print::harmless(&names), print::time(expires)),
+    )
 }
 
 fn failed(error: impl std::error::Error) -> Failure {

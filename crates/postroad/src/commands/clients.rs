@@ -8,6 +8,7 @@ mod parse;
 mod receive;
 mod send;
 mod show;
+pub(crate) mod transfer;
 
 use std::future::Future;
 use std::process::ExitCode;

@@ -44,6 +44,7 @@ const CLIENTS: &[Column<ClientRow>] = &[
     ("NAME", |c| cut(&cell(&c.name), 30)),
     ("USER", |c| cell(&c.user)),
     ("FROM", |c| cell(&c.address)),
+    ("PROTOCOL", |c| cell(&c.protocol)),
     ("DOES", |c| cut(&cell(&c.does), 40)),
     ("MESSAGES/S", |c| cell(&c.rate)),
     ("HOLDS", |c| cell(&c.holds)),

@@ -20,6 +20,8 @@ Examples:
   postroad queue list --context prod --at munich
   postroad context use prod")]
 pub(crate) struct ContextCommand {
+    #[command(flatten)]
+    form: print::Form,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -32,6 +34,9 @@ enum Verb {
         name: String,
         #[command(flatten)]
         context: Box<Context>,
+        /// Replace a context of that name
+        #[arg(long)]
+        replace: bool,
     },
     /// Use a context from now on; without a name, the broker on this machine
     Use {
@@ -141,12 +146,12 @@ impl ContextCommand {
     pub(crate) fn run(self) -> Outcome {
         let mut all = Contexts::read()?;
         let done = match self.verb {
+            Verb::List if self.form.json => return print::json(&json!(all)),
             Verb::List => return all.list(),
-            Verb::Add { name, context } => {
-                if all.contexts.insert(name.clone(), *context).is_some() {
-                    return Err(
-                        Failure::failed(format!("context '{name}' exists")).with_advice("delete it first")
-                    );
+            Verb::Add { name, context, replace } => {
+                if all.contexts.insert(name.clone(), *context).is_some() && !replace {
+                    return Err(Failure::failed(format!("context '{name}' exists"))
+                        .with_advice("choose another name, or add --replace"));
                 }
                 format!(
                     "context '{name}' added: name it with --context, or run 'postroad context use {name}'"
@@ -170,6 +175,6 @@ impl ContextCommand {
             }
         };
         all.write()?;
-        print::line(&done)
+        self.form.tell(&json!(all), &done)
     }
 }

@@ -152,8 +152,15 @@ impl DeadLetterCommand {
 }
 
 /// Sends the messages on, a part at a time, and says what became of them.
-fn resend(api: &Api, queue: String, action: &str, address: Option<String>, which: PurgeArgs) -> Outcome {
-    let mut body = which.body();
+pub(super) fn resend(
+    api: &Api,
+    queue: String,
+    action: &str,
+    address: Option<String>,
+    which: PurgeArgs,
+) -> Outcome {
+    let missing = which.id().map(|id| format!("queue '{queue}' has no message {id}, or a consumer holds it"));
+    let (mut body, progress) = (which.body(), print::progress(None, "{human_pos} sent on"));
     body.insert("queue".to_owned(), queue.into());
     body.insert("action".to_owned(), action.into());
     body.extend(address.map(|address| ("address".to_owned(), address.into())));
@@ -162,11 +169,16 @@ fn resend(api: &Api, queue: String, action: &str, address: Option<String>, which
     loop {
         let answer: Resent<Value> = read(&api.post(&path, body.clone())?.body)?;
         resent += answer.resent;
+        progress.set_position(resent);
         stuck.extend(answer.stuck);
         let Some(next) = answer.next else { break };
         body.insert("from".to_owned(), next.into());
         // Else messages that die again would be sent again without end.
         body.insert("to".to_owned(), answer.to.into());
+    }
+    drop(progress);
+    if let Some(missing) = missing.filter(|_| resent == 0 && stuck.is_empty()) {
+        return Err(Failure::failed(missing));
     }
     if api.json {
         print::json(&json!({ "resent": resent, "stuck": stuck }))?;

@@ -1,7 +1,7 @@
 //! Which events a purge or a browse means, and how events are shown.
 
 use super::api::{Api, Path, read};
-use super::failure::Outcome;
+use super::failure::{Failure, Outcome};
 use super::print::{self, Column, bytes, cell, cut, time, written};
 use super::values::id_range;
 use clap::{ArgGroup, Args};
@@ -43,8 +43,30 @@ impl PurgeArgs {
 
     /// Removes them and says how many there were.
     pub(crate) fn run(self, api: &Api, path: &Path) -> Outcome {
-        api.tell(&api.post(path, self.body())?.body, |Purged { purged }| format!("{purged} removed"))
+        removed(api, path, self.body())
     }
+
+    /// The one event that is meant, if it is named by its id.
+    pub(crate) const fn id(&self) -> Option<u64> {
+        self.id
+    }
+
+    /// Counts them, asks, and removes those that were counted.
+    pub(crate) fn run_if_wanted(self, api: &Api, path: &Path, name: &str) -> Outcome {
+        let mut body = self.body();
+        let counted = api.post(&path.clone().flag("dry_run", true), body.clone())?.body;
+        let more = if counted["more"] == true { " or more" } else { "" };
+        let question = format!("Remove {}{more} of '{}' for good?", counted["purged"], written(name));
+        if counted["purged"] != 0 && !print::asks(&question)? {
+            return Err(Failure::failed("nothing was removed"));
+        }
+        body.insert("to".to_owned(), counted["to"].clone());
+        removed(api, path, body)
+    }
+}
+
+fn removed(api: &Api, path: &Path, body: Map<String, Value>) -> Outcome {
+    api.tell(&api.post(path, body)?.body, |Purged { purged }| format!("{purged} removed"))
 }
 
 /// Which events to look at.

@@ -6,11 +6,21 @@ use std::process::ExitCode;
 /// The result of a command.
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
-/// Advice when TLS refuses a broker.
-pub(crate) const UNTRUSTED: &str = "name the file of the authority that signed the broker's certificate with --ca or POSTROAD_CA, and the host as the certificate has it";
+/// The advice for a reason of [`postroad_tls::reason`].
+pub(crate) fn tls_advice(reason: &str) -> &'static str {
+    if reason.contains("speaks no TLS") {
+        "write http:// or amqp:// without the s, or name the broker's port with TLS"
+    } else if reason.contains("our certificate") {
+        "get another client certificate from the broker's administrator, and name it with --tls-cert and --tls-key"
+    } else if reason.contains("has expired") || reason.contains("is revoked") {
+        "the broker needs a new certificate: see 'postroad certificate renew'"
+    } else {
+        "name the file of the authority that signed the broker's certificate with --ca or POSTROAD_CA, and the host as the certificate has it"
+    }
+}
 
 /// Why a command did not do what it was told.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     kind: Kind,
     what: String,

@@ -3,8 +3,8 @@
 use super::failure::Outcome;
 use super::values::key_value;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::error::{ContextKind, ErrorKind};
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use postroad_model::fields::{Field, Kind, Members, Settings};
 use serde_json::Value;
 use std::ffi::OsString;
@@ -102,10 +102,13 @@ fn flag(field: &'static Field) -> Arg {
 
 /// Reads a command line. A flag for a truth value takes the next word only if that is `true` or `false`, so that
 /// `join create --archive a b` means what it says.
-pub(crate) fn parse<P: Parser>(mut words: Vec<OsString>) -> Result<P, clap::Error> {
-    let error = match P::try_parse_from(&words) {
-        Ok(parsed) => return Ok(parsed),
-        Err(error) => error,
+pub(crate) fn parse<P: FromArgMatches>(
+    program: fn() -> Command,
+    mut words: Vec<OsString>,
+) -> Result<P, clap::Error> {
+    let error = match program().try_get_matches_from(&words) {
+        Ok(matches) => return P::from_arg_matches(&matches).map_err(|error| error.format(&mut program())),
+        Err(error) => without_harmful_tip(error),
     };
     let Some(at) = flag_before_argument(&error, &words) else { return Err(error) };
     words[at].push("=true");
@@ -114,7 +117,48 @@ pub(crate) fn parse<P: Parser>(mut words: Vec<OsString>) -> Result<P, clap::Erro
         second.kind() == ErrorKind::UnknownArgument
             && second.get(ContextKind::InvalidArg).is_some_and(|word| !word.to_string().starts_with('-'))
     };
-    parse(words).map_err(|second| if is_surplus(&second) { error } else { second })
+    parse(program, words).map_err(|second| if is_surplus(&second) { error } else { second })
+}
+
+/// A slip of the fingers must not be answered with a command that deletes.
+fn without_harmful_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::Strings(mut tips)) = error.remove(ContextKind::SuggestedSubcommand) {
+        tips.retain(|tip| {
+            !matches!(tip.as_str(), "purge" | "delete" | "rm" | "remove" | "retire" | "revoke" | "clear")
+        });
+        if !tips.is_empty() {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(tips));
+        }
+    }
+    error
+}
+
+/// Moves flags that name the broker, and stand before the command, behind its first word.
+pub(crate) fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
+    const WITH_VALUE: [&str; 9] = [
+        "--context",
+        "--url",
+        "--at",
+        "--user",
+        "--password",
+        "--password-file",
+        "--ca",
+        "--tls-cert",
+        "--tls-key",
+    ];
+    let mut at = 1;
+    while let Some(word) = words.get(at).and_then(|word| word.to_str()) {
+        at += match word.split_once('=') {
+            Some((flag, _)) if WITH_VALUE.contains(&flag) => 1,
+            None if WITH_VALUE.contains(&word) => 2,
+            None if word == "--json" => 1,
+            _ => break,
+        };
+    }
+    if let Some(leading) = words.get_mut(1..=at) {
+        leading.rotate_right(1);
+    }
+    words
 }
 
 /// The place of the flag for a truth value that has taken another word for its value, if that is the error.

@@ -31,23 +31,46 @@ pub(crate) struct InitCommand {
     /// Overwrite a file that is there
     #[arg(long)]
     force: bool,
+    /// Write the sample queues, channel and joins as comments
+    #[arg(long)]
+    no_samples: bool,
+    #[command(flatten)]
+    form: print::Form,
 }
+
+/// The line of the file at which the samples begin.
+const SAMPLES: &str = "\n[[channel]]\n";
 
 impl InitCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
         check_broker_name(&self.name).map_err(|refusal| Failure::usage(refusal.message))?;
-        let text = postroad_config::example().replacen("broker-1", &self.name, 1);
+        let mut text = postroad_config::example().replacen("broker-1", &self.name, 1);
+        if let Some(at) = text.find(SAMPLES).filter(|_| self.no_samples) {
+            let samples = text.split_off(at);
+            let is_definition = |line: &str| !line.is_empty() && !line.starts_with('#');
+            text.extend(
+                samples.lines().flat_map(|line| [if is_definition(line) { "# " } else { "" }, line, "\n"]),
+            );
+        }
         if self.file.as_os_str() == "-" {
             return print::line(text.trim_end());
         }
+        let folder = self.file.parent().unwrap_or(Path::new(""));
+        std::fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
         write(&self.file, &text, self.force, 0o644)?;
         self.make_certificates()?;
         self.make_password()?;
         let file = self.file.display();
-        print::line(&format!(
-            "{file} written: edit it, then 'postroad check {file}', then 'postroad serve --config {file}'"
-        ))
+        let [ca, password] =
+            ["tls/ca.pem", "secrets/admin"].map(|name| folder.join(name).display().to_string());
+        let made = serde_json::json!({ "file": file.to_string(), "name": self.name, "ca": ca, "password_file": password });
+        self.form.tell(
+            &made,
+            &format!(
+                "{file} written: edit it, then 'postroad check {file}', then 'postroad serve --config {file}'"
+            ),
+        )
     }
 
     /// Makes the administrator's password, unless there is one.
@@ -56,7 +79,7 @@ impl InitCommand {
         let file = folder.join("admin");
         let shown = file.display();
         if file.exists() {
-            return print::line(&format!("{shown} exists: the password of user 'admin' stays"));
+            return self.form.remark(&format!("{shown} exists: the password of user 'admin' stays"));
         }
         std::fs::DirBuilder::new()
             .mode(0o700)
@@ -64,7 +87,7 @@ impl InitCommand {
             .create(&folder)
             .map_err(|error| unwritable(&folder, &error))?;
         write(&file, &format!("{}\n", uuid::Uuid::new_v4().simple()), false, 0o600)?;
-        print::line(&format!("{shown} written: the password of user 'admin'"))
+        self.form.remark(&format!("{shown} written: the password of user 'admin'"))
     }
 
     /// Makes an authority and a certificate, unless there are some already: others may trust them.
@@ -72,7 +95,7 @@ impl InitCommand {
         let folder = self.file.parent().unwrap_or(Path::new("")).join("tls");
         let shown = folder.display();
         if folder.exists() {
-            return print::line(&format!("{shown} exists: its certificates stay"));
+            return self.form.remark(&format!("{shown} exists: its certificates stay"));
         }
         let own = [postroad_config::host_name(), "localhost".into(), "127.0.0.1".into(), "::1".into()];
         let mut hosts = self.host.clone();
@@ -87,7 +110,7 @@ impl InitCommand {
         ] {
             write(&folder.join(name), &text, false, mode)?;
         }
-        print::line(&format!(
+        self.form.remark(&format!(
             "{shown} written: certificates for {}; clients need its ca.pem",
             hosts.join(", ")
         ))

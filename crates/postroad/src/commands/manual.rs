@@ -23,7 +23,7 @@ Examples:
   postroad manual --man /usr/share/man/man1")]
 pub(crate) struct ManualCommand {
     /// Which part to print
-    #[arg(value_enum, required_unless_present_any = ["markdown", "man"])]
+    #[arg(value_enum)]
     part: Option<Part>,
     /// Write a page for each part
     #[arg(long, value_name = "DIR", conflicts_with = "part")]
@@ -53,6 +53,12 @@ impl ManualCommand {
     pub(crate) fn run(&self, program: Command) -> Outcome {
         if let Some(part) = self.part {
             return print::line(page(part, &program).trim_end());
+        }
+        if self.markdown.is_none() && self.man.is_none() {
+            let parts = Part::value_variants().iter().filter_map(ValueEnum::to_possible_value);
+            let parts: Vec<String> = parts.map(|part| part.get_name().to_owned()).collect();
+            return Err(Failure::usage("name a part of the manual")
+                .with_advice(format!("the parts are: {}", parts.join(", "))));
         }
         if let Some(folder) = &self.markdown {
             make(folder)?;
@@ -150,7 +156,8 @@ fn settings_of<S: Settings>(title: &str, text: &mut String) {
 fn rest(text: &mut String) {
     text.push_str(
         "# REST interface\n\nJSON over HTTP, port 8161. Names in paths are percent-encoded. With users, log in with HTTP Basic. A refusal has a \
-         `code` for programs and a `message` for people.\n\n| request | right | purpose |\n| --- | --- | --- |\n",
+         `code` for programs and a `message` for people. `GET /api/v1/openapi.json` describes the parameters, bodies and answers. \
+         Write the names `.` and `..` as `@.` and `@..`, because browsers and proxies resolve them.\n\n| request | right | purpose |\n| --- | --- | --- |\n",
     );
     for path in paths() {
         add(

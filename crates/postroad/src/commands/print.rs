@@ -1,15 +1,17 @@
 //! Output: tables for people, JSON for programs, never a mixture.
 
 use super::api::{Api, read};
-use super::failure::{Failure, Outcome};
+use super::failure::Outcome;
 use comfy_table::Table;
 use comfy_table::presets::NOTHING;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use postroad_api::{Difference, Remarks};
 use postroad_model::fields::Members;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use std::io::Write;
+use std::io::{IsTerminal, Write};
+use time::UtcDateTime;
 
 /// Writes a line.
 pub(crate) fn line(text: &str) -> Outcome {
@@ -47,12 +49,44 @@ pub(crate) fn file_still_defines(deleted: &Remarks) {
     }
 }
 
-/// Asks on the terminal whether to go on in spite of what the broker said. Only `y` and `yes` mean yes.
-pub(crate) fn asks(refused: &Failure) -> Outcome<bool> {
-    eprint!("{}\nGo on, and delete what it holds? [y/N] ", refused.what());
+/// Whether a person is there to answer. Scripts are asked nothing.
+pub(crate) fn is_attended() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+/// Asks a question on the terminal. Only `y` and `yes` mean yes.
+pub(crate) fn asks(question: &str) -> Outcome<bool> {
+    eprint!("{question} [y/N] ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+/// The progress of long work, shown where standard error is a terminal. `template` is indicatif's.
+pub(crate) fn progress(total: Option<u64>, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("the templates are constants");
+    let bar = ProgressBar::with_draw_target(total, ProgressDrawTarget::stderr());
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
+
+/// `--json` of a command that asks no broker.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Form {
+    /// Print JSON, for programs
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+}
+
+impl Form {
+    /// Writes the result: `fields` for programs, `text` for people.
+    pub(crate) fn tell(self, fields: &Value, text: &str) -> Outcome {
+        if self.json { json(fields) } else { line(text) }
+    }
+
+    /// Writes a line that only people get.
+    pub(crate) fn remark(self, text: &str) -> Outcome {
+        if self.json { Ok(()) } else { line(text) }
+    }
 }
 
 /// Writes JSON, indented.
@@ -189,22 +223,9 @@ pub(crate) fn time(ms: u64) -> String {
     if ms == 0 {
         return "-".to_owned();
     }
-    let (days, rest) = (ms / 86_400_000, ms % 86_400_000);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (rest / 3_600_000, rest / 60_000 % 60, rest / 1_000 % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
-}
-
-/// Year, month and day of a day since 1970-01-01. Years are counted from March, so that the leap day is the last.
-const fn civil(days: u64) -> (u64, u64, u64) {
-    let day = days + 719_468;
-    let (era, day_of_era) = (day / 146_097, day % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let from_march = (5 * day_of_year + 2) / 153;
-    let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
-    let year = era * 400 + year_of_era + if month <= 2 { 1 } else { 0 };
-    (year, month, day_of_year - (153 * from_march + 2) / 5 + 1)
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000).cast_signed()).unwrap_or(UtcDateTime::MAX);
+    let (hour, minute, second) = time.as_hms();
+    format!("{}T{hour:02}:{minute:02}:{second:02}Z", time.date())
 }
 
 /// Bytes as people read them.

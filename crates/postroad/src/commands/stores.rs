@@ -1,6 +1,8 @@
 //! `postroad channel` and `postroad queue`.
 
 use super::api::{Api, ApiArgs, Path};
+use super::clients::transfer::{ExportArgs, ImportArgs};
+use super::dead_letters::resend;
 use super::define::{Definition, Kind, Name};
 use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::{Failure, Outcome};
@@ -42,13 +44,35 @@ Examples:
   postroad queue list 'orders.*'
   postroad queue browse jobs --max 10
   postroad queue scheduled jobs --cancel 7
+  postroad queue pause jobs
+  postroad queue move jobs jobs.later --filter \"region = 'EU'\"
+  postroad queue export jobs jobs.jsonl
   postroad queue purge jobs --all
   postroad queue delete jobs --force")]
 pub(crate) struct QueueCommand {
     #[command(flatten)]
     api: ApiArgs,
     #[command(subcommand)]
-    verb: Verb<Flags<QueueSettings>>,
+    verb: QueueVerb,
+}
+
+#[derive(Debug, Subcommand)]
+enum QueueVerb {
+    #[command(flatten)]
+    Common(Verb<Flags<QueueSettings>>),
+    /// Give consumers no more messages until it is resumed; producers go on
+    Pause(Name),
+    /// Give consumers messages again
+    Resume(Name),
+    /// Move messages to another queue or a channel; none is lost, none is doubled
+    Move {
+        /// The queue that holds them
+        from: String,
+        /// Where to, also at another broker: QUEUE@BROKER
+        to: String,
+        #[command(flatten)]
+        which: PurgeArgs,
+    },
 }
 
 /// Legend for the less obvious columns of the lists.
@@ -62,6 +86,8 @@ Columns:
 #[derive(Debug, Subcommand)]
 enum Verb<S: Args> {
     /// Define one; what exists with the same settings is left as it is
+    ///
+    /// Example, behind 'postroad queue' or 'postroad channel': create orders --type persistent --capacity 100000 --ttl 7d
     Create {
         #[command(flatten)]
         definition: Definition<S>,
@@ -80,13 +106,20 @@ enum Verb<S: Args> {
     /// Delete one; asks before messages go with it. 'postroad undelete' brings them back
     #[command(visible_alias = "rm")]
     Delete(Deletion),
-    /// Remove events
+    /// Remove events for good; asks first on a terminal
     Purge {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
         which: PurgeArgs,
+        /// Do not ask
+        #[arg(long, short)]
+        yes: bool,
     },
+    /// Write its messages as JSON Lines, and leave them there
+    Export(ExportArgs),
+    /// Send the messages of an export, or lines like {"body": "text", "properties": {"region": "EU"}}
+    Import(ImportArgs),
     /// Look at events without taking them
     Browse {
         #[command(flatten)]
@@ -195,20 +228,31 @@ const QUEUE: Kind<StoreView<QueueSettings>> = Kind {
 impl ChannelCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
-        self.verb.run(&self.api.connect()?, &CHANNEL)
+        self.verb.run(self.api, &CHANNEL)
     }
 }
 
 impl QueueCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
-        self.verb.run(&self.api.connect()?, &QUEUE)
+        let (name, paused) = match self.verb {
+            QueueVerb::Common(verb) => return verb.run(self.api, &QUEUE),
+            QueueVerb::Move { from, to, which } => {
+                return resend(&self.api.connect()?, from, "forward", Some(to), which);
+            }
+            QueueVerb::Pause(name) => (name, true),
+            QueueVerb::Resume(name) => (name, false),
+        };
+        let api = self.api.connect()?;
+        let answer =
+            api.patch(&QUEUE.path(&name), Members::from_iter([("paused".to_owned(), paused.into())]))?;
+        QUEUE.done(&api, &answer.body, &Members::new(), if paused { "paused" } else { "resumed" })
     }
 }
 
 impl<S: Said> Verb<S> {
-    fn run(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
-        let path = |name: &Name| kind.path(name);
+    fn run(self, args: ApiArgs, kind: &Kind<impl DeserializeOwned>) -> Outcome {
+        let (path, api) = (|name: &Name| kind.path(name), &args.clone().connect()?);
         match self {
             Self::Create { definition, force } => definition.create(api, kind, force),
             Self::Alter(definition) => definition.alter(api, kind),
@@ -221,7 +265,14 @@ impl<S: Said> Verb<S> {
                 }
             },
             Self::Delete(deletion) => deletion.run(api, kind),
-            Self::Purge { name, which } => which.run(api, &path(&name).word("purge")),
+            Self::Purge { name, which, yes } if yes || !print::is_attended() => {
+                which.run(api, &path(&name).word("purge"))
+            }
+            Self::Purge { name, which, .. } => {
+                which.run_if_wanted(api, &path(&name).word("purge"), &name.name)
+            }
+            Self::Export(export) => export.run(args, kind.word),
+            Self::Import(import) => import.run(args, kind.word),
             Self::Browse { name, which } => which.run(api, path(&name).word("browse")),
             Self::Scheduled { name, which } => which.run(api, &path(&name).word("scheduled")),
         }
@@ -233,7 +284,9 @@ impl Deletion {
         let path = kind.path(&self.name).flag("cascade", self.cascade).flag("force", self.force);
         let answer = match api.delete(&path.clone().flag("discard", self.discard)) {
             Err(failure) if failure.code().ends_with("_NOT_EMPTY") => {
-                if !(stdin().is_terminal() && print::asks(&failure)?) {
+                if !(stdin().is_terminal()
+                    && print::asks(&format!("{}\nGo on, and delete what it holds?", failure.what()))?)
+                {
                     return Err(failure.with_advice("delete the messages as well with --discard"));
                 }
                 api.delete(&path.flag("discard", true))?

@@ -11,7 +11,8 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 struct TargetFlags {
     /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. Commands of clients ask an HTTP
-    /// listener for the AMQP port; those of operators take port 8161 of an AMQP host [default: this machine]
+    /// listener for the AMQP port; those of operators take port 8161 of an AMQP host. Of several URLs with commas between
+    /// them, the first that is ready is taken [default: this machine]
     #[arg(long, global = true, env = "POSTROAD_URL", value_name = "URL")]
     url: Option<String>,
     /// The broker and the login that 'postroad context add' has kept under this name
@@ -23,6 +24,9 @@ struct TargetFlags {
     /// The user's password; better given in the environment, where other users can't see it
     #[arg(long, global = true, env = "POSTROAD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
     password: Option<String>,
+    /// The file that holds the user's password
+    #[arg(id = "login_password_file", long = "password-file", global = true, value_name = "FILE")]
+    password_file: Option<PathBuf>,
     /// With TLS: the authorities that the broker's certificate must come from, as a PEM file; else the system's
     #[arg(long, global = true, env = "POSTROAD_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -81,6 +85,10 @@ impl TargetFlags {
             amqp_url.clone_from(&context.amqp_url);
             self.take(context, |flag| matches.value_source(flag) == Some(ValueSource::CommandLine))?;
         }
+        if let Some(file) = self.password_file {
+            let unreadable = |error| Failure::usage(format!("the password can't be read: {error}"));
+            self.password = Some(Password::File(file).read().map_err(unreadable)?);
+        }
         if self.tls_cert.is_some() != self.tls_key.is_some() {
             return Err(Failure::usage("a client certificate needs both --tls-cert and --tls-key"));
         }
@@ -91,8 +99,24 @@ impl TargetFlags {
             let identity = Identity::read(certificate, key).map_err(unusable)?;
             trust = Some(trust.unwrap_or_else(Trust::of_system).showing(identity));
         }
-        Ok(Target { url: self.url, amqp_url, user: self.user, password: self.password, trust, certificate })
+        let target =
+            Target { url: None, amqp_url, user: self.user, password: self.password, trust, certificate };
+        let all = self.url.as_deref().map(urls).unwrap_or_default();
+        let at = |url: &&str| Target { url: Some((*url).to_owned()), ..target.clone() };
+        let ready = all.iter().filter(|_| all.len() > 1).map(at).find(super::api::is_ready);
+        // If none is ready, the first one gives the reason.
+        Ok(ready.or_else(|| all.first().map(at)).unwrap_or(target))
     }
+}
+
+/// The URLs of a list. Only a comma before a scheme parts two: a password may hold one.
+fn urls(text: &str) -> Vec<&str> {
+    let begins_url = |rest: &str| {
+        matches!(rest.trim_start().split_once("://"), Some(("http" | "https" | "amqp" | "amqps", _)))
+    };
+    let commas = text.match_indices(',').map(|(at, _)| at).filter(|at| begins_url(&text[at + 1..]));
+    let mut from = 0;
+    commas.chain([text.len()]).map(|end| text[std::mem::replace(&mut from, end + 1)..end].trim()).collect()
 }
 
 /// A target as flags of a command, in the form `T` that the command needs. Its faults are faults of usage.

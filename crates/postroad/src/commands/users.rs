@@ -12,6 +12,8 @@ use std::path::PathBuf;
 
 /// Users: who may log in, and to which groups they belong
 #[derive(Debug, Args)]
+// Here --password-file is that of the user who is made or changed.
+#[command(mut_arg("login_password_file", |arg| arg.long("login-password-file")))]
 #[command(after_help = "\
 Rights are given to groups and users with 'postroad authority'. Members of the group 'admin' may do everything. Users of the
 configuration file are shown here, and changed there.
@@ -90,6 +92,17 @@ const USER: Kind<DefinitionView<UserSettings>> = Kind {
 impl UserCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
+        let is_misread = matches!(self.verb, Verb::Create { .. } | Verb::Alter { .. })
+            && std::env::args_os().any(|word| word == "--password");
+        self.perform().map_err(|failure| match failure.code() {
+            "LOGIN_REFUSED" if is_misread => failure.with_advice(
+                "--password is your own. The password of the user that you name comes from --password-file",
+            ),
+            _ => failure,
+        })
+    }
+
+    fn perform(self) -> Outcome {
         let api = self.api.connect()?;
         match self.verb {
             Verb::Create { name, settings } => {

@@ -14,20 +14,17 @@ pub(crate) fn utc(text: &str) -> Result<u64, String> {
     let advice = "write a time in UTC, such as 2026-01-31T12:00:00Z";
     let plain = text.strip_suffix('Z').ok_or(advice)?;
     let (date, time) = plain.split_once('T').ok_or(advice)?;
-    let parts = |text: &str, by: char| -> Option<[u64; 3]> {
-        let numbers: Vec<u64> = text.split(by).map(|part| part.parse().ok()).collect::<Option<_>>()?;
-        numbers.try_into().ok()
+    let parts = |text: &str, by: char| -> Option<(u16, u8, u8)> {
+        let [first, second, third] = text.split(by).collect::<Vec<_>>()[..] else { return None };
+        Some((first.parse().ok()?, second.parse().ok()?, third.parse().ok()?))
     };
-    let ([year, month, day], [hour, minute, second]) =
-        parts(date, '-').zip(parts(time, ':')).ok_or(advice)?;
-    let is_time = (1970..10_000).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day);
-    if !is_time || hour > 23 || minute > 59 || second > 59 {
-        return Err(advice.to_owned());
-    }
-    // Years are counted from March, so that the leap day is the last.
-    let (year, from_march) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * from_march + 2) / 5 + day - 1;
-    Ok((((days - 719_468) * 24 + hour) * 60 + minute) * 60_000 + second * 1_000)
+    let ms = || {
+        let ((year, month, day), (hour, minute, second)) = (parts(date, '-')?, parts(time, ':')?);
+        let date = time::Date::from_calendar_date(year.into(), month.try_into().ok()?, day).ok()?;
+        let time = date.with_hms(hour.try_into().ok()?, minute, second).ok()?;
+        u64::try_from(time.as_utc().unix_timestamp() * 1_000).ok()
+    };
+    ms().ok_or_else(|| advice.to_owned())
 }
 
 /// Whether a name is meant by a pattern, in which `*` stands for any text.
@@ -68,7 +65,9 @@ mod tests {
                 if ms == 0 { "1970-01-01T00:00:00Z".to_owned() } else { crate::commands::print::time(ms) };
             assert_eq!(utc(&shown), Ok(ms), "{shown}");
         }
-        for bad in ["2026-01-31", "2026-13-01T00:00:00Z", "2026-01-31T24:00:00Z", "now"] {
+        for bad in
+            ["2026-01-31", "2026-02-31T00:00:00Z", "2026-13-01T00:00:00Z", "2026-01-31T24:00:00Z", "now"]
+        {
             assert!(utc(bad).is_err(), "{bad}");
         }
     }

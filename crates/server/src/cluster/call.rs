@@ -9,7 +9,6 @@ use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// How long a connection may take.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -35,7 +34,7 @@ async fn connect(url: &str, certificates: &Certificates) -> Result<Wire, String>
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let port = uri.port_u16().ok_or_else(|| format!("'{url}' names no port"))?;
     let connecting = async {
-        let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
+        let stream = postroad_dial::connect(host, port).await.map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         if uri.scheme_str() == Some("https") {
             return Ok(Wire::Tls(certificates.connect(stream, host, "").await?));
@@ -66,7 +65,12 @@ pub(crate) async fn ask(
         let _ = connection.with_upgrades().await;
     });
     let answered = tokio::time::timeout(ANSWER, sender.send_request(request)).await;
-    answered.map_err(|_| "no answer in time".to_owned())?.map_err(|error| error.to_string())
+    answered.map_err(|_| "no answer in time".to_owned())?.map_err(|error| match error.is_parse() {
+        true => format!(
+            "{error}: name the member's HTTP listener, usually at port 8161, and with https:// if it has TLS"
+        ),
+        false => error.to_string(),
+    })
 }
 
 /// Asks the member at a URL for a connection that is no more HTTP's. Gives it with the headers of the answer.
@@ -103,9 +107,5 @@ pub(super) async fn reason(answer: Response<Incoming>) -> String {
 
 /// Bytes as text.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }

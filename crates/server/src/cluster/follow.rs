@@ -6,6 +6,7 @@ use crate::cluster::damage::{Lacking, spares};
 use crate::cluster::lead::{FromMember, views};
 use crate::cluster::transport::Transport;
 use crate::engine_loop::EngineLoopError;
+use crate::observe::{Histogram, Writing};
 use crate::{ServeError, Signals};
 use postroad_cluster::{Fault, TICK_MS, Vote};
 use postroad_durable::member::Follower;
@@ -33,6 +34,8 @@ pub(super) struct FollowerLoop<'d> {
     /// Where clients are passed on to.
     pub(super) leader: &'d watch::Sender<Option<String>>,
     pub(super) clock: Clock,
+    /// Durations of this member's writes.
+    pub(super) sync: &'d Histogram,
 }
 
 impl FollowerLoop<'_> {
@@ -45,7 +48,7 @@ impl FollowerLoop<'_> {
         mut follower: Box<Follower>,
         signals: &mut Signals,
     ) -> Result<Next, ServeError> {
-        let (mut next_tick, mut known) = (0, BTreeMap::new());
+        let (mut next_tick, mut known, mut writing) = (0, BTreeMap::new(), Writing::default());
         loop {
             let now = self.clock.mono();
             if now >= next_tick {
@@ -57,6 +60,7 @@ impl FollowerLoop<'_> {
                 self.transport.adopt(serde_json::from_str(text).map_err(MemberError::from)?);
             }
             if let Some(batch) = follower.take_batch() {
+                writing.submitted(batch.last());
                 self.writer.submit(batch).map_err(|error| engine_error(error.into()))?;
             }
             self.transport.send(follower.take_packets());
@@ -78,6 +82,9 @@ impl FollowerLoop<'_> {
                     continue;
                 }
                 Some(event) = self.journal.recv() => {
+                    if let Event::Durable(lsn) = event {
+                        writing.durable(lsn, self.sync);
+                    }
                     journal_event(&mut follower, event)?;
                     continue;
                 }

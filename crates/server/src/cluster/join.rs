@@ -214,7 +214,7 @@ pub(super) async fn fetch(
     };
     let disk = FileDisk::new(&config.data_dir)
         .map_err(|source| StorageError::Folder { folder: config.data_dir.clone(), source })?;
-    let (options, seed) = (journal_options(config.storage.segment_size), *uuid::Uuid::new_v4().as_bytes());
+    let (options, seed) = (journal_options(&config.storage), *uuid::Uuid::new_v4().as_bytes());
     let mut writer = StateWriter::open(Arc::new(disk), options, seed, vote).map_err(MemberError::from)?;
     let (mut body, mut buffer) = (Body::new(answer).into_data_stream(), BytesMut::new());
     while let Ok(Some(bytes)) = tokio::time::timeout(SILENCE, body.next()).await {

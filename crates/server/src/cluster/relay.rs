@@ -5,7 +5,11 @@ use crate::auth::login::Via;
 use crate::cluster::MemberGate;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
-use crate::http::{Limits, Origin, Places, Visitor, member_routes, state_of_elected};
+use crate::http::{
+    Limits, Origin, Places, Process, Visitor, console_routes, follower_metrics, member_routes,
+    state_of_elected,
+};
+use crate::observe::Histogram;
 use crate::reactor::connection::Arrival;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::listener::Connections;
@@ -13,20 +17,22 @@ use crate::reactor::socket::Wire;
 use crate::reactor::tls;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::Bound;
+use crate::stats::Machine;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
-use postroad_config::Protocol;
+use postroad_config::{Config, Protocol};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use tower::Service;
 
 /// The path at which a leader takes the clients of others.
 pub(crate) const RELAY: &str = "/cluster/amqp";
@@ -48,9 +54,33 @@ pub(crate) struct Relay {
     pub(crate) certificates: Certificates,
     /// Places for clients.
     pub(crate) places: Arc<Connections>,
+    /// Durations of this member's writes.
+    pub(super) sync: Arc<Histogram>,
+    name: Arc<str>,
+    machine: Machine,
+    started: Instant,
 }
 
 impl Relay {
+    pub(super) fn new(
+        config: &Config,
+        leader: watch::Receiver<Option<String>>,
+        transport: Transport,
+        certificates: Certificates,
+    ) -> Self {
+        let places = usize::try_from(config.limits.max_connections).unwrap_or(usize::MAX);
+        Self {
+            leader,
+            transport,
+            certificates,
+            places: Arc::new(Connections::new(places)),
+            sync: Arc::default(),
+            name: config.broker.name.as_str().into(),
+            machine: Machine::of(config),
+            started: Instant::now(),
+        }
+    }
+
     /// Serves a socket until it is dropped. Runs within a `LocalSet`.
     pub(crate) async fn serve(self, bound: Bound, gate: MemberGate) {
         let Bound { protocol, address, tls, options, socket, .. } = bound;
@@ -171,6 +201,9 @@ impl Relay {
             .route("/healthz", get(healthy))
             .route("/readyz", get(ready))
             .route(super::STATE, get(state))
+            .route("/metrics", get(metrics))
+            .route("/", get(console))
+            .route("/console/{file}", get(console))
             .fallback(ask_leader)
             .with_state(self)
             .merge(member_routes(gate, None))
@@ -215,6 +248,38 @@ pub(super) async fn turning_away<T>(
 
 async fn healthy() -> &'static str {
     "{\"status\":\"ok\"}"
+}
+
+/// The figures of this member alone. Only a leader can check a login, so without one a secured member tells no more than `/readyz`.
+async fn metrics(State(relay): State<Relay>, mut request: Request) -> Response {
+    let (has_leader, headers) = (relay.leader.borrow().is_some(), request.headers().clone());
+    let mut is_allowed = !relay.transport.info().secure;
+    if has_leader {
+        // This path needs the same right.
+        *request.uri_mut() = Uri::from_static("/api/v1/members");
+        let answer = ask_leader(State(relay.clone()), request).await;
+        if answer.status().is_client_error() {
+            return answer;
+        }
+        is_allowed |= answer.status().is_success();
+    }
+    let process = is_allowed.then(|| Process {
+        name: &relay.name,
+        started: relay.started,
+        machine: relay.machine.measure(),
+        certificate_expires: relay.certificates.health().expires,
+        sync: &relay.sync,
+    });
+    follower_metrics(&headers, has_leader, process.as_ref())
+}
+
+/// The leader's console fits the leader's REST interface. Without a leader this member's own one tells what is the matter.
+async fn console(State(relay): State<Relay>, request: Request) -> Response {
+    if relay.leader.borrow().is_some() {
+        return ask_leader(State(relay), request).await;
+    }
+    let Ok(response) = console_routes().call(request).await;
+    response
 }
 
 async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Response {

@@ -11,7 +11,6 @@ use crate::cluster::relay::{Relay, turning_away};
 use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, join};
 use crate::engine_loop::EngineLoopError;
-use crate::reactor::listener::Connections;
 use crate::reactor::protocols::amqp_listeners;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};
@@ -22,7 +21,6 @@ use postroad_config::{Config, Protocol};
 use postroad_durable::member::Identity;
 use postroad_durable::{OpenedFollower, Reading};
 use postroad_journal::Error;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -194,13 +192,7 @@ impl Node<'_> {
         transport.deliver_to(owner.clone());
         let gate = MemberGate::new(transport.clone(), owner.clone());
         let (leader, known) = tokio::sync::watch::channel(None);
-        let places = usize::try_from(self.config.limits.max_connections).unwrap_or(usize::MAX);
-        let relay = Relay {
-            leader: known,
-            transport: transport.clone(),
-            certificates: certificates.clone(),
-            places: Arc::new(Connections::new(places)),
-        };
+        let relay = Relay::new(&self.config, known, transport.clone(), certificates.clone());
         tracing::info!(member = identity.me, "a member of a cluster");
         let sockets = self.sockets()?;
         let following = FollowerLoop {
@@ -211,7 +203,9 @@ impl Node<'_> {
             transport,
             leader: &leader,
             clock: self.clock,
+            sync: &relay.sync,
         };
+        crate::tell_ready();
         let relayed = LocalSet::new();
         let listeners = sockets.into_iter().map(|bound| relay.clone().serve(bound, gate.clone()));
         let listeners: Vec<_> = listeners.map(|serving| relayed.spawn_local(serving)).collect();

@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_journal::{Pin, Reader, SegmentNumber};
 use postroad_model::refusal::Code;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -129,7 +130,7 @@ fn segment(segment: &postroad_journal::Pinned) -> Value {
     json!({ "number": segment.number.0, "size": segment.size, "used": segment.used, "full": segment.is_full })
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ReadParams {
     from: u64,

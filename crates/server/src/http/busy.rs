@@ -7,7 +7,7 @@ use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
 use crate::stats::{PERIOD, StoreLine, Table};
 use axum::Json;
-use postroad_api::{Severity, StoreKind, StoreRow};
+use postroad_api::{History, Severity, StoreKind, StoreRow};
 use postroad_model::refusal::Code;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -82,10 +82,12 @@ fn row(
         None => (0, None),
     };
     let reason = reasons.get(&(word(count.kind), name.clone())).cloned();
-    let (state, why) = reason.unwrap_or_default();
+    let paused = count.paused.then(|| (Severity::Warn, "it is paused".to_owned()));
+    let (state, why) = paused.or(reason).unwrap_or_default();
     StoreRow {
         kind: count.kind,
         transmission: count.transmission,
+        paused: count.paused,
         dead_letters: count.dead_letters,
         waits,
         oldest_ms: since.map_or(0, |since| table.at().saturating_sub(since)),
@@ -126,13 +128,29 @@ pub(super) async fn show(
         tokio::time::sleep(PERIOD).await;
     }
     let table = app.info.statistics.table();
-    let Some(line) = table.store(kind, &name) else {
-        let code = if kind == StoreKind::Queue { Code::UnknownQueue } else { Code::ChannelNotFound };
-        let text = format!("there is no {} '{name}' on broker {}", word(kind), app.info.name);
-        return Err(ApiError::coded(code, &name, text));
-    };
+    let line = table.store(kind, &name).ok_or_else(|| unknown(&app, kind, &name))?;
     let mut shown = json!(row(&table, line, &reasons(&table), &lags(&table)));
     shown["stored"] = json!(line.stored.samples());
     shown["delivered"] = json!(line.delivered.samples());
     Ok(Json(shown))
+}
+
+fn unknown(app: &App, kind: StoreKind, name: &str) -> ApiError {
+    let code = if kind == StoreKind::Queue { Code::UnknownQueue } else { Code::ChannelNotFound };
+    ApiError::coded(code, name, format!("there is no {} '{name}' on broker {}", word(kind), app.info.name))
+}
+
+/// The last day of one of them.
+pub(super) async fn history(
+    app: App,
+    Names((kind, name)): Names<(StoreKind, String)>,
+    _: NoParams,
+) -> ApiResult<Json<History>> {
+    let table = app.info.statistics.table();
+    Ok(Json(table.store(kind, &name).ok_or_else(|| unknown(&app, kind, &name))?.day.history()))
+}
+
+/// The last day of the broker.
+pub(super) async fn whole_history(app: App, _: NoParams) -> Json<History> {
+    Json(app.info.statistics.table().day.history())
 }

@@ -6,6 +6,7 @@ use super::errors::ApiResult;
 use super::paging;
 use axum::Json;
 use postroad_api::{Page, Selection, StoreKind, ask};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ const DEFAULT_MAX: usize = 5_000;
 /// Other queues with dead letters that an answer names.
 const OTHERS: usize = 20;
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct CauseParams {
     queue: Option<String>,
@@ -23,8 +24,8 @@ pub(super) struct CauseParams {
 }
 
 /// Letters that have one cause.
-#[derive(Debug, Serialize)]
-struct Cause {
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct Cause {
     letters: usize,
     /// The stable code.
     reason: String,

@@ -196,6 +196,19 @@ async fn welcome(
     accepted.map_err(|error| tls::report(peer, &error)).ok().map(|stream| (stream, give_way))
 }
 
+/// Browsers and proxies resolve `.` and `..` in a path, also when they are percent-encoded. So these names may be written `@.` and `@..`.
+fn unescape_dots(uri: &mut axum::http::Uri) {
+    if !uri.path().contains("/@.") {
+        return;
+    }
+    let parts =
+        uri.path().split('/').map(|part| if matches!(part, "@." | "@..") { &part[1..] } else { part });
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    if let Ok(plain) = (parts.collect::<Vec<_>>().join("/") + &query).parse() {
+        *uri = plain;
+    }
+}
+
 /// Serves a connection until it ends, takes too long, or has to give way to others.
 async fn serve_one(
     stream: Wire,
@@ -208,6 +221,7 @@ async fn serve_one(
     let (peer, limits) = (visitor.place.peer, visitor.place.places.limits);
     let answer = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
+        unescape_dots(request.uri_mut());
         request.extensions_mut().insert(visitor.clone());
         request.extensions_mut().insert(origin.clone());
         router.clone().call(request)

@@ -2,7 +2,6 @@
 
 use super::errors::ApiError;
 use axum::Router;
-use axum::extract::Path;
 use axum::http::{HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -12,10 +11,10 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The routes of the files.
-pub(super) fn routes() -> Router {
+pub(crate) fn routes() -> Router {
     Router::new()
         .route("/", get(|uri: Uri| async move { file(&uri, "index.html") }))
-        .route("/console/{file}", get(|uri: Uri, Path(name): Path<String>| async move { file(&uri, &name) }))
+        .route("/console/{file}", get(|uri: Uri| async move { file(&uri, &uri.path()["/console/".len()..]) }))
 }
 
 fn file(uri: &Uri, name: &str) -> Response {

@@ -13,6 +13,7 @@ use axum::response::Response as HttpResponse;
 use postroad_api::ask::{self, Ask};
 use postroad_api::{DefinitionView, LinkOrder};
 use postroad_model::definition::Plain;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -81,7 +82,7 @@ pub(super) async fn drain(app: App, Names(name): Names<String>, _: NoParams) -> 
 }
 
 /// `?delivered=true&queue=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Doubt {
     delivered: bool,

@@ -5,11 +5,12 @@ use super::errors::ApiResult;
 use super::{App, shapes};
 use axum::Json;
 use postroad_api::{Items, ask};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// `?name=`: another name than the one that the store had.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct UndeleteParams {
     name: Option<String>,

@@ -15,10 +15,11 @@ use postroad_api::{JoinView, Remarks, ask};
 use postroad_model::definition::Noun;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::JoinSettings;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ListParams {
     store: Option<String>,
@@ -28,8 +29,7 @@ pub(super) struct ListParams {
 
 pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let limit = limit(params.limit, 500)?;
-    let mut items = app.admin.ask(ask::list_joins(params.store)).await?;
-    items.retain(|join| params.after.as_ref().is_none_or(|after| join.name > *after));
+    let items = app.admin.ask(ask::page_joins(params.store, params.after, limit + 1)).await?;
     let table = app.info.statistics.table();
     let rated = |view: &JoinView| {
         let mut join = shapes::join(view);
@@ -39,7 +39,7 @@ pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiRes
     Ok(first_page(&items, limit, |join| join.name.clone(), rated))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct CreateParams {
     /// Only says what would happen.
@@ -121,7 +121,7 @@ fn answered(app: &App, mut view: JoinView) -> HttpResponse {
     shapes::defined(view.created, shapes::join(&view))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DeleteParams {
     drain: bool,

@@ -6,6 +6,7 @@ use super::{paging, shapes};
 use postroad_model::name::{queue_pattern_matches, topic_pattern_matches};
 use postroad_model::refusal::Code;
 use postroad_selector::{Properties, Selector, Value as Property};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::cmp::Ordering;
@@ -14,7 +15,7 @@ use std::cmp::Ordering;
 const DEFAULT_LIMIT: usize = 200;
 
 /// Which items, and in which order.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ListParams {
     /// A pattern, or a part of a name.
@@ -68,7 +69,12 @@ impl ListParams {
             .map(|sort| sort.strip_prefix('-').map_or((sort, false), |member| (member, true)));
         // Of the members of a row only the one to sort by is kept: all of them take ten times the memory of the item.
         let mut rows: Vec<(T, Option<Value>)> = Vec::new();
+        let takes_all = filter.is_none() && sort.is_none() && self.r#match.is_none();
         for item in items {
+            if takes_all {
+                rows.push((item, None));
+                continue;
+            }
             let mut members = shapes::members(&item);
             if self.is_named(&members)
                 && filter.as_ref().is_none_or(|filter| filter.matches(&Members(&members)))

@@ -7,15 +7,20 @@ use crate::auth::login::Caller;
 use crate::observe::{Histogram, Timings};
 use crate::stats::{CODES, Details, LinkLine, Table};
 use axum::Extension;
-use axum::http::{HeaderName, header};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
 use postroad_api::{
-    InterestedView, JoinState, JoinView, ObjectView, RightOn, StatusView, StoreCount, StoreKind,
+    InterestedView, JoinState, JoinView, MachineView, MemberView, ObjectView, RightOn, StatusView,
+    StoreCount, StoreKind,
 };
 use postroad_model::definition::Right;
 use std::fmt::{Display, Write};
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// The older text format of Prometheus, for scrapers that ask for it.
+const PLAIN_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Stores that have series in one scrape, and likewise joins and named objects.
 const MOST_OF_A_KIND: usize = 2_000;
 
@@ -101,7 +106,27 @@ const BROKER: &[Family<StatusView>] = &[
     ("events", false, "Events in all stores", |b| b.events.into()),
     ("messages", false, "Messages held, each counted once", |b| b.messages as i128),
     ("message_bytes", false, "Bytes of the messages held", |b| b.message_bytes.into()),
+    ("message_memory_bytes", false, "Bytes of the messages in memory", |b| b.message_memory.into()),
+    ("message_memory_limit_bytes", false, "Their limit, above which producers wait", |b| {
+        b.message_memory_limit.into()
+    }),
 ];
+
+/// The leader's view of each member, with the member's number as text.
+const MEMBERS: &[Family<(String, MemberView)>] = &[
+    ("member_reached", false, "Whether the member answers its leader", |(_, m)| m.reached.into()),
+    ("member_behind_entries", false, "Entries of the log that the member lacks", |(_, m)| m.behind.into()),
+];
+
+/// The figures that each process has of its own, also as a follower.
+pub(crate) struct Process<'p> {
+    pub(crate) name: &'p str,
+    pub(crate) started: Instant,
+    pub(crate) machine: MachineView,
+    /// In wall-clock milliseconds.
+    pub(crate) certificate_expires: Option<u64>,
+    pub(crate) sync: &'p Histogram,
+}
 
 /// `?prefix=`: only stores whose names begin so, with their joins and named objects.
 #[derive(Debug, Default, serde::Deserialize)]
@@ -114,13 +139,28 @@ pub(super) struct ScrapeParams {
 pub(super) async fn metrics(
     app: App,
     caller: Option<Extension<Caller>>,
+    headers: HeaderMap,
     Params(ScrapeParams { prefix }): Params<ScrapeParams>,
-) -> ApiResult<([(HeaderName, &'static str); 1], String)> {
+) -> ApiResult<Response> {
     if let Some(Extension(caller)) = &caller {
         super::rights::require(&app, caller, Right::View, RightOn::Broker).await?;
     }
     let details = app.info.statistics.details(&app.admin).await?;
-    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], Page::of(&app.info, &details, prefix).end()))
+    Ok(Page::asked_by(&headers).of(&app.info, &details, prefix).end())
+}
+
+/// The page of a member that does not lead. It has no series of stores, so that a sum over all members counts each store once.
+pub(crate) fn follower_metrics(
+    headers: &HeaderMap,
+    has_leader: bool,
+    process: Option<&Process<'_>>,
+) -> Response {
+    let mut page = Page::asked_by(headers);
+    page.role(Some((false, has_leader)));
+    if let Some(process) = process {
+        page.process(process);
+    }
+    page.end()
 }
 
 /// A metric, as the manual shows it.
@@ -137,23 +177,42 @@ pub struct Metric {
 /// All metrics, for the manual.
 #[must_use]
 pub fn metric_list() -> Vec<Metric> {
-    Page::of(&ServerInfo::new(String::new()), &Details::default(), String::new()).metrics
+    Page::default().of(&ServerInfo::new(String::new()), &Details::default(), String::new()).metrics
 }
 
 impl Page {
-    fn of(info: &ServerInfo, details: &Details, prefix: String) -> Self {
+    fn asked_by(headers: &HeaderMap) -> Self {
+        let accepted = headers.get(header::ACCEPT).and_then(|types| types.to_str().ok()).unwrap_or_default();
+        Self {
+            is_plain: accepted.contains("text/plain") && !accepted.contains("openmetrics"),
+            ..Self::default()
+        }
+    }
+
+    fn of(self, info: &ServerInfo, details: &Details, prefix: String) -> Self {
         let (table, mut choice) = (info.statistics.table(), Choice { prefix, omitted: 0 });
         let stores =
             &choice.among(table.stores().map(|line| &line.count), |store| (&store.name, store.depth));
         let joins = &choice
             .among(table.joins().map(|line| &line.view), |join| (&join.settings.source, join.lag_events));
-        let objects = &choice.among(details.objects.iter(), |object| (&object.channel, object.backlog));
+        // Clients with random ids would leave new series with each connection.
+        let lasting =
+            details.objects.iter().filter(|object| object.settings.persistent || object.owner == "native");
+        let objects = &choice.among(lasting, |object| (&object.channel, object.backlog));
         let interest = &choice.among(details.interest.iter(), |(channel, to)| (channel, to.waiting));
-        let mut page = Self::default();
-        page.family("build", "info", "The program");
-        page.sample("build_info", &[("version", &info.version), ("broker", &info.name)], 1);
-        page.family("uptime_seconds", "gauge", "Seconds since the start");
-        page.sample("uptime_seconds", &[], info.started.elapsed().as_secs());
+        let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
+        let mut page = self;
+        page.process(&Process {
+            name: &info.name,
+            started: info.started,
+            machine: table.machine.unwrap_or_default(),
+            certificate_expires: table.certificates.expires,
+            sync,
+        });
+        page.role(info.gate.as_ref().map(|_| (true, true)));
+        let members: Vec<_> =
+            table.members.iter().map(|view| (view.member.to_string(), view.clone())).collect();
+        page.table(MEMBERS, &members.iter().collect::<Vec<_>>(), |(number, _)| vec![("member", number)]);
         page.table(BROKER, table.status().as_slice(), |_| Vec::new());
         page.table(STORES, stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
         page.table(OBJECTS, objects, |o| {
@@ -165,17 +224,11 @@ impl Page {
         page.family("omitted", "gauge", "Stores, joins and named objects that are too many to have series");
         page.sample("omitted", &[], choice.omitted);
         page.statistics(&table, details, stores);
-        let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
         page.histogram("engine_turn_seconds", "Time of the engine for one batch of commands", turn);
         page.histogram(
             "engine_request_seconds",
             "Time of the engine for one request of an operator or of the statistics",
             request,
-        );
-        page.histogram(
-            "journal_sync_seconds",
-            "Time until a batch is on this disk; confirmations wait for it",
-            sync,
         );
         page.family("spans_dropped", "counter", "Spans that did not reach the collector");
         page.sample("spans_dropped_total", &[], spans_dropped.load(Ordering::Relaxed));
@@ -213,6 +266,8 @@ const fn kind_word(kind: StoreKind) -> &'static str {
 struct Page {
     text: String,
     metrics: Vec<Metric>,
+    /// It has the older format, which knows fewer types and names each family as its samples.
+    is_plain: bool,
 }
 
 impl Page {
@@ -270,10 +325,40 @@ impl Page {
                 table.alarms().iter().filter(|alarm| alarm.code == code).count(),
             );
         }
-        let expiry = "certificate_expiry_timestamp_seconds";
-        self.family(expiry, "gauge", "Expiry of the broker's certificate");
-        if let Some(expires) = table.certificates.expires {
-            self.sample(expiry, &[], expires / 1_000);
+    }
+
+    fn process(&mut self, process: &Process<'_>) {
+        let Process { name, started, machine, certificate_expires, sync } = process;
+        self.family("build", "info", "The program");
+        self.sample("build_info", &[("version", env!("CARGO_PKG_VERSION")), ("broker", name)], 1);
+        self.gauge("uptime_seconds", "Seconds since the start", Some(started.elapsed().as_secs()));
+        self.gauge("disk_size_bytes", "Size of the disk with the data folder", machine.disk_bytes);
+        self.gauge("disk_free_bytes", "Free room on that disk", machine.disk_free_bytes);
+        self.gauge(
+            "memory_bytes",
+            "Resident memory of the process, without mapped files",
+            machine.memory_bytes,
+        );
+        self.gauge("memory_limit_bytes", "Memory limit of its container", machine.memory_limit_bytes);
+        let expires = certificate_expires.map(|time| time / 1_000);
+        self.gauge("certificate_expiry_timestamp_seconds", "Expiry of the broker's certificate", expires);
+        self.histogram(
+            "journal_sync_seconds",
+            "Time until a batch is on this disk; confirmations wait for it",
+            sync,
+        );
+    }
+
+    /// Whether a member leads, and whether it knows a leader. `None` at a single broker.
+    fn role(&mut self, role: Option<(bool, bool)>) {
+        self.gauge("member_leads", "Whether this member leads its cluster", role.map(|role| role.0.into()));
+        self.gauge("member_has_leader", "Whether this member knows a leader", role.map(|role| role.1.into()));
+    }
+
+    fn gauge(&mut self, name: &str, help: &'static str, value: Option<u64>) {
+        self.family(name, "gauge", help);
+        if let Some(value) = value {
+            self.sample(name, &[], value);
         }
     }
 
@@ -296,6 +381,11 @@ impl Page {
             _ => "",
         };
         self.metrics.push(Metric { name: format!("postroad_{name}{ending}"), kind, help });
+        let (name, kind) = match kind {
+            "info" | "stateset" if self.is_plain => (format!("{name}{ending}"), "gauge"),
+            _ if self.is_plain => (format!("{name}{ending}"), kind),
+            _ => (name.to_owned(), kind),
+        };
         let _ = writeln!(self.text, "# TYPE postroad_{name} {kind}\n# HELP postroad_{name} {help}.");
     }
 
@@ -309,9 +399,10 @@ impl Page {
         let _ = writeln!(self.text, "{close} {value}");
     }
 
-    fn end(mut self) -> String {
+    fn end(mut self) -> Response {
         self.text.push_str("# EOF\n");
-        self.text
+        ([(header::CONTENT_TYPE, if self.is_plain { PLAIN_TYPE } else { CONTENT_TYPE })], self.text)
+            .into_response()
     }
 }
 

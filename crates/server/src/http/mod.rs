@@ -30,6 +30,7 @@ mod members;
 mod metrics;
 mod named_objects;
 mod network;
+mod openapi;
 mod openid;
 mod origin;
 mod overview;
@@ -57,9 +58,11 @@ pub use crate::handoff::admin::{AdminCall, AdminError, AdminHandle, ReloadCall};
 pub use answers::Answers;
 pub use backups::Backups;
 pub(crate) use connections::{Limits, Places, Visitor};
+pub(crate) use console::routes as console_routes;
 pub(crate) use invitations::Reach;
 pub(crate) use members::{Founder, Joined, Joining, member_routes, state_of_elected};
 pub use metrics::{Metric, metric_list};
+pub(crate) use metrics::{Process, follower_metrics};
 pub(crate) use origin::Origin;
 pub(crate) use remote::answer_remote;
 pub use routes::{Path, paths};
@@ -106,6 +109,8 @@ pub struct ServerInfo {
     pub any_host: bool,
     /// The table of statistics.
     pub(crate) statistics: Statistics,
+    /// Its disk and memory.
+    pub(crate) machine: crate::stats::Machine,
     /// Facts about the other brokers.
     pub(crate) network: Arc<tokio::sync::Mutex<overview::Network>>,
     /// The logins of consoles.
@@ -132,6 +137,7 @@ impl ServerInfo {
             defaults: Arc::default(),
             any_host: false,
             statistics: Statistics::default(),
+            machine: crate::stats::Machine::default(),
             network: Arc::default(),
             sessions: session::Sessions::default(),
             backups: Backups::of(None),

@@ -11,7 +11,8 @@ use super::settings::{drop_name, settings, take_name};
 use super::shapes;
 use axum::Json;
 use axum::response::Response as HttpResponse;
-use postroad_api::{ObjectChange, ObjectView, Selection, ask};
+use postroad_api::{ObjectChange, ObjectQuery, ObjectView, Selection, ask};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -66,42 +67,52 @@ pub(super) async fn list(
     Names(channel): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Large> {
-    let limit = page.limit()?;
-    let mut items = app.admin.ask(ask::list_objects(Some(channel))).await?;
-    items.retain(|object| page.after.as_ref().is_none_or(|after| object.id > *after));
-    Ok(first_page(&items, limit, |object| object.id.clone(), shapes::object))
+    let query = ObjectQuery { channel: Some(channel), by_id: true, ..ObjectQuery::default() };
+    listed(&app, &query, page.limit()?, page.after).await
 }
 
 /// Which of all named objects.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ObjectParams {
     channel: Option<String>,
     owner: Option<String>,
+    /// A part of the channel, the owner or the name.
+    r#match: Option<String>,
     limit: Option<usize>,
     after: Option<String>,
 }
 
+impl ObjectParams {
+    async fn listed(self, app: &App, only_subscriptions: bool) -> ApiResult<Large> {
+        let text = self.r#match.map(|text| text.to_lowercase());
+        let query =
+            ObjectQuery { channel: self.channel, owner: self.owner, text, only_subscriptions, by_id: false };
+        listed(app, &query, limit(self.limit, 500)?, self.after).await
+    }
+}
+
 pub(super) async fn list_all(app: App, Params(params): Params<ObjectParams>) -> ApiResult<Large> {
-    listed(&app, params, |_| true).await
+    params.listed(&app, false).await
 }
 
 pub(super) async fn list_subscriptions(app: App, Params(params): Params<ObjectParams>) -> ApiResult<Large> {
-    listed(&app, params, |object| object.owner != "native" || object.settings.topics.is_some()).await
+    params.listed(&app, true).await
 }
 
-async fn listed(app: &App, params: ObjectParams, wanted: impl Fn(&ObjectView) -> bool) -> ApiResult<Large> {
-    let limit = limit(params.limit, 500)?;
-    let mut items = app.admin.ask(ask::list_objects(params.channel)).await?;
-    items.retain(|object| wanted(object) && params.owner.as_ref().is_none_or(|owner| object.owner == *owner));
-    items.sort_by_cached_key(cursor);
-    items.retain(|object| params.after.as_ref().is_none_or(|after| cursor(object) > *after));
+async fn listed(app: &App, query: &ObjectQuery, limit: usize, mut after: Option<String>) -> ApiResult<Large> {
+    let cursor = |object: &ObjectView| query.cursor(&object.channel, &object.id);
+    let mut items = Vec::new();
+    // An answer lacks the objects that were deleted while it was counted, so only an empty one ends the list.
+    while items.len() <= limit {
+        let mut more =
+            app.admin.ask(ask::page_objects(query.clone(), after, limit + 1 - items.len())).await?;
+        more.sort_by_cached_key(cursor);
+        let Some(last) = more.last() else { break };
+        after = Some(cursor(last));
+        items.append(&mut more);
+    }
     Ok(first_page(&items, limit, cursor, shapes::object))
-}
-
-/// The place of an object in the list of all. The separator sorts before whatever a channel's name may hold.
-fn cursor(object: &ObjectView) -> String {
-    format!("{} {}", object.channel, object.id)
 }
 
 pub(super) async fn create(
@@ -147,7 +158,7 @@ pub(super) async fn show<P: ObjectPath>(
     Ok(Json(shapes::object(&app.admin.ask(ask::show_object(channel, owner, name)).await?)))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DeleteParams {
     force: bool,

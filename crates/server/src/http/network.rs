@@ -8,15 +8,17 @@ use super::paging::{PageParams, first_page};
 use axum::Json;
 use postroad_api::{DemandView, Disposal, Items, Retirement, ask};
 use postroad_resolver::Intent;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// `?address=&intent=&verbose=&trace=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ExplainParams {
     address: String,
     #[serde(default = "put")]
+    #[schemars(with = "String")]
     intent: Intent,
     #[serde(default)]
     verbose: bool,
@@ -63,7 +65,7 @@ pub(super) async fn demand(app: App, Params(page): Params<PageParams>) -> ApiRes
 }
 
 /// `?passed=A,B`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RouteParams {
     passed: String,
@@ -90,7 +92,7 @@ fn cursor(item: &DemandView) -> String {
 }
 
 /// `?to=&discard=&only_here=`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RetireParams {
     to: Option<String>,

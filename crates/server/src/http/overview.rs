@@ -15,6 +15,7 @@ use postroad_api::{
     ask,
 };
 use postroad_api::{NetworkBrokerView, NetworkLinkView};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -72,6 +73,9 @@ fn own(info: &ServerInfo) -> Overview {
         queues: status.queues.saturating_sub(table.stores().filter(|store| store.count.transmission).count()),
         channels: status.channels,
         joins: status.joins,
+        machine: table.machine,
+        message_memory: status.message_memory,
+        message_memory_limit: status.message_memory_limit,
         stored: table.stored.samples(),
         delivered: table.delivered.samples(),
         waiting: table.waiting.samples(),
@@ -91,7 +95,7 @@ pub(super) async fn overview(app: App, _: NoParams) -> ApiResult<Json<Overview>>
     Ok(Json(own(&app.info)))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ActivityParams {
     limit: Option<usize>,

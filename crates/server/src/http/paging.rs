@@ -4,6 +4,7 @@ use super::App;
 use super::answers::Large;
 use super::errors::{ApiError, ApiResult};
 use postroad_api::ask::Ask;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -17,7 +18,7 @@ const PIECE: usize = DEFAULT_LIMIT;
 pub(super) const ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
 /// Which page of a collection.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct PageParams {
     limit: Option<usize>,

@@ -3,18 +3,20 @@
 use super::App;
 use super::body::Params;
 use super::errors::{ApiError, ApiResult};
+use super::remote::FromAfar;
 use crate::auth::login::Caller;
-use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request as HttpRequest;
 use axum::http::{StatusCode, header};
 use axum::response::Response as HttpResponse;
-use postroad_api::{RightOn, RightView, ask};
+use axum::{Extension, Json};
+use postroad_api::{RightOn, RightView, Rights, ask};
 use postroad_model::definition::Right;
 use postroad_model::name::normalise_channel_name;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::suggest::without_suggestion;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -143,7 +145,7 @@ pub(super) async fn without_names(
 }
 
 /// `?user=&on=&right=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RightParams {
     user: String,
@@ -163,6 +165,32 @@ pub(super) async fn explain(
     };
     let on = if on == "." { RightOn::Broker } else { RightOn::Address(on) };
     Ok(Json(serde_json::to_value(ask(&app, user, right, on).await?).unwrap_or_default()))
+}
+
+/// `?queue=` or `?topic=`; without both, the broker.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct OwnParams {
+    queue: Option<String>,
+    /// A topic or channel.
+    topic: Option<String>,
+}
+
+/// The caller's own rights, so that a console offers only what is allowed.
+pub(super) async fn own(
+    app: App,
+    caller: Option<Extension<Caller>>,
+    from_afar: Option<Extension<FromAfar>>,
+    Params(OwnParams { queue, topic }): Params<OwnParams>,
+) -> ApiResult<Json<Rights>> {
+    let Some(Extension(Caller { user, .. })) = caller else {
+        let manage = from_afar.is_none_or(|from_afar| from_afar.may_manage);
+        return Ok(Json(Rights { manage, browse: manage || app.info.logins.watch().is_none() }));
+    };
+    let topic = topic.map(|name| RightOn::Topic(normalise_channel_name(&name)));
+    let on = queue.map(RightOn::Queue).or(topic).unwrap_or(RightOn::Broker);
+    let browse = ask(&app, user.clone(), Right::Browse, on.clone()).await?.allowed;
+    Ok(Json(Rights { browse, manage: ask(&app, user, Right::Manage, on).await?.allowed }))
 }
 
 #[cfg(test)]

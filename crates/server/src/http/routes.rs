@@ -86,8 +86,8 @@ pub(super) fn table(app: &App) -> Vec<Route> {
         look("/network", "The whole network at one look", get(overview::network)),
         look("/activity", "Recent events", get(overview::activity)),
         look("/status", "Identity and state of the broker", get(status::status)),
-        look("/stores", "Queues and channels with their present rates", get(busy::list)),
-        look("/stores/{kind}/{name}", "One queue or channel", get(busy::show)),
+        look("/rights", "The caller's rights for the broker, a queue or a topic", get(rights::own)),
+        look("/openapi.json", "This interface as an OpenAPI document", get(super::openapi::show)),
         look("/clients", "Clients with what they send, take and hold", get(clients::list)),
         look("/clients/{number}", "One client", get(clients::show)),
         change(
@@ -100,6 +100,7 @@ pub(super) fn table(app: &App) -> Vec<Route> {
         look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
         change("POST", "/dead-letters", "Send dead letters again", post(dead_letters::resend)),
     ];
+    routes.extend(of_statistics());
     routes.extend(of_network());
     routes.extend(of_files());
     routes.extend(of_transactions());
@@ -150,6 +151,19 @@ pub(super) fn table(app: &App) -> Vec<Route> {
         );
     }
     routes
+}
+
+fn of_statistics() -> Vec<Route> {
+    vec![
+        look("/stores", "Queues and channels with their present rates", get(busy::list)),
+        look("/stores/{kind}/{name}", "One queue or channel", get(busy::show)),
+        look(
+            "/stores/{kind}/{name}/history",
+            "Rates and depth of a queue or channel over a day",
+            get(busy::history),
+        ),
+        look("/history", "Rates and depth of the broker over a day", get(busy::whole_history)),
+    ]
 }
 
 /// Routes for the network of brokers, and the decisions in it.
@@ -347,6 +361,13 @@ fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {
             "/{name}/browse",
             format!("Messages of a {noun}, for long filters"),
             post(stores::browse_by_body),
+        )
+        .needs(Right::Browse),
+        route(
+            "GET",
+            "/{name}/messages/{id}/body",
+            "A piece of the body of a message".into(),
+            get(stores::body),
         )
         .needs(Right::Browse),
         route("GET", "/{name}/scheduled", "Messages that wait for their time".into(), get(scheduled::list))

@@ -9,6 +9,7 @@ use super::stores::Stores;
 use axum::Json;
 use axum::extract::State;
 use postroad_api::{Page, ScheduledView, ask};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 const DEFAULT_MAX: usize = 1_000;
 
 /// `?max=&after=`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ListParams {
     max: Option<usize>,

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 /// A message as JSON.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Sent {
+pub(super) struct Sent {
     /// Where to, as a client writes it; compulsory.
     to: String,
     /// The text.

@@ -27,6 +27,10 @@ pub(super) fn store(view: &StoreView) -> Value {
         SettingsView::Queue(settings) => show(settings),
     };
     settings.remove("first_event_id");
+    if let SettingsView::Queue(queue) = &view.settings {
+        // The journal holds it only while it is true.
+        settings.insert("paused".to_owned(), queue.paused.into());
+    }
     members.append(&mut settings);
     Value::Object(members)
 }

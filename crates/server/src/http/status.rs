@@ -31,6 +31,9 @@ pub(super) async fn status(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     if let Value::Object(members) = &mut status {
         members.insert("version".to_owned(), app.info.version.as_str().into());
         members.insert("uptime_seconds".to_owned(), app.info.started.elapsed().as_secs().into());
+        let machine = app.info.machine.measure();
+        members.insert("disk_free_bytes".to_owned(), machine.disk_free_bytes.into());
+        members.insert("memory_bytes".to_owned(), machine.memory_bytes.into());
     }
     Ok(Json(status))
 }

@@ -12,7 +12,10 @@ use crate::handoff::admin::Change;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response as HttpResponse;
-use postroad_api::{SettingsView, StoreKind, ask};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use postroad_api::{BodyPiece, SettingsView, StoreKind, ask};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -38,7 +41,7 @@ pub(super) async fn show(
     Ok(Json(shapes::store(&view)))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct PutParams {
     /// Also a queue beside a channel of its name.
@@ -89,7 +92,7 @@ async fn define(
     Ok(shapes::defined(view.created, shapes::store(&view)))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DeleteParams {
     cascade: bool,
@@ -108,7 +111,7 @@ pub(super) async fn delete(
     Ok(Json(shapes::deleted(&name, file.line(stores.kind.noun(), &name))))
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct PurgeParams {
     /// Only says how many events that are, and which is the newest: with it as `to`, a purge removes no others.
@@ -150,4 +153,27 @@ pub(super) async fn browse_by_body(
 ) -> ApiResult<Large> {
     let params = merge("a browse", &name, &BrowseParams::default(), &body)?;
     browse(state, Names(name), Params(params)).await
+}
+
+/// Bytes of a body in one answer at most.
+const PIECE: usize = 4 << 20;
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct BodyParams {
+    /// The first byte of the piece.
+    from: usize,
+    /// Bytes of the piece at most; no more than 4 MiB.
+    max: Option<usize>,
+}
+
+/// A piece of the body of a message.
+pub(super) async fn body(
+    State(Stores { app, kind }): State<Stores>,
+    Names((name, id)): Names<(String, u64)>,
+    Params(BodyParams { from, max }): Params<BodyParams>,
+) -> ApiResult<Json<BodyPiece>> {
+    let range = from..from.saturating_add(max.unwrap_or(PIECE).min(PIECE));
+    let BodyPiece { form, size, data } = app.admin.ask(ask::body(kind, name, id, range)).await?;
+    Ok(Json(BodyPiece { form, size, data: STANDARD.encode(data) }))
 }

@@ -17,6 +17,7 @@ use postroad_api::{
 use postroad_model::id::EventId;
 use postroad_model::percent::percent_encoded;
 use postroad_selector::Selector;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -31,7 +32,7 @@ const FOUND: usize = 10;
 const SUBSCRIPTIONS: usize = 100;
 
 /// `?id=&in=&trace=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MessageParams {
     /// The message id that its sender gave it.

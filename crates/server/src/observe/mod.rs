@@ -37,11 +37,28 @@ pub(crate) struct Timings {
     pub(crate) spans_dropped: AtomicU64,
 }
 
+/// Batches on their way to the disk.
+#[derive(Default)]
+pub(crate) struct Writing(VecDeque<(Lsn, Instant)>);
+
+impl Writing {
+    /// A batch that ends with this frame goes to the disk.
+    pub(crate) fn submitted(&mut self, last: Lsn) {
+        self.0.push_back((last, Instant::now()));
+    }
+
+    /// Everything up to this frame is on disk.
+    pub(crate) fn durable(&mut self, up_to: Lsn, sync: &Histogram) {
+        while let Some((_, began)) = self.0.pop_front_if(|(last, _)| *last <= up_to) {
+            sync.record(began.elapsed());
+        }
+    }
+}
+
 /// The engine loop's instruments.
 pub(crate) struct Observer {
     pub(crate) timings: Arc<Timings>,
-    /// Batches on their way to the disk.
-    writing: VecDeque<(Lsn, Instant)>,
+    writing: Writing,
     tracer: Option<Box<Tracer>>,
 }
 
@@ -55,7 +72,7 @@ impl Observer {
         let recorder = bytes.map(|bytes| Recorder::new(statistics.history.clone(), bytes, statistics.now()));
         let tracer =
             (exporter.is_some() || recorder.is_some()).then(|| Box::new(Tracer::new(exporter, recorder)));
-        Ok(Self { timings, writing: VecDeque::new(), tracer })
+        Ok(Self { timings, writing: Writing::default(), tracer })
     }
 
     /// The engine is about to take these inputs.
@@ -83,13 +100,11 @@ impl Observer {
 
     /// A batch that ends with this frame goes to the disk.
     pub(crate) fn submitted(&mut self, last: Lsn) {
-        self.writing.push_back((last, Instant::now()));
+        self.writing.submitted(last);
     }
 
     /// Everything up to this frame is on disk.
     pub(crate) fn durable(&mut self, up_to: Lsn) {
-        while let Some((_, began)) = self.writing.pop_front_if(|(last, _)| *last <= up_to) {
-            self.timings.sync.record(began.elapsed());
-        }
+        self.writing.durable(up_to, &self.timings.sync);
     }
 }

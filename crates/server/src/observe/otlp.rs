@@ -3,12 +3,15 @@
 
 use super::Timings;
 use super::spans::{Operation, Outcome, Span};
+use postroad_model::percent::percent_decoded;
 use postroad_tls::Trust;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, SystemTime};
+use ureq::http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 
 /// Spans that may wait for the thread.
 const WAITING: usize = 16_384;
@@ -18,6 +21,12 @@ const BATCH: usize = 512;
 const REST: Duration = Duration::from_millis(200);
 /// How long the collector may take.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// Requests for one batch at most, while the collector says that it is busy.
+const ATTEMPTS: u32 = 6;
+/// The first wait after such an answer without `Retry-After`. It doubles each time.
+const FIRST_WAIT: Duration = Duration::from_millis(500);
+/// A collector that asks for a longer wait does not get the batch again.
+const LONGEST_WAIT: Duration = Duration::from_secs(120);
 const PATH: &str = "/v1/traces";
 /// Numbers of OTLP's `SpanKind` and `StatusCode`.
 const PRODUCER: u8 = 4;
@@ -35,9 +44,8 @@ pub(super) struct Exporter {
 impl Exporter {
     pub(super) fn start(endpoint: &str, broker: &str, timings: Arc<Timings>) -> std::io::Result<Self> {
         let (spans, ended) = sync_channel(WAITING);
-        let url = format!("{}{PATH}", endpoint.trim_end_matches('/').trim_end_matches(PATH));
-        let (broker, counted) = (broker.to_owned(), Arc::clone(&timings));
-        let send = move || send_all(&url, &broker, &ended, &counted);
+        let (collector, counted) = (Collector::new(endpoint, broker)?, Arc::clone(&timings));
+        let send = move || collector.send_all(&ended, &counted);
         std::thread::Builder::new().name("postroad-traces".to_owned()).spawn(send)?;
         Ok(Self { spans, timings })
     }
@@ -54,33 +62,112 @@ impl Exporter {
     }
 }
 
-fn send_all(url: &str, broker: &str, ended: &Receiver<Ended>, timings: &Timings) {
-    let (agent, mut failing) = (crate::web::agent(&Trust::of_system(), PATIENCE).build().new_agent(), false);
-    while let Ok(first) = ended.recv() {
-        let spans: Vec<Value> = [first].into_iter().chain(ended.try_iter()).take(BATCH).map(span).collect();
-        let sent = agent.post(url).content_type("application/json").send(request(broker, &spans).to_string());
-        // The connection is used again only if the answer was read.
-        match sent.and_then(|mut answer| answer.body_mut().read_to_vec()) {
-            Ok(_) if std::mem::take(&mut failing) => tracing::info!("the collector takes spans again"),
-            Ok(_) => {}
-            Err(error) => {
-                timings.spans_dropped.fetch_add(spans.len() as u64, Relaxed);
-                if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(%error, "the collector of [traces] takes no spans: they are dropped");
-                }
+/// A collector, and what each request to it carries.
+struct Collector {
+    url: String,
+    headers: HeaderMap,
+    /// The attributes of the resource.
+    resource: BTreeMap<String, String>,
+}
+
+impl Collector {
+    /// Reads OpenTelemetry's variables of the environment, too.
+    fn new(endpoint: &str, broker: &str) -> std::io::Result<Self> {
+        let (base, query) = endpoint.split_at(endpoint.find('?').unwrap_or(endpoint.len()));
+        let url = format!("{}{PATH}{query}", base.trim_end_matches('/').trim_end_matches(PATH));
+        let pairs = |name: &str| {
+            let text = std::env::var(name).unwrap_or_default();
+            let pair = |pair: &str| {
+                pair.split_once('=')
+                    .map(|(key, value)| (key.trim().to_owned(), percent_decoded(value.trim())))
+            };
+            let all: Option<Vec<_>> =
+                text.split(',').filter(|pair| !pair.trim().is_empty()).map(pair).collect();
+            all.ok_or_else(|| std::io::Error::other(format!("{name} must be a list of KEY=VALUE")))
+        };
+        let mut headers = HeaderMap::new();
+        for variable in ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"] {
+            for (name, value) in pairs(variable)? {
+                let header = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(value).ok());
+                let (name, value) = header
+                    .ok_or_else(|| std::io::Error::other(format!("'{name}' in {variable} is no header")))?;
+                headers.insert(name, value);
             }
         }
-        if spans.len() < BATCH {
-            std::thread::sleep(REST);
+        let own = [("service.namespace", "postroad"), ("service.name", broker)];
+        let mut resource = BTreeMap::from(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        resource.extend(pairs("OTEL_RESOURCE_ATTRIBUTES")?);
+        Ok(Self { url, headers, resource })
+    }
+
+    fn send_all(&self, ended: &Receiver<Ended>, timings: &Timings) {
+        // A redirection would become a GET without the spans.
+        let agent =
+            crate::web::agent(&Trust::of_system(), PATIENCE).http_status_as_error(false).max_redirects(0);
+        let (agent, mut failing) = (agent.build().new_agent(), false);
+        while let Ok(first) = ended.recv() {
+            let spans: Vec<Value> =
+                [first].into_iter().chain(ended.try_iter()).take(BATCH).map(span).collect();
+            let count = spans.len() as u64;
+            match self.send(&agent, &self.request(&spans)).unwrap_or_else(|error| (count, error)) {
+                (0, _) if std::mem::take(&mut failing) => tracing::info!("the collector takes spans again"),
+                (0, _) => {}
+                (dropped, error) => {
+                    timings.spans_dropped.fetch_add(dropped.min(count), Relaxed);
+                    if !std::mem::replace(&mut failing, true) {
+                        tracing::warn!(error, "the collector of [traces] takes no spans: they are dropped");
+                    }
+                }
+            }
+            if spans.len() < BATCH {
+                std::thread::sleep(REST);
+            }
         }
+    }
+
+    /// Posts a batch, and again while the collector is busy. Gives the number of spans that it has rejected, and its reason.
+    fn send(&self, agent: &ureq::Agent, body: &str) -> Result<(u64, String), String> {
+        let mut wait = Duration::ZERO;
+        for attempt in 0..ATTEMPTS {
+            std::thread::sleep(wait);
+            let request = self
+                .headers
+                .iter()
+                .fold(agent.post(&self.url), |request, (name, value)| request.header(name, value));
+            let mut answer =
+                request.content_type("application/json").send(body).map_err(|error| error.to_string())?;
+            // The connection is used again only if the answer was read.
+            let said = answer.body_mut().read_to_vec().map_err(|error| error.to_string())?;
+            let asked = answer
+                .headers()
+                .get(RETRY_AFTER)
+                .and_then(|seconds| seconds.to_str().ok()?.trim().parse().ok());
+            wait = asked.map_or(FIRST_WAIT * (1 << attempt), Duration::from_secs);
+            match answer.status().as_u16() {
+                200..300 => return Ok(rejected(&said)),
+                429 | 502..=504 if wait <= LONGEST_WAIT => {}
+                _ => return Err(format!("it answers {}", answer.status())),
+            }
+        }
+        Err(format!("it was busy {ATTEMPTS} times"))
+    }
+
+    fn request(&self, spans: &[Value]) -> String {
+        let resource: Vec<Value> = self.resource.iter().map(|(key, value)| text(key, value)).collect();
+        let scope = json!({ "name": "postroad", "version": env!("CARGO_PKG_VERSION") });
+        let scopes = [json!({ "scope": scope, "spans": spans })];
+        json!({ "resourceSpans": [{ "resource": { "attributes": resource }, "scopeSpans": scopes }] })
+            .to_string()
     }
 }
 
-fn request(broker: &str, spans: &[Value]) -> Value {
-    let resource = [text("service.namespace", "postroad"), text("service.name", broker)];
-    let scope = json!({ "name": "postroad", "version": env!("CARGO_PKG_VERSION") });
-    let scopes = [json!({ "scope": scope, "spans": spans })];
-    json!({ "resourceSpans": [{ "resource": { "attributes": resource }, "scopeSpans": scopes }] })
+/// The spans that a partial success has rejected, and its reason. JSON may write a number of 64 bits as text.
+fn rejected(answer: &[u8]) -> (u64, String) {
+    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+    let (count, reason) =
+        (&answer["partialSuccess"]["rejectedSpans"], &answer["partialSuccess"]["errorMessage"]);
+    let count = count.as_u64().or_else(|| count.as_str()?.parse().ok());
+    (count.unwrap_or_default(), reason.as_str().unwrap_or_default().to_owned())
 }
 
 fn span((span, outcome, ended): Ended) -> Value {

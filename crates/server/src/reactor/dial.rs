@@ -5,12 +5,14 @@ use crate::reactor::listener::keep_backlog_out;
 use crate::reactor::protocols::AMQP;
 use crate::reactor::socket::Wire;
 use crate::reactor::stream::Stream;
-use crate::reactor::tls::{Certificates, Tls};
+use crate::reactor::tls::Tls;
 use crate::reactor::websocket::WebSocket;
 use crate::reactor::{Reactor, connection, websocket};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use postroad_adapter_amqp::{Adapter as Caller, Dialled};
 use postroad_amqp::InitiateSasl;
-use postroad_config::Password;
+use postroad_config::{Password, ProxySettings};
 use postroad_durable::Dial;
 use postroad_engine::Command;
 use postroad_model::definition::{Endpoint, LinkAuth, LinkSettings, Transport};
@@ -52,7 +54,7 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     for address in &dial.settings.address {
         let mut stop = reactor.stop.clone();
         let connected = tokio::select! {
-            connected = connect(address, &link, &reactor.certificates) => connected,
+            connected = connect(address, &link, reactor) => connected,
             _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
         };
         let ended = match connected {
@@ -64,6 +66,10 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
             Err(reason) => Some(reason),
         };
         match ended {
+            // An alert of TLS, as the reason shows bytes.
+            Some(reason) if reason.contains(r"starts with \x15\x03") => {
+                reasons.push(format!("{address}: that port has TLS, so write amqps://"));
+            }
             Some(reason) => reasons.push(format!("{address}: {reason}")),
             None => return Ok(()),
         }
@@ -105,21 +111,27 @@ struct Peer {
 }
 
 /// Connects to an address of a link.
-async fn connect(
-    address: &str,
-    link: &LinkSettings,
-    certificates: &Certificates,
-) -> Result<(Peer, Connected), String> {
+async fn connect(address: &str, link: &LinkSettings, reactor: &Reactor) -> Result<(Peer, Connected), String> {
     let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
     let connecting = async {
         let Endpoint { transport, tls, host, port, path } = endpoint;
-        let stream = TcpStream::connect((host.as_str(), port)).await.map_err(|error| error.to_string())?;
+        let authority =
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let proxy =
+            reactor.proxy.as_ref().filter(|proxy| transport == Transport::WebSocket && proxy.serves(&host));
+        let stream = match proxy {
+            Some(proxy) => {
+                through(proxy, &authority).await.map_err(|error| format!("the proxy fails: {error}"))?
+            }
+            None => postroad_dial::connect(&host, port).await.map_err(|error| error.to_string())?,
+        };
         // Everything that is ready goes out in one write, so waiting for more would only add latency.
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         keep_backlog_out(&stream, AMQP.unsent);
-        let address = stream.peer_addr().map_or_else(|_| host.clone(), |peer| peer.to_string());
+        let peer = stream.peer_addr().ok().filter(|_| proxy.is_none());
+        let address = peer.map_or_else(|| authority.clone(), |peer| peer.to_string());
         let wire = if tls {
-            Wire::Tls(certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)
+            Wire::Tls(reactor.certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)
         } else {
             Wire::Plain(stream)
         };
@@ -127,9 +139,8 @@ async fn connect(
             (Transport::Tcp, Wire::Plain(stream)) => Connected::Tcp(stream),
             (Transport::Tcp, Wire::Tls(stream)) => Connected::Tls(stream),
             (Transport::WebSocket, wire) => {
-                let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
                 // The URL only names the target in the request; the connection exists already.
-                let url = format!("ws://{host}:{port}{path}");
+                let url = format!("ws://{authority}{path}");
                 Connected::WebSocket(Box::new(websocket::connect(wire, &url).await?))
             }
         };
@@ -137,6 +148,18 @@ async fn connect(
     };
     let connected = tokio::time::timeout(CONNECT, connecting).await;
     connected.unwrap_or_else(|_| Err(format!("no connection within {} s", CONNECT.as_secs())))
+}
+
+/// A connection to `HOST:PORT` through the proxy.
+async fn through(proxy: &ProxySettings, authority: &str) -> std::io::Result<TcpStream> {
+    let mut login = None;
+    if let (Some(user), Some(password)) = (&proxy.user, proxy.password.clone()) {
+        let password = tokio::task::spawn_blocking(move || password.read()).await??;
+        login = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
+    }
+    let mut stream = postroad_dial::connect(&proxy.host, proxy.port).await?;
+    postroad_dial::tunnel(&mut stream, authority, login.as_deref()).await?;
+    Ok(stream)
 }
 
 /// How to log in at a neighbour.

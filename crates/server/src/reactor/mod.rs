@@ -50,6 +50,7 @@ pub(crate) struct Reactor {
     patience_ms: u64,
     /// Secrets of accepted invitations.
     link_files: Arc<LinkFiles>,
+    proxy: Option<postroad_config::ProxySettings>,
     logins: Logins,
     pub(crate) certificates: Certificates,
     /// Knows the other members, if this is one of a cluster.
@@ -79,6 +80,7 @@ impl Reactor {
             )),
             patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
             link_files: Arc::new(LinkFiles::of(config)),
+            proxy: config.proxy.clone(),
             logins,
             certificates,
             transport,

@@ -20,10 +20,10 @@ use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
 use crate::startup::define::{define, exchange_users, localise_links, redefine};
 use crate::startup::storage::Storage;
-use crate::stats::Notices;
+use crate::stats::{Machine, Notices};
 use crate::{EngineThread, ServeError};
 use postroad_api::Reload;
-use postroad_config::{Config, Listener, Protocol};
+use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, Reading, Setup};
 use postroad_engine::RemoteRequest;
 use postroad_journal::{Event, Options, Recovered};
@@ -80,7 +80,7 @@ pub(crate) struct Leading {
 pub(crate) fn setup(config: &Config, clock: Clock) -> Setup {
     Setup {
         broker: config.broker.clone(),
-        journal: journal_options(config.storage.segment_size),
+        journal: journal_options(&config.storage),
         checkpoint_every: config.storage.checkpoint_every,
         seed: *uuid::Uuid::new_v4().as_bytes(),
         started: clock.now().wall,
@@ -171,7 +171,7 @@ impl Broker {
         let loader = Loader::start(reader, to_engine.clone(), gate.clone()).map_err(ServeError::Thread)?;
         let (dialler, dials) = mpsc::unbounded_channel();
         let (remote, asked) = mpsc::unbounded_channel();
-        let observer = Observer::start(config, &info.statistics).map_err(ServeError::Thread)?;
+        let observer = Observer::start(config, &info.statistics).map_err(ServeError::Traces)?;
         let helpers = Helpers { loader, dials: dialler, remote, observer };
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(leader);
@@ -303,16 +303,22 @@ impl Broker {
 const MAX_PAYLOAD: u32 = (1 << 30) + (64 << 20);
 
 /// The journal's sizes; the segment that a start makes is never larger than the others.
-pub(crate) fn journal_options(segment_size: u64) -> Options {
-    let usual = Options::default();
+pub(crate) fn journal_options(storage: &StorageSettings) -> Options {
+    let (usual, segment_size, keep_spare) =
+        (Options::default(), storage.segment_size, storage.spare_segments);
     let first_segment_size = usual.first_segment_size.min(segment_size);
-    Options { segment_size, first_segment_size, max_payload: MAX_PAYLOAD, ..usual }
+    Options { segment_size, first_segment_size, keep_spare, max_payload: MAX_PAYLOAD, ..usual }
 }
 
 /// Facts that the HTTP side tells, and the logins that it takes.
 fn server_info(config: &Config, logins: Logins) -> ServerInfo {
     let defaults = Arc::new(config.broker.defaults.clone());
-    ServerInfo { logins, defaults, ..ServerInfo::new(config.broker.name.clone()) }
+    ServerInfo {
+        logins,
+        defaults,
+        machine: Machine::of(config),
+        ..ServerInfo::new(config.broker.name.clone())
+    }
 }
 
 pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
@@ -430,7 +436,7 @@ async fn serve_http(
 ) {
     tokio::task::spawn_local(info.statistics.clone().keep(
         handle.clone(),
-        certificates.clone(),
+        (certificates.clone(), info.machine.clone()),
         info.gate.clone(),
         stop.clone(),
     ));
@@ -457,7 +463,8 @@ async fn serve_http(
         };
         match tokio::net::TcpListener::from_std(socket).map(|socket| Entrance::new(socket, options)) {
             Ok(listener) => {
-                tracing::info!(tls, %address, "serving HTTP");
+                let console = format!("http{}://{address}/", if tls { "s" } else { "" });
+                tracing::info!(tls, console, %address, "serving HTTP");
                 let certificates = tls.then(|| certificates.clone());
                 let serving = places.clone().serve(listener, certificates, router, stop.clone());
                 servers.push(tokio::task::spawn_local(serving));

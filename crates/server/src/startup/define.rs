@@ -348,6 +348,7 @@ impl ReadFile {
             ("[cluster]", started.cluster != config.cluster),
             ("[storage]", started.storage != config.storage),
             ("[limits]", started.limits != config.limits),
+            ("[proxy]", started.proxy != config.proxy),
             ("[log]", started.log != config.log),
             ("[traces]", started.traces != config.traces),
             ("[security]", started.security != config.security),

@@ -7,10 +7,12 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 21] = [
+pub(crate) const CODES: [&str; 23] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
+    "DISK_LOW",
+    "MEMORY_LOW",
     "MEMBER_SILENT",
     "MEMBER_DAMAGED",
     "MEMBER_DIFFERS",
@@ -36,6 +38,9 @@ const PATIENCE: u64 = 3_000;
 /// Milliseconds after which a client that answers nothing stands still, and a queue without consumers is left alone.
 const STILL: u64 = 60_000;
 
+/// The part of a limit for memory above which its use is an alarm.
+const MEMORY_PERCENT: u64 = 80;
+
 /// Milliseconds before its expiry from which a certificate is an alarm.
 const EXPIRES_SOON: u64 = 14 * 24 * 3_600_000;
 
@@ -54,6 +59,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
         });
     }
     let now = table.at();
+    alarms.extend([disk_low(table), memory_low(table)].into_iter().flatten());
     alarms.extend(of_certificates(&table.certificates, now));
     alarms.extend(table.members.iter().filter_map(|member| silent(member, now)));
     alarms.extend(table.members.iter().flat_map(|member| of_member(member, now)));
@@ -92,8 +98,44 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "CERTIFICATE_EXPIRES" => "The certificate is renewed".to_owned(),
         "CERTIFICATE_UNUSABLE" => "The certificate files can be used again".to_owned(),
         "DISK_FULL" => "The disk has room again".to_owned(),
+        "DISK_LOW" => "The disk is not almost full any more".to_owned(),
+        "MEMORY_LOW" => "There is enough memory again".to_owned(),
         _ => format!("Over: {}", alarm.what),
     }
+}
+
+fn of_machine(table: &Table, code: &'static str, what: &str, why: String) -> Alarm {
+    let (code, noun, what) = (code.into(), "broker".into(), what.to_owned());
+    Alarm { code, severity: Severity::Warn, noun, since: table.at(), what, why, ..Alarm::default() }
+}
+
+fn disk_low(table: &Table) -> Option<Alarm> {
+    let machine = table.machine?;
+    let free = machine.disk_free_bytes.filter(|free| *free < machine.disk_low_bytes)?;
+    let why =
+        format!("{} MiB are free. Consume or purge a backlog, or enlarge the disk.", grouped(free >> 20));
+    (!table.status()?.disk_full).then(|| of_machine(table, "DISK_LOW", "The disk is almost full", why))
+}
+
+fn memory_low(table: &Table) -> Option<Alarm> {
+    let near = |used: u64, limit: u64| {
+        (used > limit / 100 * MEMORY_PERCENT)
+            .then(|| format!("{} of {} MiB", grouped(used >> 20), grouped(limit >> 20)))
+    };
+    let of_process =
+        table.machine.and_then(|machine| near(machine.memory_bytes?, machine.memory_limit_bytes?));
+    let of_messages =
+        table.status().and_then(|status| near(status.message_memory, status.message_memory_limit));
+    let why = match (of_process, of_messages) {
+        (Some(used), _) => format!(
+            "The process takes {used} of its container, and is killed at the limit. Raise that, or lower [limits] memory."
+        ),
+        (None, Some(used)) => format!(
+            "Messages take {used}. At the limit producers wait: add consumers, or raise [limits] memory."
+        ),
+        (None, None) => return None,
+    };
+    Some(of_machine(table, "MEMORY_LOW", "Memory is almost used up", why))
 }
 
 fn of_certificates(health: &Health, now: WallMs) -> impl Iterator<Item = Alarm> {
@@ -207,7 +249,7 @@ fn cut(link: &LinkLine, now: WallMs) -> Option<Alarm> {
         None => why.push_str("It is connecting."),
     }
     if waiting > 0 {
-        why.push_str(&format!(" {} wait for it.", messages(waiting)));
+        why.push_str(&format!(" {} for it.", waiting_messages(waiting)));
     }
     Some(Alarm {
         code: "LINK_CUT".into(),
@@ -234,7 +276,7 @@ fn refused(link: &LinkLine, now: WallMs) -> Option<Alarm> {
         object: link.name.clone(),
         since: now.saturating_sub(waited),
         what: format!("Broker {} refuses messages", link.to()),
-        why: format!("{}. {} wait for it.", capital(&flow.refused), messages(waiting)),
+        why: format!("{}. {} for it.", capital(&flow.refused), waiting_messages(waiting)),
         count: waiting,
         ..Alarm::default()
     })
@@ -265,8 +307,8 @@ fn without_link(queue: &StoreLine, now: WallMs) -> Option<Alarm> {
         since: count.oldest,
         what: format!("No link takes from {}", count.name),
         why: format!(
-            "{} wait there for another broker. 'postroad net stuck' says why.",
-            messages(count.depth)
+            "{} there for another broker. 'postroad net stuck' says why.",
+            waiting_messages(count.depth)
         ),
         count: count.depth,
         ..Alarm::default()
@@ -283,8 +325,8 @@ fn absent(broker: &postroad_api::AbsentView, now: WallMs) -> Option<Alarm> {
         since: broker.oldest,
         what: format!("Messages wait for subscribers at {name}"),
         why: format!(
-            "{} wait for that broker. If it is gone for good: 'postroad broker retire {name}'.",
-            messages(broker.waiting)
+            "{} for that broker. If it is gone for good: 'postroad broker retire {name}'.",
+            waiting_messages(broker.waiting)
         ),
         count: broker.waiting,
         ..Alarm::default()
@@ -388,7 +430,7 @@ fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
         code: "QUEUE_UNATTENDED".into(),
         since,
         what: format!("Nobody takes from {name}"),
-        why: format!("{} wait, the oldest for {}.", messages(count.depth), age(now.saturating_sub(since))),
+        why: format!("{}, the oldest for {}.", waiting_messages(count.depth), age(now.saturating_sub(since))),
         count: count.depth,
         ..alarm
     })
@@ -396,6 +438,10 @@ fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
 
 fn messages(count: u64) -> String {
     format!("{} message{}", grouped(count), if count == 1 { "" } else { "s" })
+}
+
+fn waiting_messages(count: u64) -> String {
+    format!("{} wait{}", messages(count), if count == 1 { "s" } else { "" })
 }
 
 fn events(count: u64) -> String {

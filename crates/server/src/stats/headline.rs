@@ -38,6 +38,8 @@ const SENTENCES: &[(&str, Sentence)] = &[
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),
     ("TRANSACTION_IN_DOUBT", |_, _| "XA transactions are in doubt.".to_owned()),
+    ("DISK_LOW", |_, _| "The disk is almost full.".to_owned()),
+    ("MEMORY_LOW", |_, _| "Memory is almost used up.".to_owned()),
     ("CERTIFICATE_EXPIRES", |(count, _), _| {
         counted(count, "certificate", "certificates", "must be renewed.")
     }),

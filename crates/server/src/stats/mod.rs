@@ -1,15 +1,17 @@
 //! The table of statistics. One task asks the engine for its counters every other second; lists, alarms, the console and
 //! whoever watches read the table, and burden the engine no further.
 //!
-//! This module knows the latest counters, rates over ten seconds, two minutes of samples, alarms and recent events.
+//! This module knows the latest counters, rates over ten seconds, two minutes of samples, a day of means, alarms and recent events.
 //! It must never know settings or the content of messages.
 //!
 //! `series` makes rates of counters; `table` keeps a line for each thing; `alarms` finds what needs somebody; `headline` says it
 //! in one sentence. `details` are figures that only metrics need; `notices` saves and sends what happened.
 
 mod alarms;
+mod day;
 mod details;
 mod headline;
+mod machine;
 mod notices;
 mod series;
 mod table;
@@ -17,6 +19,7 @@ mod table;
 pub(crate) use alarms::{CODES, age};
 pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
+pub(crate) use machine::{Machine, memory_limit};
 pub(crate) use notices::Notices;
 pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
@@ -78,7 +81,7 @@ impl Statistics {
     pub(crate) async fn keep(
         self,
         admin: AdminHandle,
-        certificates: Certificates,
+        (certificates, machine): (Certificates, Machine),
         gate: Option<crate::cluster::MemberGate>,
         mut stop: watch::Receiver<bool>,
     ) {
@@ -103,6 +106,8 @@ impl Statistics {
                     }
                     linked = now;
                     self.table().certificates = certificates.health();
+                    let measured = machine.measure();
+                    self.table().machine = Some(measured);
                     if let Some(gate) = &gate {
                         let members = gate.members().await;
                         self.table().members = members;

@@ -58,6 +58,11 @@ impl Series {
         rounded(recent.copied().map(f64::from).sum::<f64>() / count)
     }
 
+    /// The latest sample.
+    pub(super) fn latest(&self) -> f32 {
+        self.rates.back().copied().unwrap_or_default()
+    }
+
     /// The last two minutes, oldest first.
     pub(crate) fn samples(&self) -> Vec<f64> {
         self.padded(self.len()).map(|rate| rounded(f64::from(rate))).collect()
@@ -72,7 +77,8 @@ impl Series {
 
 /// One digit behind the point is enough for a rate.
 pub(crate) fn rounded(rate: f64) -> f64 {
-    (rate * 10.0).round() / 10.0
+    // The sum of no numbers is -0.0, and adding 0.0 drops that sign.
+    (rate * 10.0).round() / 10.0 + 0.0
 }
 
 #[cfg(test)]
@@ -95,6 +101,7 @@ mod tests {
     #[test]
     fn silence_takes_no_memory() {
         let mut series = Series::default();
+        assert_eq!(series.rate().to_string(), "0");
         [0.0, 3.0, 0.0].into_iter().for_each(|value| series.push(value));
         assert_eq!(series.samples(), [0.0, 3.0, 0.0]);
         (0..SAMPLES).for_each(|_| series.push(0.0));

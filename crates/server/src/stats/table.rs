@@ -1,6 +1,7 @@
 //! The lines of the table, one for each thing.
 
 use super::alarms;
+use super::day::Day;
 use super::series::Series;
 use super::{Round, headline};
 use postroad_api::{
@@ -24,6 +25,7 @@ pub(crate) struct StoreLine {
     pub(crate) stored: Series,
     pub(crate) delivered: Series,
     pub(crate) refused: Series,
+    pub(crate) day: Day<600_000>,
 }
 
 /// A client.
@@ -121,7 +123,7 @@ impl LinkLine {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     /// The members, if this broker is a cluster.
-    pub(super) members: Vec<crate::cluster::MemberView>,
+    pub(crate) members: Vec<crate::cluster::MemberView>,
     /// The latest call of a cluster at this single broker: from where, and when.
     pub(crate) called_as_member: Option<(std::net::IpAddr, WallMs)>,
     at: WallMs,
@@ -140,6 +142,8 @@ pub(crate) struct Table {
     /// The details of this round, if somebody has asked for them.
     pub(super) details: Option<Arc<super::Details>>,
     pub(crate) certificates: crate::auth::certificates::Health,
+    pub(crate) machine: Option<postroad_api::MachineView>,
+    pub(crate) day: Day<60_000>,
     /// All messages that were stored, delivered, and wait.
     pub(crate) stored: Series,
     pub(crate) delivered: Series,
@@ -252,12 +256,14 @@ impl Table {
         let mut before = std::mem::take(&mut self.stores);
         for count in counts {
             let key = (count.kind == StoreKind::Queue, Arc::clone(&count.name));
-            let known = before.remove(&key).map(|line| (line.stored, line.delivered, line.refused));
-            let (mut stored, mut delivered, mut refused) = known.unwrap_or_default();
+            let known = before.remove(&key).map(|line| (line.stored, line.delivered, line.refused, line.day));
+            let (mut stored, mut delivered, mut refused, mut day) = known.unwrap_or_default();
             stored.count(count.counters.stored_total, seconds);
             delivered.count(count.counters.delivered_total, seconds);
             refused.count(count.counters.refused_total, seconds);
-            self.stores.insert(key, StoreLine { count, stored, delivered, refused });
+            #[allow(clippy::cast_precision_loss)] // for people
+            day.take(self.at, [stored.latest(), delivered.latest(), count.depth as f32]);
+            self.stores.insert(key, StoreLine { count, stored, delivered, refused, day });
         }
     }
 
@@ -308,20 +314,19 @@ impl Table {
 
     /// Adds up the rates of all stores. Sums of counters would fall when a store is deleted.
     fn sum_up(&mut self) {
-        let latest = |series: &Series| series.samples().last().copied().unwrap_or_default();
         // The queue of a join has copies of events that are counted already.
         let clients =
             self.stores().filter(|store| !(store.count.transmission && store.count.name.starts_with('$')));
         let (stored, delivered) = clients.fold((0.0, 0.0), |(stored, delivered), store| {
-            (stored + latest(&store.stored), delivered + latest(&store.delivered))
+            (stored + store.stored.latest(), delivered + store.delivered.latest())
         });
         let waiting: u64 = self.waiting_queues().map(|store| store.count.depth).sum();
-        #[allow(clippy::cast_possible_truncation, clippy::cast_precision_loss)] // for people
-        {
-            self.stored.push(stored as f32);
-            self.delivered.push(delivered as f32);
-            self.waiting.push(waiting as f32);
-        }
+        #[allow(clippy::cast_precision_loss)] // for people
+        let waiting = waiting as f32;
+        self.stored.push(stored);
+        self.delivered.push(delivered);
+        self.waiting.push(waiting);
+        self.day.take(self.at, [stored, delivered, waiting]);
     }
 
     /// Finds the alarms, and notes which are new and which are over.

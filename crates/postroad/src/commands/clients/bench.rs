@@ -224,7 +224,7 @@ impl BenchArgs {
     }
 
     async fn client(&self, role: &str, number: u32) -> Result<Client, Failure> {
-        let mut options = self.connect.options();
+        let mut options = self.connect.options()?;
         options.excess_credit = self.excess_credit;
         // On a long line the session's window would be used up before the credit is.
         options.incoming_window = options.incoming_window.max(self.credit.saturating_mul(2));

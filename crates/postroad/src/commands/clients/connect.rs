@@ -30,6 +30,8 @@ pub(super) struct ConnectArgs {
 struct AmqpTarget {
     url: Url,
     trust: Option<Trust>,
+    /// Why the HTTP listener has not told the port. It is no fault of usage, so it is reported later.
+    failure: Option<Failure>,
 }
 
 impl TryFrom<Target> for AmqpTarget {
@@ -39,15 +41,17 @@ impl TryFrom<Target> for AmqpTarget {
         let text =
             target.amqp_url.as_ref().or(target.url.as_ref()).map_or("amqp://127.0.0.1:5672", String::as_str);
         let mut url = url(text).map_err(|error| format!("invalid --url: {error}"))?;
+        let mut failure = None;
         if matches!(text.split_once("://"), Some(("http" | "https", _))) {
-            let port = amqp_port(&target, url.tls)
-                .map_err(|failure| format!("the AMQP port is unknown: {}", failure.what()))?;
-            url.port = port.unwrap_or(url.port);
+            match amqp_port(&target, url.tls) {
+                Ok(port) => url.port = port.unwrap_or(url.port),
+                Err(refused) => failure = Some(refused.and(". So the AMQP port is unknown")),
+            }
         }
         if url.user.is_none() && target.user.is_some() {
             (url.user, url.password) = (target.user, target.password);
         }
-        Ok(Self { url, trust: target.trust })
+        Ok(Self { url, trust: target.trust, failure })
     }
 }
 
@@ -64,23 +68,32 @@ fn url(text: &str) -> Result<Url, UrlError> {
 }
 
 impl ConnectArgs {
+    /// For a command of operators.
+    pub(super) fn of(target: Target) -> Result<Self, Failure> {
+        let target = Resolved(target.try_into().map_err(Failure::usage)?);
+        Ok(Self { target, client_id: None, connect_timeout: Duration::from_secs(10) })
+    }
+
     /// The broker, without user and password.
     pub(super) fn broker(&self) -> String {
         self.target.0.url.to_string()
     }
 
-    pub(super) fn options(&self) -> ConnectOptions {
+    pub(super) fn options(&self) -> Result<ConnectOptions, Failure> {
+        if let Some(failure) = &self.target.0.failure {
+            return Err(failure.clone());
+        }
         let mut options = ConnectOptions::new(self.target.0.url.clone());
         options.timeout = self.connect_timeout;
         options.trust.clone_from(&self.target.0.trust);
         if let Some(id) = &self.client_id {
             options.container_id.clone_from(id);
         }
-        options
+        Ok(options)
     }
 
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
-        Ok(Client::connect(&self.options()).await?)
+        Ok(Client::connect(&self.options()?).await?)
     }
 }
 

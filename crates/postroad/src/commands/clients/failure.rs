@@ -2,7 +2,7 @@
 
 use postroad_client::Error;
 
-use crate::commands::failure::UNTRUSTED;
+use crate::commands::failure::tls_advice;
 
 pub(super) use crate::commands::failure::Failure;
 
@@ -31,13 +31,18 @@ impl From<Error> for Failure {
 fn advice(error: &Error) -> &'static str {
     match error {
         Error::Unreachable { .. } => "start a broker with `postroad serve`, or name another one with --url",
-        Error::Insecure { .. } => UNTRUSTED,
+        Error::Insecure { reason, .. } => tls_advice(reason),
+        Error::LoginUnchecked => {
+            "try again later. The broker's log says why, such as a directory that does not answer"
+        }
         Error::Url(_) => "write --url amqp://host:port",
         Error::TimedOut { .. } => "look at the broker's log, or check that --url names an AMQP 1.0 port",
         Error::Login { .. } => "give a user that the broker knows, with --user and --password",
         Error::Protocol(_) => "check that --url names an AMQP 1.0 port, with amqps:// if it has TLS",
         Error::TooLarge => "send smaller messages, or raise max_message_size at the broker",
-        Error::Lost { .. } => "look whether the broker still runs, and try again",
+        Error::Lost { .. } => {
+            "look whether the broker still runs, and try again. For a cluster, ask 'postroad status'"
+        }
         _ => peer_advice(error.peer().map_or("", |peer| peer.condition.as_str())),
     }
 }

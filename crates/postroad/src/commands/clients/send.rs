@@ -18,6 +18,9 @@ use super::connect::ConnectArgs;
 use super::failure::{Failure, failed, usage};
 use super::{parse, show};
 
+/// The annotation with which a message is delayed by so many milliseconds.
+pub(super) const DELAY: Symbol = Symbol::from_static("x-opt-delivery-delay");
+
 /// The message, its destination, and how often to send it.
 #[derive(Debug, Args)]
 pub(crate) struct SendArgs {
@@ -49,6 +52,9 @@ pub(crate) struct SendArgs {
     /// How long the message lives.
     #[arg(long, value_name = "TIME", value_parser = ttl_ms)]
     ttl: Option<u32>,
+    /// How long the broker keeps the message from consumers.
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    delay: Option<Duration>,
     /// The message id; with several messages, their number is appended.
     #[arg(long, value_name = "ID")]
     message_id: Option<String>,
@@ -219,8 +225,14 @@ impl SendArgs {
         };
         let mut properties = Map::new();
         self.property.iter().for_each(|(key, value)| properties.insert(key.as_str(), value.clone()));
+        let delayed = |delay: Duration| {
+            let mut annotations = Map::new();
+            annotations.insert(DELAY, i64::try_from(delay.as_millis()).unwrap_or(i64::MAX));
+            annotations
+        };
         Message {
             header: Some(header),
+            message_annotations: self.delay.map(delayed),
             properties: Some(self.properties(number)),
             application_properties: Some(properties).filter(|properties| !properties.is_empty()),
             body: self.body_of(body),

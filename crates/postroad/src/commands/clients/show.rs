@@ -94,7 +94,7 @@ fn plain(value: &Json) -> String {
 }
 
 /// The message as a JSON object: header fields, properties, annotations, body.
-fn to_json(message: &Message) -> Json {
+pub(super) fn to_json(message: &Message) -> Json {
     let mut fields = JsonMap::new();
     let header = message.header.clone().unwrap_or_default();
     if let Some(properties) = &message.properties {
@@ -148,7 +148,7 @@ fn value_json(value: &Value) -> Json {
         Value::Double(number) => (*number).into(),
         Value::Char(letter) => letter.to_string().into(),
         Value::Timestamp(ms) => (*ms).into(),
-        Value::Uuid(id) => uuid_text(id).into(),
+        Value::Uuid(id) => uuid::Uuid::from_bytes(*id).to_string().into(),
         Value::Binary(bytes) => bytes_text(bytes).into(),
         Value::String(text) => text.as_str().into(),
         Value::Symbol(symbol) => symbol.as_str().into(),
@@ -189,18 +189,7 @@ fn bytes_text(bytes: &[u8]) -> String {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
-fn uuid_text(id: &[u8; 16]) -> String {
-    let text = hex(id);
-    let part = |from, to| text.get(from..to).unwrap_or_default();
-    format!("{}-{}-{}-{}-{}", part(0, 8), part(8, 12), part(12, 16), part(16, 20), part(20, 32))
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 /// A summary at the end of a command, for a program or a person.

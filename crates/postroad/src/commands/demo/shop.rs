@@ -127,6 +127,10 @@ async fn stay(sites: &BTreeMap<&str, Site>, line: &Proxy) -> Result<(), Box<dyn 
             }
         });
     }
+    // The end of the input ends the demonstration, unless there never was any, as in the background.
+    let device =
+        |path: &str| std::fs::metadata(path).ok().map(|file| std::os::unix::fs::MetadataExt::rdev(&file));
+    let has_input = device("/dev/stdin") != device("/dev/null");
     let (typed, mut keys) = tokio::sync::mpsc::channel(1);
     std::thread::spawn(move || {
         std::io::stdin().lines().map_while(Result::ok).try_for_each(|_| typed.blocking_send(()))
@@ -139,7 +143,7 @@ async fn stay(sites: &BTreeMap<&str, Site>, line: &Proxy) -> Result<(), Box<dyn 
         [(Line::Cut, "The link is cut."), (Line::Up, "The link is mended.")].into_iter().cycle()
     {
         tokio::select! {
-            key = keys.recv() => if key.is_none() { break },
+            key = keys.recv(), if has_input => if key.is_none() { break },
             _ = interrupted.recv() => break,
             _ = terminated.recv() => break,
         }

@@ -45,6 +45,7 @@ impl Asker {
         self.ask(ask::show_store(kind, q()));
         self.ask(ask::list_stores(kind, None, 5));
         self.ask(ask::browse_store(kind, q(), all(), page()));
+        self.ask(ask::body(kind, q(), 1, 0..2));
         self.ask(ask::custody(kind, q(), 1));
         self.ask(ask::resend(q(), all(), Resend::Retry));
         self.ask(ask::count_stores(kind, None, 5));
@@ -74,6 +75,7 @@ impl Asker {
         self.ask(ask::create_object(c(), o(), NamedObjectSettings::default()));
         self.ask(ask::show_object(c(), None, o()));
         self.ask(ask::list_objects(None));
+        self.ask(ask::page_objects(postroad_api::ObjectQuery::default(), None, 5));
         self.ask(ask::change_object(c(), None, o(), ObjectChange::Enabled(false)));
         self.ask(ask::browse_object(c(), None, o(), all(), Page { after: None, limit: 5 }));
         self.ask(ask::purge_object(c(), None, o(), all()));
@@ -85,6 +87,7 @@ impl Asker {
         self.ask(ask::show_join(name.clone()));
         self.ask(ask::enable_join(name.clone(), false));
         self.ask(ask::list_joins(None));
+        self.ask(ask::page_joins(None, None, 5));
         self.ask(ask::delete_join(name, false));
         self.ask(ask::show_interest(c()));
         self.ask(ask::list_interest(None, 5));

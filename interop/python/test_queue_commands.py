@@ -1,0 +1,77 @@
+"""An operator's work with messages: pause, move, export, import, delay."""
+
+import json
+import uuid
+
+import proton
+import pytest
+
+from harness import eventually
+
+NASTY = '=1+1,"<b>\'$(x)\\\n\x1b[2J\u2028'
+
+
+def must(broker, *words):
+    done = broker.cli(*words)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def test_a_paused_queue_takes_messages_and_gives_none_until_it_is_resumed(broker):
+    broker.queues("jobs")
+    must(broker, "queue", "pause", "jobs")
+    broker.restart()
+    client = broker.connect()
+    receiver = client.receiver("jobs", credit=5)
+    client.sender("jobs").send("first", durable=True)
+    client.round_trip()
+    jobs = broker.show("queues", "jobs")
+    assert (jobs["paused"], jobs["depth"], jobs["in_delivery"]) == (True, 1, 0)
+    must(broker, "queue", "resume", "jobs")
+    assert receiver.accept(1) == ["first"]
+
+
+def test_messages_move_by_filter_by_id_or_all_and_never_by_default(broker):
+    broker.queues("from", "to")
+    sender = broker.connect().sender("from")
+    for number in range(4):
+        sender.send(f"m{number}", properties={"n": number})
+    assert broker.cli("queue", "move", "from", "to").returncode == 2
+    assert broker.cli("queue", "move", "from", "typo", "--all").returncode != 0
+    for choice in (["--filter", "n = 2"], ["--id", "2"], ["--all"]):
+        must(broker, "queue", "move", "from", "to", *choice)
+    assert broker.connect().receiver("to").accept(4) == ["m2", "m1", "m0", "m3"]
+
+
+def test_an_export_is_json_and_its_import_keeps_every_type(broker):
+    broker.queues("from", "to")
+    sender = broker.connect().sender("from")
+    bodies = [NASTY, bytes(range(256)), {"n": proton.int32(7)}]
+    properties = {NASTY: NASTY, "zip": "01234", "small": proton.short(3)}
+    sent_id = uuid.uuid4()
+    for body in bodies:
+        sender.send(body, id=sent_id, properties=properties, durable=True)
+    file = broker.folder / "out.jsonl"
+    must(broker, "queue", "export", "from", str(file))
+    lines = [json.loads(line) for line in file.read_text().split("\n")[:-1]]
+    assert (len(lines), lines[0]["body"]) == (3, NASTY)
+    assert broker.cli("queue", "export", "from", str(file)).returncode != 0
+    must(broker, "queue", "import", "to", str(file))
+    assert broker.depths("queue:from", "queue:to") == [3, 3]
+    again = [json.loads(line) for line in must(broker, "queue", "export", "to").split("\n")[:-1]]
+    assert [line["amqp"] for line in again] == [line["amqp"] for line in lines]
+    assert broker.connect().receiver("to").accept(3) == bodies
+
+
+def test_a_message_can_be_sent_for_later(broker):
+    broker.queues("jobs")
+    must(broker, "send", "jobs", "later", "--delay", "1h")
+    eventually(lambda: broker.show("queues", "jobs")["scheduled"], 1)
+
+
+@pytest.mark.parametrize("name", [".", ".."])
+def test_a_queue_may_be_named_like_a_folder(broker, name):
+    must(broker, "queue", "create", name)
+    must(broker, "send", name, "x")
+    assert json.loads(must(broker, "queue", "show", name, "--json"))["depth"] == 1
+    must(broker, "queue", "delete", name, "--discard")
