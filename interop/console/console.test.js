@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
-import { appendFileSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
+import { proves } from '../node/broker.js';
 import { findChromium, openPage, PAGES } from './browser.js';
 import { eventually, startAlone, startNetwork } from './network.js';
 
@@ -23,11 +24,6 @@ after(async () => {
   await browser?.close();
   await network?.stop();
 });
-
-/** Says that a test has proved a requirement of docs/behaviour. */
-function proves(id) {
-  if (process.env.POSTROAD_SPEC_IDS) appendFileSync(process.env.POSTROAD_SPEC_IDS, `${id}\n`);
-}
 
 /** Opens a page of the console and waits until it shows an answer. */
 async function open(name, site = network.sites.hamburg) {
@@ -132,6 +128,7 @@ test('a message is sent, moved and deleted, and one that was not counted stays',
   await page.getByText('"id": 9007199254740993').waitFor();
   await page.getByLabel('To the queue or channel').fill('second');
   await page.getByRole('button', { name: 'Move 1' }).click();
+  await page.locator('.sure .danger').click();
   const json = await counted('second', 1);
   await page.route('**/stores/queue/second', (route) => route.fulfill({ json }));
   await lyon.rest('POST', '/messages', { to: 'second', message_id: 'later', body: 'x' });
@@ -221,6 +218,11 @@ test('a phone shows what needs attention first', options, async () => {
   await open('network');
   const [alarms, map] = await Promise.all(['.panel:has-text("Needs attention")', '.map'].map((s) => page.locator(s).first().boundingBox()));
   assert.ok(alarms.y < map.y, 'the alarms stand above the map');
+  for (const name of ['clients', 'users', 'store/munich/queue/orders.eu']) {
+    await open(name);
+    await page.locator('main .panel:visible').first().waitFor();
+    assert.ok(await page.evaluate(() => document.querySelector('main').scrollWidth <= 390), `${name} is wider than the phone`);
+  }
   await page.setViewportSize({ width: 1440, height: 900 });
 });
 

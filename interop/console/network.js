@@ -28,8 +28,8 @@ class Site {
   }
 
   /** A client with this id. */
-  client(id) {
-    const connection = rhea.create_container({ id }).connect({ host: '127.0.0.1', port: this.port, reconnect: false });
+  client(id, login = {}) {
+    const connection = rhea.create_container({ id }).connect({ host: '127.0.0.1', port: this.port, reconnect: false, ...login });
     connection.on('connection_error', () => {}).on('disconnected', () => {}).on('error', () => {});
     return connection;
   }
@@ -104,8 +104,8 @@ export function standStill(site, id, address, credit) {
 }
 
 /** A broker of its own with these definitions, which ends with the test. */
-export async function startAlone(test, definitions) {
-  const site = new OwnSite('alone', await freePorts(2));
+export async function startAlone(test, definitions, name = 'alone') {
+  const site = new OwnSite(name, await freePorts(2));
   test.after(async () => {
     site.process?.kill('SIGKILL');
     await site.ended;

@@ -64,6 +64,7 @@ const LONG: Lane = &[
     stage("instructions", |workspace, report| instructions::run(workspace, &[], report)),
     stage("releases", releases::run),
     stage("imports", interop::imports),
+    stage("many queues", interop::many_queues),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),
     stage("long soaks", soak::long),
     stage("simulator", |_, report| sim::long(report)),

@@ -45,6 +45,12 @@ pub(crate) fn attacks(workspace: &Workspace, words: &[String], report: &mut Repo
     report.suite("attacks", Runner::Pytest, pytest.args(["-k", &words.join(" or ")]))
 }
 
+/// The console's daily jobs with 10,000 queues, which take a broker that is not optimised too long.
+pub(crate) fn many_queues(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    let mut node = Suites::prepare(workspace, true)?.node("console")?;
+    report.suite("many queues", Runner::Node, node.arg("operate.test.js").env("POSTROAD_QUEUES", "10000"))
+}
+
 /// Compares imported brokers with the real ActiveMQ, started from the same files.
 pub(crate) fn imports(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     report.suite("imports", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("import")?)

@@ -1,5 +1,10 @@
-// The way to the broker: `/api/v1`, and nothing else. Other brokers are asked through this one.
+// The way to the broker: `api/v1`, and nothing else. Other brokers are asked through this one.
 import { useEffect, useRef, useState } from './preact.js';
+
+/**
+ * An answer of the broker. `api/v1/openapi.json` has its shape.
+ * @typedef {any} Answer
+ */
 
 /** The time between two looks at what changes, in milliseconds. */
 const PERIOD = 2000;
@@ -9,52 +14,81 @@ export const session = { broker: '', user: '', open: false };
 
 /** A refusal: `message` is for people, `code` for programs. */
 export class Refused extends Error {
-  constructor({ message, code }, status) { super(message); this.code = code; this.status = status }
+  /** @param {{message: string, code: string}} answer @param {number} status */
+  constructor({ message, code }, status) {
+    super(message);
+    this.code = code;
+    this.status = status;
+  }
 }
 
 export const enc = encodeURIComponent;
-const url = (path, at) => !at || at === session.broker ? `/api/v1${path}` : `/api/v1/at/${enc(at)}${path}`;
 
-/** Asks a broker. Whoever is not logged in sees the login, and the question is asked again after it. */
+/**
+ * A name as a part of a path. Browsers drop `.` and `..`, so these have an `@` before them.
+ * @param {string} name
+ */
+export const segment = (name) => (name === '.' || name === '..' ? `@${name}` : enc(name));
+
+/**
+ * Relative to the page, which a proxy may serve below a prefix.
+ * @param {string} path @param {string} [at]
+ */
+const url = (path, at) => (!at || at === session.broker ? `api/v1${path}` : `api/v1/at/${enc(at)}${path}`);
+
+/**
+ * Asks a broker. If it wants a login, the page shows one.
+ * @param {string} path @param {{at?: string, method?: string, body?: object}} [how]
+ * @returns {Promise<Answer>}
+ */
 export async function ask(path, { at, method = 'GET', body } = {}) {
-  let response;
-  try {
-    response = await fetch(url(path, at), { method, body: body && JSON.stringify(body), headers: body && { 'content-type': 'application/json' } });
-  } catch {
+  const content = body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
+  const response = await fetch(url(path, at), { method, ...content }).catch(() => {
     throw new Refused({ message: 'The broker does not answer.', code: 'UNREACHABLE' }, 0);
-  }
-  const answer = await response.json().catch(() => ({ message: `The broker answered with status ${response.status}.`, code: 'INTERNAL' }));
+  });
+  const noJson = { message: `The broker answered with status ${response.status}.`, code: 'INTERNAL' };
+  const answer = await response.json().catch(() => noJson);
   if (response.ok) return answer;
   if (response.status === 401) dispatchEvent(new Event('login'));
   throw new Refused(answer, response.status);
 }
 
+/** @param {string} path @param {object} [body] @param {string} [at] */
 export const post = (path, body, at) => ask(path, { at, body: body ?? {}, method: 'POST' });
 
-/** The path with those parameters that say something. */
+/**
+ * The path with those parameters that say something.
+ * @param {string} path @param {Record<string, string | number | boolean | null | undefined>} parameters
+ */
 export function query(path, parameters) {
-  const said = Object.entries(parameters).filter(([, value]) => value !== '' && value != null && value !== false);
-  return said.length ? `${path}?${said.map(([name, value]) => `${name}=${enc(value)}`).join('&')}` : path;
+  const said = Object.entries(parameters).filter(([, value]) => value || value === 0);
+  return said.length ? `${path}?${said.map(([name, value]) => `${name}=${enc(String(value))}`).join('&')}` : path;
 }
 
 /**
- * What `look` brings, and again every other second while the page can be seen. `data` stays while an answer is late, so that
- * nothing flickers; `error` says why there is no newer one.
+ * The answer of `look`, and again every other second while the page can be seen. `data` stays while an answer is late,
+ * so that nothing flickers; `error` says why there is no newer one.
+ * @param {() => Promise<Answer>} look @param {string} key Another key is another question.
+ * @returns {{data: Answer, error?: Error, again: () => void}}
  */
 export function useLive(look, key, period = PERIOD) {
-  const [state, set] = useState({ key: null });
+  const [state, set] = useState(/** @type {{key?: string, data?: Answer, error?: Error}} */ ({}));
   const latest = useRef(look);
   latest.current = look;
   const again = useRef(() => {});
   useEffect(() => {
-    let timer, over = false, turn = 0;
+    let timer = 0;
+    let turn = 0;
     const round = async () => {
       clearTimeout(timer);
       const mine = ++turn;
       if (!document.hidden) {
-        const next = await latest.current().then(data => ({ data, error: null }), error => ({ error }));
-        if (over || mine !== turn) return;
-        set(old => ({ data: old.key === key ? old.data : undefined, ...next, key }));
+        const next = await latest.current().then(
+          (data) => ({ data }),
+          (error) => ({ error }),
+        );
+        if (mine !== turn) return;
+        set((old) => ({ data: old.key === key ? old.data : undefined, ...next, key }));
       }
       if (period) timer = setTimeout(round, period);
     };
@@ -62,20 +96,43 @@ export function useLive(look, key, period = PERIOD) {
     const seen = () => document.hidden || round();
     document.addEventListener('visibilitychange', seen);
     round();
-    return () => { over = true; clearTimeout(timer); document.removeEventListener('visibilitychange', seen) };
+    return () => {
+      turn++;
+      again.current = () => {};
+      clearTimeout(timer);
+      document.removeEventListener('visibilitychange', seen);
+    };
   }, [key, period]);
   const current = state.key === key ? state : {};
   return { data: current.data, error: current.error, again: () => again.current() };
 }
 
-/** The same for a path of one broker. */
+/**
+ * The same for a path of one broker.
+ * @param {string} path @param {string} [at] @param {number} [period]
+ */
 export const usePath = (path, at, period) => useLive(() => ask(path, { at }), `${at} ${path}`, period);
 
-/** What each of these brokers answers; one that does not is left out, with its reason in `missing`. */
+/**
+ * The answers of these brokers; one that gives none is left out, with its reason in `missing`.
+ * @param {string[]} brokers @param {string | ((at: string) => string)} path
+ */
 export async function askAll(brokers, path) {
-  const answers = await Promise.allSettled(brokers.map(at => ask(path, { at })));
-  const found = answers.flatMap(({ value }, i) => value ? [{ at: brokers[i], ...value }] : []);
-  const missing = answers.flatMap(({ reason }, i) => reason ? [{ at: brokers[i], why: reason.message }] : []);
-  if (!found.length && missing.length) throw answers[0].reason;
+  const answers = await Promise.allSettled(
+    brokers.map((at) => ask(typeof path === 'string' ? path : path(at), { at })),
+  );
+  const found = answers.flatMap((one, i) => (one.status === 'fulfilled' ? [{ at: brokers[i], ...one.value }] : []));
+  const missing = answers.flatMap((one, i) => (one.status === 'rejected' ? [{ at: brokers[i], why: one.reason }] : []));
+  if (!found.length && missing.length) throw missing[0].why;
   return { found, missing };
+}
+
+/**
+ * The user's rights at a broker, or for one of its stores. A broker that can't say is left to refuse for itself.
+ * @param {string} [at] @param {string} [kind] @param {string} [name]
+ * @returns {{manage?: boolean, browse?: boolean}} Empty until the broker has answered.
+ */
+export function useRights(at, kind, name) {
+  const { data, error } = usePath(query('/rights', { [kind === 'queue' ? 'queue' : 'topic']: name }), at, 30_000);
+  return data ?? (error ? { manage: true, browse: true } : {});
 }

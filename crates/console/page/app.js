@@ -3,7 +3,10 @@ import { html, render, useEffect, useRef, useState } from './preact.js';
 import { ask, enc, session, useLive } from './api.js';
 import { count, line, Mark, plural, to } from './parts.js';
 import { Network } from './network.js';
-import { AllStores, Broker } from './broker.js';
+import { Broker } from './broker.js';
+import { AllStores } from './stores.js';
+import { Subscribers } from './subscribers.js';
+import { Links, Topics, Users } from './things.js';
 import { Store } from './store.js';
 import { Dead } from './dead.js';
 import { Joins } from './joins.js';
@@ -11,7 +14,8 @@ import { Explain } from './explain.js';
 import { Activity, Clients, Configuration, Found, Login } from './others.js';
 
 const sum = (network, ...keys) => network?.brokers.reduce((total, b) => total + keys.reduce((n, key) => n + b[key], 0), 0);
-const NAV = [['network', 'Network'], ['stores', 'Queues, channels', n => sum(n, 'queues', 'channels')], ['joins', 'Joins', n => sum(n, 'joins')], ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['config', 'Configuration']];
+const NAV = [['network', 'Network'], ['stores', 'Queues, channels', n => sum(n, 'queues', 'channels')], ['topics', 'Topics'], ['subscribers', 'Subscribers'], ['joins', 'Joins', n => sum(n, 'joins')], ['links', 'Links', n => n.links.length],
+  ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['users', 'Users, rights'], ['config', 'Configuration']];
 
 /** The parts of the address behind `#/`. */
 function useRoute() {
@@ -29,6 +33,8 @@ function useTheme() {
 
 function Page({ route: [page, ...rest], network, error, brokers }) {
   const own = session.broker, props = { network, brokers };
+  const OfBroker = new Map([['topics', Topics], ['subscribers', Subscribers], ['links', Links], ['users', Users], ['config', Configuration]]).get(page);
+  if (OfBroker) return html`<${OfBroker} key=${rest[0]} at=${rest[0] || own} ...${props}/>`;
   switch (page) {
     case 'stores': return html`<${AllStores} ...${props}/>`;
     case 'store': return html`<${Store} key=${rest.join('/')} at=${rest[0]} kind=${rest[1]} name=${rest[2]} brokers=${brokers}/>`;
@@ -37,7 +43,6 @@ function Page({ route: [page, ...rest], network, error, brokers }) {
     case 'clients': return html`<${Clients} ...${props}/>`;
     case 'dead': return html`<${Dead} ...${props}/>`;
     case 'activity': return html`<${Activity} ...${props}/>`;
-    case 'config': return html`<${Configuration} key=${rest[0]} at=${rest[0] || own} ...${props}/>`;
     case 'explain': return html`<${Explain} key=${rest.join('/')} what=${rest[0]} wanted=${rest[1]} network=${network}/>`;
     case 'find': return html`<${Found} wanted=${rest[0]} ...${props}/>`;
     default: return html`<${Network} network=${network} error=${error}/>`;
@@ -57,6 +62,7 @@ function Console() {
     addEventListener('keydown', key);
     return () => removeEventListener('keydown', key);
   }, []);
+  useEffect(() => { document.querySelector('.side [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' }) }, [page, !network]);
   const search = event => { event.preventDefault(); if (find.current.value.trim()) location.hash = `#/find/${enc(find.current.value.trim())}` };
   const leave = () => ask('/session', { method: 'DELETE' }).finally(() => location.reload());
   const busy = (network?.brokers.length ?? 0) > 30 ? network.brokers.filter(b => !b.answers || b.state !== 'info').slice(0, 30) : network?.brokers ?? [];
@@ -78,6 +84,9 @@ function Console() {
 function App() {
   const [state, set] = useState('asking'), look = () => ask('/session').then(found => { Object.assign(session, found); set('in') }, error => set(error.status === 401 ? 'out' : error.message));
   useEffect(() => { look(); const out = () => set('out'); addEventListener('login', out); return () => removeEventListener('login', out) }, []);
+  // A broker that starts, or a cluster that elects, is back soon.
+  const isAway = !['asking', 'in', 'out'].includes(state);
+  useEffect(() => { const timer = isAway && setInterval(look, 2000); return () => clearInterval(timer) }, [isAway]);
   if (state === 'in') return html`<${Console}/>`;
   if (state === 'out') return html`<${Login} onDone=${look}/>`;
   return state !== 'asking' && html`<main id="main" class="login"><p class="fault" role="alert"><${Mark} state="bad"/>${state}</p></main>`;

@@ -1,8 +1,8 @@
 // Explain: where is a message, and who had it? Where does an address lead?
-import { ask, enc, query, useLive } from './api.js';
+import { ask, enc, query, segment, useLive } from './api.js';
 import { clock, Command, count, Fault, Head, html, line, plural, State, to, word } from './parts.js';
 import { WayMap } from './map.js';
-import { Message } from './messages.js';
+import { Message } from './message.js';
 import { useState } from './preact.js';
 
 const STONE = html`<svg width="21" height="24" viewBox="0 0 18 20" aria-hidden="true"><path d="M2 19V8a7 7 0 0 1 14 0v11z" fill="var(--ink2)"/></svg>`;
@@ -83,9 +83,9 @@ const QUESTIONS = {
 
 /** The message itself. Who may not browse its store sees only its way. */
 function Content({ place: { at, kind, name, event } }) {
-  const path = query(`/${kind}s/${enc(name)}/browse`, { from: event, to: event });
+  const path = query(`/${kind}s/${segment(name)}/browse`, { from: event, to: event });
   const message = useLive(async () => kind !== 'topic' && ask(path, { at }), `${at} ${path}`, 0).data?.items?.[0];
-  return message && html`<${Message} message=${message}/>`;
+  return message && html`<${Message} message=${message} store=${{ at, kind, name }}/>`;
 }
 
 export function Explain({ what, wanted = '', network }) {

@@ -1,8 +1,8 @@
 // The machines of a cluster: who leads, and who lacks something.
-import { post, usePath } from './api.js';
+import { post, usePath, useRights } from './api.js';
 import { age, html, Panel, plural, State, Sure, useAction } from './parts.js';
 
-const ROLES = { leader: 'leads', voter: 'votes', copy: 'has a copy' };
+const ROLES = { leader: 'leads', voter: 'follows', copy: 'has a copy' };
 
 /** A ring for each member; the leader's is filled. */
 function Dot({ m }) {
@@ -19,15 +19,15 @@ function Progress({ m }) {
 /** Shows nothing for a broker that is no cluster. */
 export function Members({ at }) {
   const { data, again } = usePath('/members', at);
-  const { run, said, busy } = useAction(again);
+  const { run, said, busy } = useAction(again), { manage } = useRights(at);
   if (!data?.items.length) return null;
   const voters = data.items.filter(m => m.role !== 'copy');
   const spare = voters.filter(m => m.reached).length - Math.floor(voters.length / 2) - 1;
   const lead = m => run(() => post(`/members/${m.member}/lead`, {}, at), `Member ${m.member} takes over.`);
   return html`<${Panel} title="Members" tools=${html`<span class="grow"></span><span class=${spare > 0 ? 'faint' : 'warn'}>${spare > 0 ? `${plural(spare, 'machine')} may fail` : 'no voter may fail now'}</span>`}>
     <table><thead><tr><th>Member</th><th>Address</th><th>Version</th><th>Log</th><th class="num">Hand over</th></tr></thead><tbody>
-    ${data.items.map(m => html`<tr key=${m.member}><td><span class="state"><${Dot} m=${m}/><span>${m.member} ${ROLES[m.role]}</span></span></td>
+    ${data.items.map(m => html`<tr key=${m.member}><td><span class="state"><${Dot} m=${m}/><span>Member ${m.member} ${ROLES[m.role]}</span></span></td>
       <td class="dim">${m.address}</td><td class="dim">${m.version ?? '–'}</td><td><${Progress} m=${m}/></td>
-      <td class="num">${m.role === 'voter' && m.reached && html`<${Sure} quiet label="Let it lead" question="All clients reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
+      <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Let it lead" question="All clients reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
     </tbody></table>${said}</${Panel}>`;
 }

@@ -1,91 +1,218 @@
-// Messages of a queue or channel: looked at without taking them, chosen by a filter, moved, deleted and sent.
-import { ask, enc, post, query, useLive } from './api.js';
-import { age, ago, bytes, clock, Command, count, Fault, Field, html, line, Mark, Nothing, Panel, plain, plural, Sure, to, useAction, word } from './parts.js';
-import { useState } from './preact.js';
+// Messages of a queue or channel: looked at without taking them, chosen by a tick or a filter, moved and deleted.
+import { ask, post, query, useLive } from './api.js';
+import { Chips, submitting, Table, typing, usePages, useRested } from './controls.js';
+import { Message, pathOf } from './message.js';
+import {
+  age,
+  bytes,
+  Command,
+  count,
+  dated,
+  Fault,
+  Field,
+  line,
+  Nothing,
+  Panel,
+  plural,
+  Sure,
+  useAction,
+  word,
+} from './parts.js';
+import { html, useState } from './preact.js';
+import { findStores } from './stores.js';
+
+/**
+ * @typedef {import('./message.js').Store} Store
+ * @typedef {{filter?: string, from?: number, to?: number}} Selection
+ */
 
 const PAGE = 50;
 
-/** The application properties that most of the messages have: columns of the table. */
-function columns(messages, most) {
-  const seen = {};
-  for (const message of messages) for (const name of Object.keys(message.properties)) seen[name] = (seen[name] ?? 0) + 1;
-  return Object.keys(seen).sort((a, b) => seen[b] - seen[a]).slice(0, most);
-}
-const numeric = text => /^-?\d+(\.\d+)?$/.test(text ?? '');
-
-/** The text of a message as people read it: JSON with its lines. */
-function pretty(body) {
-  try { JSON.parse(body) } catch { return body }
-  // Only white space changes: parsed numbers would lose digits.
-  let depth = 0;
-  const indent = change => `\n${'  '.repeat(Math.min(depth += change, 20))}`;
-  return body.replace(/("(?:[^"\\]|\\.)*"|\[\]|\{\})|([[{])|([\]}])|[,:\s]/g, (sign, whole, opens, closes) =>
-    whole ?? (opens ? sign + indent(1) : closes ? indent(-1) + sign : sign === ',' ? sign + indent(0) : sign === ':' ? ': ' : ''));
-}
-
-export function Message({ message: m, children }) {
-  const dead = m.dead_letter, said = Object.entries(m.properties);
-  return html`<section class="panel message"><header><h2 class="mono">${line(m.message_id ?? `Number ${count(m.id)}`)}</h2><span class="grow"></span>${m.message_id != null && html`<a class="flow" href=${to.message(m.message_id)}>Explain</a>`}</header>
-    <dl><dt>Came</dt><dd>${clock(m.arrived)}, ${ago(m.arrived)} ago</dd>${m.expires > 0 && html`<dt>Expires</dt><dd>${clock(m.expires)}</dd>`}
-      <dt>Size</dt><dd>${bytes(m.size)}${m.durable ? '' : ', not kept on disk'}</dd>${m.delivery_count > 0 && html`<dt>Failed</dt><dd>${plural(m.delivery_count, 'attempt')}</dd>`}
-      <dt>Now</dt><dd>${m.in_delivery ? 'with a client' : 'stored'}</dd>
-      ${dead && html`<dt>Died</dt><dd>${clock(dead.time)}, on its way to ${dead.dest}</dd><dt>Why</dt><dd>${line(dead.text)}</dd>`}</dl>
-    ${said.length > 0 && html`<dl class="lined">${said.map(([name, value]) => html`<dt>${line(name)}</dt><dd class="mono">${line(value)}</dd>`)}</dl>`}
-    ${m.body != null ? html`<pre class="body lined" tabindex="0" aria-label="Body">${plain(pretty(m.body))}${m.cut ? '\n…' : ''}</pre>` : html`<${Nothing}>The body is no text.</${Nothing}>`}${children}</section>`;
+/**
+ * Sends messages of a queue on, piece by piece, and says how many. It ends at the first that can't go.
+ * @param {Store} queue @param {{action: string, address?: string}} how @param {Selection[]} selections
+ */
+export async function resend({ at, name }, how, selections) {
+  let resent = 0;
+  for (const selection of selections) {
+    let { from } = selection;
+    do {
+      const done = await post('/dead-letters', { ...how, queue: name, ...selection, from }, at);
+      resent += done.resent;
+      if (done.stuck.length)
+        throw new Error(`${plural(resent, 'message')} went. One could not: ${done.stuck[0].reason}`);
+      from = done.next;
+    } while (from);
+  }
+  return resent;
 }
 
-/** The table, the chosen message beside it, and what can be done with all that match. */
-export function Messages({ at, kind, name, depth, newest }) {
-  const [typed, type] = useState(''), [filter, use] = useState(''), [picked, pick] = useState(null), [target, aim] = useState('');
-  const place = `/${kind}s/${enc(name)}`, isQueue = kind === 'queue';
-  const { data, error, again } = useLive(() => ask(query(`${place}/browse`, { max: PAGE, filter }), { at }), `${at} ${place} ${filter}`, 4000);
-  const matching = useLive(() => filter ? post(`${place}/purge?dry_run=true`, { filter }, at) : Promise.resolve(null), `${at} ${place} ${filter} ${depth}`, 0).data;
-  const messages = data?.items ?? [], shown = columns(messages, 3), message = messages.find(m => m.id === picked) ?? messages[0];
-  const action = useAction(again), n = filter ? matching?.purged : depth;
-  // What came after the last look stays where it is.
-  const selection = { ...filter && { filter }, to: matching?.to ?? newest };
-  const remove = () => action.run(() => post(`${place}/purge`, selection, at), done => `${plural(done.purged, 'message')} deleted.`);
-  const move = event => {
-    event.preventDefault();
-    action.run(async () => {
-      let moved = 0, stuck = [], from;
-      do {
-        const done = await post('/dead-letters', { action: 'forward', address: target, queue: name, ...selection, ...from && { from } }, at);
-        moved += done.resent; stuck = stuck.concat(done.stuck); from = done.next;
-      } while (from);
-      if (stuck.length) throw new Error(`${plural(moved, 'message')} moved. ${plural(stuck.length, 'message')} not: ${stuck[0].reason}`);
-      return moved;
-    }, moved => `${plural(moved, 'message')} moved to ${target}.`);
+/** @param {Store} store @param {Selection[]} selections */
+export async function purge(store, selections) {
+  let purged = 0;
+  for (const selection of selections) purged += (await post(`${pathOf(store)}/purge`, selection, store.at)).purged;
+  return purged;
+}
+
+/**
+ * Tick boxes for a page of messages. A tick stays when its message is gone: else the buttons would turn to all.
+ * @param {{id: number}[]} messages
+ */
+export function useTicks(messages) {
+  const [ticked, set] = useState(/** @type {number[]} */ ([]));
+  const all = messages.map((message) => message.id);
+  /** @param {number} id */
+  const box = (id) =>
+    html`<input type="checkbox" aria-label="Choose number ${id}" checked=${ticked.includes(id)}
+      onChange=${() => set(ticked.includes(id) ? ticked.filter((other) => other !== id) : [...ticked, id])}/>`;
+  const isEvery = all.length > 0 && all.every((id) => ticked.includes(id));
+  const every = html`<input type="checkbox" aria-label="Choose all on this page" checked=${isEvery}
+    onChange=${() => set(isEvery ? [] : [...new Set([...ticked, ...all])])}/>`;
+  const selections = [...ticked].sort((a, b) => a - b).map((id) => ({ from: id, to: id }));
+  return { box, every, selections, clear: () => set([]) };
+}
+
+/**
+ * Asks where messages should go, and once more before they do.
+ * @param {{store: Store, many: string, busy: boolean, onMove: (address: string) => void}} props
+ */
+export function Move({ store, many, busy, onMove }) {
+  const [target, setTarget] = useState('');
+  const wanted = useRested(target);
+  const { data } = useLive(() => findStores([store.at], wanted, { limit: 6 }), wanted, 0);
+  /** @type {string[]} */
+  const names = data?.items.map((/** @type {Store} */ s) => s.name) ?? [];
+  const isUnknown = data && wanted === target && !names.includes(target) && !/[@:]/.test(target);
+  const question = `${isUnknown ? `${store.at} has no queue of that name. ` : ''}Move ${many} to ${line(target)}?`;
+  const choices = Object.fromEntries(names.filter((name) => name !== store.name).map((name) => [name, name]));
+  return html`<div class="sheet">
+    <${Field} label="To the queue or channel">
+      <input class="text" value=${target} onInput=${typing(setTarget)} placeholder="orders.later or orders@munich"/></${Field}>
+    <${Chips} label="Destinations" choices=${choices} value=${target} onChange=${setTarget}/>
+    <div class="buttons"><${Sure} label="Move ${many}" question=${question} yes="Move" disabled=${busy || !target}
+      onYes=${() => onMove(target)}/></div></div>`;
+}
+
+/**
+ * The application properties that most of the messages have: columns of the table.
+ * @param {{properties: object}[]} messages
+ */
+function commonProperties(messages) {
+  const seen = new Map();
+  for (const name of messages.flatMap((message) => Object.keys(message.properties)))
+    seen.set(name, (seen.get(name) ?? 0) + 1);
+  return [...seen.keys()].sort((a, b) => seen.get(b) - seen.get(a)).slice(0, 3);
+}
+
+/** @param {{messages: any[], picked: any, onPick: (id: number) => void, ticks?: ReturnType<typeof useTicks>, isQueue: boolean}} props */
+function Rows({ messages, picked, onPick, ticks, isQueue }) {
+  const names = commonProperties(messages);
+  /** @param {any} m */
+  const failed = (m) => (m.max_attempts ? `${m.counted_attempts} of ${m.max_attempts}` : m.delivery_count);
+  /** @param {any} m */
+  const row = (m) => html`<tr key=${m.id} class=${m === picked ? 'picked' : ''} onClick=${() => onPick(m.id)}>
+    ${ticks && html`<td>${ticks.box(m.id)}</td>`}
+    <td class="num"><button type="button" class="row" aria-pressed=${m === picked}>${count(m.id)}</button></td>
+    <td class="mono short">${line(m.message_id ?? '–')}</td><td class="num">${age(Date.now() - m.arrived)}</td>
+    ${names.map((name) => html`<td class="short wide">${Object.hasOwn(m.properties, name) && line(m.properties[name])}</td>`)}
+    <td class="num">${bytes(m.size)}</td>
+    ${isQueue && html`<td class="wide dim">${m.in_delivery && 'with a client '}${m.delivery_count > 0 && html`<span class="warn">failed ${failed(m)}</span>`}</td>`}</tr>`;
+  return html`<table><thead><tr>${ticks && html`<td class="tick">${ticks.every}</td>`}
+    <th class="num slim">Number</th><th>Message id</th><th class="num">Age</th>
+    ${names.map((name) => html`<th class="short wide">${line(name)}</th>`)}<th class="num">Size</th>${isQueue && html`<th class="wide">State</th>`}
+    </tr></thead><tbody>${messages.map(row)}</tbody></table>`;
+}
+
+/**
+ * A page of a channel from its end: the events up to `to`, the newest first.
+ * @param {Store} store @param {number} to @param {number} oldest
+ */
+async function newestPage(store, to, oldest) {
+  const from = Math.max(1, to - PAGE + 1);
+  const { items } = await ask(query(`${pathOf(store)}/browse`, { from, to, max: PAGE }), store);
+  return { items: items.reverse(), next: from > oldest && from - 1 };
+}
+
+/**
+ * The table, the picked message beside it, and what can be done with those that are ticked or match.
+ * @param {{store: Store, depth: number, newest: number, manage?: boolean}} props
+ */
+export function Messages({ store, depth, newest, manage }) {
+  const { at, kind, name } = store;
+  const isQueue = kind === 'queue';
+  const [typed, setTyped] = useState('');
+  const [filter, setFilter] = useState('');
+  const [picked, pick] = useState(0);
+  const fromEnd = !isQueue && !filter && newest > 0;
+  /** @param {any} after */
+  const look = async (after) => {
+    const page = (/** @type {object} */ more) => ask(query(`${pathOf(store)}/browse`, { filter, ...more }), store);
+    if (!fromEnd) return page({ max: PAGE, after });
+    return newestPage(store, after ?? newest, (await page({ max: 1 })).items[0]?.id ?? newest);
   };
-  const command = `postroad ${kind} ${filter ? `browse ${word(name)} --filter ${word(filter)}` : `browse ${word(name)}`}`;
-  return html`<div class="cols messages"><div class="stack"><section class="panel"><header><h2>Messages</h2>
-      <form class="filter" onSubmit=${e => { e.preventDefault(); use(typed) }}><input class="text mono" aria-label="Filter" placeholder="total > 100" value=${typed} onInput=${e => type(e.target.value)}/></form>
-      <span class="faint">${filter ? matching ? `${count(matching.purged)}${matching.more ? '+' : ''} of ${count(depth)} match` : '' : plural(depth, 'message')}</span><span class="grow"></span>
-      ${n > 0 && html`<${Sure} label="Delete ${count(n)}" question="Delete ${plural(n, 'message')} for good?" yes="Delete" onYes=${remove} disabled=${action.busy}/>`}</header>
-    <${Fault} error=${error}/>${action.said}
-    <table><thead><tr><th class="num slim">Number</th><th>Message id</th><th class="num">Age</th>${shown.map(name => html`<th class=${numeric(messages[0].properties[name]) ? 'num' : ''}>${line(name)}</th>`)}<th class="num">Size</th>${isQueue && html`<th class="num">Failed</th><th>Now</th>`}</tr></thead><tbody>
-      ${messages.map(m => html`<tr key=${m.id} class=${m === message ? 'picked' : ''} onClick=${() => pick(m.id)}><td class="num"><button type="button" class="row" aria-pressed=${m === message}>${count(m.id)}</button></td><td class="mono short">${line(m.message_id ?? '–')}</td><td class="num">${age(Date.now() - m.arrived)}</td>
-        ${shown.map(name => html`<td class="short ${numeric(m.properties[name]) ? 'num' : ''}">${line(m.properties[name] ?? '')}</td>`)}<td class="num">${bytes(m.size)}</td>
-        ${isQueue && html`<td class="num ${m.delivery_count ? 'warn' : 'faint'}">${m.delivery_count ? m.max_attempts ? `${m.counted_attempts} of ${m.max_attempts}` : m.delivery_count : '–'}</td><td>${m.in_delivery && html`<span class="dim">with a client</span>`}</td>`}</tr>`)}</tbody></table>
-    ${data && !messages.length && html`<${Nothing}>${filter ? 'No message matches.' : 'It is empty.'}</${Nothing}>`}
-    ${data?.next && html`<${Nothing}>These are the first ${count(messages.length)}. A filter finds others.</${Nothing}>`}</section>
-    <${Command} at=${at} text=${command}/></div>
-    <div class="stack">${message && html`<${Message} message=${message}/>`}
-      ${isQueue && n > 0 && html`<${Panel} title="Move them"><form class="sheet" onSubmit=${move}><${Field} label="To the queue or channel"><input class="text" required value=${target} onInput=${e => aim(e.target.value)} placeholder="orders.later or orders@munich"/></${Field}>
-        <div class="state"><button class="btn" disabled=${action.busy}>Move ${count(n)}</button></div></form></${Panel}>`}</div></div>`;
+  const { data, error, again, pager } = usePages(look, `${fromEnd} ${filter}`, 4000);
+  const counting = async () => manage && filter && post(`${pathOf(store)}/purge?dry_run=true`, { filter }, at);
+  const matching = useLive(counting, `${manage} ${filter} ${depth}`, 0).data || undefined;
+  const messages = data?.items ?? [];
+  const message = messages.find((/** @type {any} */ m) => m.id === picked) ?? messages[0];
+  const ticks = useTicks(messages);
+  const action = useAction(() => [again(), ticks.clear()]);
+  // Messages that came after the last look stay where they are.
+  const selections = ticks.selections.length
+    ? ticks.selections
+    : [{ filter: filter || undefined, to: matching?.to ?? newest }];
+  const n = manage ? ticks.selections.length || (filter ? matching?.purged : depth) : 0;
+  const many = `${count(n)}${ticks.selections.length ? ' chosen' : ''}`;
+  /** @param {string} verb */
+  const said = (verb) => (/** @type {number} */ done) => `${plural(done, 'message')} ${verb}.`;
+  /** @param {string} address */
+  const move = (address) =>
+    action.run(() => resend(store, { action: 'forward', address }, selections), said(`moved to ${address}`));
+  const remove = () => action.run(() => purge(store, selections), said('deleted'));
+  const total = filter
+    ? matching && `${count(matching.purged)}${matching.more ? '+' : ''} of ${count(depth)} match`
+    : plural(depth, 'message');
+  return html`<div class="cols messages"><div class="stack"><section class="panel">
+      <header><h2>Messages</h2>
+        <form class="filter" onSubmit=${submitting(() => setFilter(typed))}>
+          <input class="text mono" aria-label="Filter" placeholder="total > 100" value=${typed} onInput=${typing(setTyped)}/></form>
+        <span class="faint grow">${total}</span>
+        ${n > 0 && html`<${Sure} label="Delete ${many}" question="Delete ${plural(n, 'message')} for good?" yes="Delete" onYes=${remove} disabled=${action.busy}/>`}
+      </header>
+      <${Fault} error=${error}/>${action.said}
+      ${messages.length > 0 && html`<${Rows} messages=${messages} picked=${message} onPick=${pick} ticks=${manage && ticks} isQueue=${isQueue}/>`}
+      ${data && !messages.length && html`<${Nothing}>${filter ? 'No message matches.' : 'There is none here.'}</${Nothing}>`}${pager}</section>
+      <${Command} at=${at} text="postroad ${kind} browse ${word(name)}${filter && ` --filter ${word(filter)}`}"/></div>
+    <div class="stack">
+      ${isQueue && n > 0 && html`<${Panel} title="Move them"><${Move} store=${store} many=${many} busy=${action.busy} onMove=${move}/></${Panel}>`}
+      ${message && html`<${Message} message=${message} store=${store}/>`}</div></div>`;
 }
 
-/** A form that sends a message. */
-export function Send({ at, kind, name, onClose }) {
-  const [body, write] = useState(''), [properties, say] = useState(''), action = useAction();
-  const parsed = () => Object.fromEntries(properties.split('\n').filter(text => text.trim()).map(text => {
-    const [name, ...rest] = text.split('='), value = rest.join('=').trim();
-    if (!rest.length) throw new Error(`Write properties as name = value, one a line: '${text}'`);
-    return [name.trim(), /^-?\d+(\.\d+)?$/.test(value) ? Number(value) : /^(true|false)$/.test(value) ? value === 'true' : value.replace(/^'(.*)'$/, '$1')];
-  }));
-  const send = event => { event.preventDefault(); action.run(async () => post('/messages', { to: kind === 'queue' ? name : `channel://${name}`, body, properties: parsed() }, at), 'Sent and stored.') };
-  return html`<form class="panel sending" onSubmit=${send}><header><h2>Send a message to ${name}</h2><span class="grow"></span><button class="btn" type="button" onClick=${onClose}>Close</button></header>
-    <div class="sheet pair"><${Field} label="Text"><textarea rows="5" value=${body} onInput=${e => write(e.target.value)}></textarea></${Field}>
-      <${Field} label="Properties, one a line"><textarea rows="5" placeholder="region = EU" value=${properties} onInput=${e => say(e.target.value)}></textarea></${Field}></div>
-    <div class="sheet">${action.said}<div class="state"><button class="btn main" disabled=${action.busy}>Send</button></div></div></form>`;
+/**
+ * Messages that wait for their time.
+ * @param {{store: Store, total: number, manage?: boolean}} props
+ */
+export function Scheduled({ store, total, manage }) {
+  const path = `${pathOf(store)}/scheduled`;
+  const { data, error, again, pager } = usePages((after) => ask(query(path, { max: 20, after }), store), path, 4000);
+  const action = useAction(again);
+  /** @param {any} m */
+  const cancel = (m) =>
+    action.run(() => ask(`${path}/${m.number}`, { at: store.at, method: 'DELETE' }), 'It is cancelled.');
+  /** @type {import('./controls.js').Column[]} */
+  const columns = [
+    ['Due', (m) => dated(m.due)],
+    ['Message id', (m) => line(m.message_id ?? '–'), 'short'],
+    ['Body', (m) => line(m.body ?? ''), 'does wide'],
+    ['Size', (m) => bytes(m.size), 'num'],
+    [
+      '',
+      (m) =>
+        manage &&
+        html`<${Sure} quiet label="Cancel" question="It is never delivered." yes="Cancel it" onYes=${() => cancel(m)}/>`,
+      'num',
+    ],
+  ];
+  return html`<${Panel} title=${plural(total, 'scheduled message')} class="sending">${action.said}<${Fault} error=${error}/>
+    <${Table} columns=${columns} rows=${data?.items ?? []} id=${(/** @type {any} */ m) => m.number}/>${pager}</${Panel}>`;
 }

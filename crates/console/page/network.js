@@ -30,12 +30,12 @@ export function linkState(link) {
 
 function Links({ links }) {
   const sorted = [...links].sort((a, b) => (ORDER[a.state] ?? 2) - (ORDER[b.state] ?? 2) || (b.there + b.back) - (a.there + a.back));
-  return html`<section class="panel"><table><thead><tr><th>Link</th><th>State</th><th class="num">There /s</th><th class="num">Back /s</th><th class="num">Wait</th><th>Last 2 min</th><th class="num">Since</th></tr></thead><tbody>
+  return html`<section class="panel"><table><thead><tr><th>Link</th><th>State</th><th class="num">There /s</th><th class="num">Back /s</th><th class="num">Backlog</th><th>Last 2 min</th><th class="num">Since</th></tr></thead><tbody>
     ${sorted.map(l => { const bad = l.state !== 'running'; return html`<tr key=${`${l.a} ${l.b}`}><td><a href=${to.broker(l.a)}>${l.a} – ${l.b}</a></td>
       <td><${State} state=${bad ? 'bad' : 'info'}>${linkState(l)}</${State}></td>
       <td class="num">${count(l.there)}</td><td class="num">${count(l.back)}</td><td class="num ${bad && l.waits ? 'bad' : ''}">${count(l.waits)}</td>
       <td><${Spark} samples=${l.samples} width=${84} height=${16} tone=${tone(bad && 'bad')}/></td><td class="num">${ago(l.since)}</td></tr>`; })}
-    ${!links.length && html`<tr><td colspan="7"><${Nothing}>This broker has no links. <code>postroad link create --help</code> says how to make one.</${Nothing}></td></tr>`}</tbody></table></section>`;
+    ${!links.length && html`<tr><td colspan="7"><${Nothing}>This broker has no links. <a href="#/links">Invite another broker</a></${Nothing}></td></tr>`}</tbody></table></section>`;
 }
 
 const sum = (items, key) => items.reduce((total, item) => total + item[key], 0);
@@ -44,7 +44,7 @@ export function Network({ network, error }) {
   if (!network) return html`<${Head} title="Network" sub=${error ? '' : 'Asking the brokers …'}/><${Fault} error=${error}/>`;
   const { brokers, links } = network, stores = sum(brokers, 'queues') + sum(brokers, 'channels');
   const many = [[brokers.length, 'broker'], [links.length, 'link'], [stores, 'store'], [sum(brokers, 'clients'), 'client']];
-  return html`<${Head} title=${network.headline} sub=${many.map(([n, noun]) => plural(n, noun)).join(', ')}><a class="btn" href="#/joins">New join</a></${Head}>
+  return html`<${Head} title=${network.headline} sub=${many.map(([n, noun]) => plural(n, noun)).join(', ')}><a class="btn" href="#/stores">Queues and channels</a></${Head}>
     <${Fault} error=${error}/>
     <div class="cols wide"><div class="stack"><${NetworkMap} network=${network}/><${Links} links=${links}/></div>
       <div class="stack"><${Alarms} alarms=${network.alarms}/><${Changes} changes=${network.changes}/></div></div>`;

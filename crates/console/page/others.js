@@ -1,20 +1,21 @@
 // Clients, Activity, Configuration, and what the search finds.
-import { ask, askAll, enc, post, query, useLive, usePath } from './api.js';
+import { ask, askAll, post, query, segment, useLive, usePath, useRights } from './api.js';
 import { age, clock, Command, count, Fault, Field, Head, html, line, Mark, Nothing, Panel, plain, plural, Spark, State, Sure, to, tone, useAction } from './parts.js';
-import { Stores } from './broker.js';
+import { BrokerChoice } from './controls.js';
+import { Stores } from './stores.js';
 import { useEffect, useState } from './preact.js';
 
 /** Whose are the messages in delivery? */
 export function ClientTable({ brokers, wanted = '', limit = 50 }) {
   const path = query('/clients', { sort: '-held_ms', limit, match: wanted });
-  const { data, error, again } = useLive(() => askAll(brokers, path), `${brokers} ${path}`), action = useAction(again);
+  const { data, error, again } = useLive(() => askAll(brokers, path), `${brokers} ${path}`), action = useAction(again), { manage } = useRights();
   const clients = (data?.found ?? []).flatMap(({ at, items }) => items.map(item => ({ at, ...item }))), rank = { bad: 2, warn: 1, info: 0 };
   clients.sort((a, b) => rank[b.state] - rank[a.state] || b.held_ms - a.held_ms || b.rate - a.rate);
   const close = c => action.run(() => ask(`/clients/${c.id}`, { at: c.at, method: 'DELETE' }), `The connection of ${c.name} is closed. What it held goes to others.`);
-  return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th>User</th><th>From</th><th>At</th><th>Does</th><th class="num">Messages /s</th><th>Last 2 min</th><th class="num">Holds</th><th class="num">Oldest</th><th class="why">Why it needs a look</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
-    ${clients.slice(0, 200).map(c => html`<tr key=${`${c.at} ${c.id}`}><td class="short"><b>${line(c.name)}</b></td><td>${line(c.user)}</td><td class="dim">${c.address}</td><td>${c.at}</td><td class="does">${line(c.does) || html`<span class="faint">nothing</span>`}</td><td class="num">${count(c.rate)}</td>
-      <td><${Spark} samples=${c.samples} width=${60} height=${16} tone=${tone(c.state)}/></td><td class="num">${count(c.holds)}</td><td class="num ${c.state === 'info' ? '' : c.state}">${c.holds ? age(c.held_ms) : ''}</td>
-      <td class="wraps">${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num"><${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/></td></tr>`)}</tbody></table>
+  return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th class="wide">User</th><th class="wide">From</th><th>Broker</th><th class="wide">Does</th><th class="num wide">Messages /s</th><th class="wide">Last 2 min</th><th class="num">Unacked</th><th class="num">Oldest</th><th class="why">Why it needs a look</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
+    ${clients.slice(0, 200).map(c => html`<tr key=${`${c.at} ${c.id}`}><td class="short"><b>${line(c.name)}</b></td><td class="wide">${line(c.user)}</td><td class="dim wide">${c.address}${c.protocol && html`<br/>${c.protocol}`}</td><td>${c.at}</td><td class="does wide">${line(c.does) || html`<span class="faint">nothing</span>`}</td><td class="num wide">${count(c.rate)}</td>
+      <td class="wide"><${Spark} samples=${c.samples} width=${60} height=${16} tone=${tone(c.state)}/></td><td class="num">${count(c.holds)}</td><td class="num ${c.state === 'info' ? '' : c.state}">${c.holds ? age(c.held_ms) : ''}</td>
+      <td class="wraps">${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num">${manage && html`<${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/>`}</td></tr>`)}</tbody></table>
     ${data && !clients.length && html`<${Nothing}>${wanted ? `No client is called like '${wanted}'.` : 'No client is connected.'}</${Nothing}>`}</section>`;
 }
 
@@ -40,15 +41,16 @@ const written = value => value == null || value === '' ? 'not set' : typeof valu
 /** What differs from the file? */
 export function Configuration({ at, brokers }) {
   const { data, error, again } = usePath('/config/diff', at, 4000), action = useAction(again), items = data?.items ?? [], refused = data?.refused ?? [];
-  const title = !data ? 'Configuration' : !items.length ? `${at} runs as its file says.` : `${plural(items.length, 'setting')} of ${at} ${items.length === 1 ? 'runs' : 'run'} differently from its file.`;
-  const restore = d => action.run(() => ask(`/${PLURALS[d.noun]}/${enc(d.name)}`, { at, method: 'PATCH', body: { [d.setting]: d.file } }), `${d.setting} of ${d.name} is as the file says.`);
+  const { manage } = useRights(at);
+  const title = !data ? 'Configuration' : !data.file ? `${at} runs without a file.` : !items.length ? `${at} runs as its file says.` : `${plural(items.length, 'setting')} of ${at} ${items.length === 1 ? 'runs' : 'run'} differently from its file.`;
+  const restore = d => action.run(() => ask(`/${PLURALS[d.noun]}/${segment(d.name)}`, { at, method: 'PATCH', body: { [d.setting]: d.file } }), `${d.setting} of ${d.name} is as the file says.`);
   const reload = () => action.run(() => post('/config/reload', {}, at), done => [`Read again: ${plural(done.created.length, 'thing')} made, ${plural(done.changed.length, 'setting')} changed, ${done.deleted.length} deleted.`, done.needs_restart.length && `These need a restart: ${done.needs_restart.join(', ')}.`].filter(Boolean).join(' '));
   return html`<${Head} title=${title} sub="What operators change lasts over a restart, until the file itself says something new.">
-      ${brokers.length > 1 && html`<select class="find-here" aria-label="Broker" value=${at} onChange=${e => { location.hash = `#/config/${enc(e.target.value)}` }}>${brokers.map(b => html`<option value=${b} selected=${b === at}>${b}</option>`)}</select>`}
-      <button type="button" class="btn" disabled=${action.busy} onClick=${reload}>Read the file again</button></${Head}><${Fault} error=${error}/>${action.said}
+      <${BrokerChoice} page="config" at=${at} brokers=${brokers}/>
+      ${manage && data?.file && html`<button type="button" class="btn" disabled=${action.busy} onClick=${reload}>Read the file again</button>`}</${Head}><${Fault} error=${error}/>${action.said}
     <div class="stack">${items.length > 0 && html`<section class="panel"><table class="diff"><thead><tr><th>Setting</th><th>In the file</th><th>Running</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
       ${items.map(d => html`<tr key=${`${d.noun} ${d.name} ${d.setting}`}><td><b>${d.noun} ${line(d.name)}</b><br/><code class="dim">${d.setting ?? 'all of it'}</code></td><td><code>${written(d.file)}</code>${d.line && html`<br/><span class="faint">line ${d.line}</span>`}</td><td><code><mark>${d.setting ? written(d.runs) : 'deleted'}</mark></code></td>
-        <td class="num">${d.setting && PLURALS[d.noun] && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => restore(d)}>Take the file's</button>`}</td></tr>`)}</tbody></table></section>`}
+        <td class="num">${manage && d.setting && PLURALS[d.noun] && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => restore(d)}>Take the file's</button>`}</td></tr>`)}</tbody></table></section>`}
     ${refused.length > 0 && html`<${Panel} title="Not applied">${refused.map(r => html`<div class="ask"><${Mark} state="bad"/><div><b>${r.noun} ${line(r.name)}</b><time>line ${r.line}</time></div><p>${r.message}</p></div>`)}</${Panel}>`}
     ${items.some(d => d.setting) && html`<${Panel} title="To keep them, change the file"><pre class="diff">${items.filter(d => d.setting).map(d => html`<span># ${d.noun} ${line(d.name)}${d.line ? `, line ${d.line}` : ''}</span>
       ${[['minus', '-', d.file], ['plus', '+', d.runs]].map(([kind, sign, value]) => value != null && html`<span class=${kind}>${sign} ${d.setting} = ${JSON.stringify(value)}</span>`)}`)}</pre>

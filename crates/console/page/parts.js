@@ -4,7 +4,7 @@ import { enc, session } from './api.js';
 
 export { html };
 
-export const count = n => n == null ? '–' : n >= 100 || Number.isInteger(n) ? Math.round(n).toLocaleString('en') : n.toFixed(1);
+export const count = n => n == null ? '–' : n >= 100 || Number.isInteger(n) ? (Math.round(n) || 0).toLocaleString('en') : n.toFixed(1);
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
 /** A duration in its largest unit, from milliseconds. */
@@ -21,8 +21,10 @@ export function clock(time) {
   const hours = date.toLocaleTimeString('en-GB');
   return today ? hours : `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${hours.slice(0, 5)}`;
 }
+/** A time with its date and zone. */
+export const dated = time => new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'long' });
 export function bytes(n) {
-  const [unit, size] = [['GB', 2 ** 30], ['MB', 2 ** 20], ['KB', 2 ** 10], ['B', 1]].find(([, size]) => n >= size) ?? ['B', 1];
+  const [unit, size] = [['GiB', 2 ** 30], ['MiB', 2 ** 20], ['KiB', 2 ** 10], ['B', 1]].find(([, size]) => n >= size) ?? ['B', 1];
   return `${n / size < 10 && size > 1 ? (n / size).toFixed(1) : Math.round(n / size)} ${unit}`;
 }
 
@@ -69,28 +71,30 @@ export const Panel = ({ title, tools, children, class: more = '' }) => html`<sec
   ${title && html`<header><h2>${title}</h2>${tools}</header>`}${children}</section>`;
 export const Nothing = ({ children }) => html`<p class="nothing">${children}</p>`;
 /** Says why a page has nothing newer to show. */
-export const Fault = ({ error }) => error && html`<p class="fault" role="alert"><${Mark} state="bad"/>${error.message}</p>`;
+export const Fault = ({ error }) => error && html`<p class="fault" role="alert"><${Mark} state="bad"/><span>${plain(error.message)}</span></p>`;
 export const Field = ({ label, children }) => html`<label class="field"><span>${label}</span>${children}</label>`;
 
 /** The command that does the same. */
 export function Command({ text: command, at }) {
   const text = at && at !== session.broker ? `${command} --at ${word(at)}` : command;
   const [copied, set] = useState(false);
-  const copy = () => navigator.clipboard?.writeText(text).then(() => { set(true); setTimeout(() => set(false), 1500) });
-  return html`<div class="cmd"><code>${text}</code><button type="button" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button></div>`;
+  // A page without TLS has no clipboard: there the text is selected, for the keys.
+  const copy = event => navigator.clipboard ? navigator.clipboard.writeText(text).then(() => { set(true); setTimeout(() => set(false), 1500) })
+    : getSelection().selectAllChildren(event.target.previousSibling);
+  return html`<div class="cmd"><code>${text}</code><button type="button" onClick=${copy}>${copied ? 'Copied' : navigator.clipboard ? 'Copy' : 'Select'}</button></div>`;
 }
 /** A word for the command line, quoted if a shell would take it apart. */
 export const word = text => /^[\w@%+=:,./-]+$/.test(text) ? text : /'/.test(text) && !/["$`\\!]/.test(text) ? `"${text}"` : `'${String(text).replace(/'/g, `'\\''`)}'`;
 
 /** What came of an action: `run` does it, `said` shows the answer or the refusal. */
-export function useAction(after) {
+export function useAction(after = _answer => {}) {
   const [state, set] = useState({});
   const run = async (work, done) => {
     set({ busy: true });
     try {
       const answer = await work();
       set({ done: typeof done === 'function' ? done(answer) : done });
-      after?.(answer);
+      after(answer);
     } catch (error) { set({ error }) }
   };
   const said = html`<div role="status">${state.done && html`<p class="what"><${Mark} state="done"/><span>${state.done}</span></p>`}<${Fault} error=${state.error}/></div>`;

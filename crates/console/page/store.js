@@ -1,9 +1,11 @@
 // Queue and channel: who fills it, who takes from it, who doesn't?
-import { askAll, enc, useLive, usePath } from './api.js';
+import { askAll, enc, segment, useLive, usePath, useRights } from './api.js';
 import { age, count, Fault, Head, html, line, plural, Spark, to, tone } from './parts.js';
 import { Lane, Still } from './map.js';
-import { Messages, Send } from './messages.js';
-import { useState } from './preact.js';
+import { Day } from './day.js';
+import { useManagement } from './manage.js';
+import { Messages, Scheduled } from './messages.js';
+import { SubscriberLists } from './subscribers.js';
 
 /** Those at the top of a list, and one for all others. */
 const top = (items, most, rest) => items.length <= most ? items : [...items.slice(0, most - 1), rest(items.slice(most - 1))];
@@ -18,7 +20,7 @@ function Way({ store, clients, joins, at }) {
     ...top(sends.map(c => ({ name: c.name, rate: c.rate, says: `client, ${rated(c, 'sends')}`, href: '#/clients' })), 3, others)];
   const out = [...top(takes.map(c => ({ name: c.name, rate: c.rate, still: c.state !== 'info', says: c.held_ms > 10000 ? `holds ${count(c.holds)} for ${age(c.held_ms)}` : `holds ${count(c.holds)}, ${rated(c, 'takes')}`, href: '#/clients' })), 4, others),
     ...joins.filter(j => j.at === at && j.source === store.name).slice(0, 3).map(j => ({ name: `join to ${j.destination}`, rate: j.rate, says: j.state === 'running' ? `${count(j.rate)}/s` : `${j.state}, ${plural(j.lag_events, 'event')} behind`, still: j.state !== 'running', href: '#/joins' }))];
-  if (!into.length) into.push(store.in_rate ? { name: 'other brokers', says: 'send to it over links', rate: store.in_rate } : { name: 'nobody', says: 'sends to it now' });
+  if (!into.length) into.push(store.in_rate ? { name: 'lately', says: `${count(store.in_rate)}/s came in`, rate: store.in_rate } : { name: 'nobody', says: 'sends to it now' });
   if (!out.length) out.push({ name: 'nobody', says: store.kind === 'queue' ? 'takes from it' : 'reads it now', still: store.kind === 'queue' && store.waits > 0 });
   const height = Math.max(148, 40 + 44 * Math.max(into.length, out.length)), middle = height / 2, y = (i, n) => middle + (i - (n - 1) / 2) * 44;
   const curve = (x1, y1, x2, y2) => `M${x1} ${y1}C${(x1 + x2) / 2} ${y1} ${(x1 + x2) / 2} ${y2} ${x2} ${y2}`;
@@ -27,7 +29,7 @@ function Way({ store, clients, joins, at }) {
     const text = html`<text ...${place} y=${level - 1} class="name">${line(name).slice(0, 34)}</text><text ...${place} class="small ${still ? 'badly' : ''}" y=${level + 14}>${says}</text>`;
     return html`<g class=${still ? 'cutroad' : ''}><path class="kerb narrow" d=${d}/><path class="bed narrow" d=${d}/>${still ? html`<${Still} d=${d}/>` : html`<${Lane} d=${d} rate=${rate}/>`}${href ? html`<a href=${href}>${text}</a>` : text}</g>`;
   });
-  const kept = store.kind === 'channel' ? `${plural(store.depth, 'event')} kept` : `${count(store.waits)} wait`;
+  const kept = store.kind === 'channel' ? `${plural(store.depth, 'event')} kept` : `${count(store.waits)} waiting`;
   return html`<section class="panel way"><div class="map"><svg viewBox="0 0 1164 ${height}" role="group" aria-label="${count(store.in_rate)} a second come in, ${count(store.out_rate)} go out.">
     ${side(into, true)}${side(out, false)}<g class="town" transform="translate(478 ${middle - 36})"><rect width="208" height="72" rx="7"/><text class="name" x="14" y="25">${line(store.name).slice(0, 24)}</text>
     <text x="14" y="45" class="strong" style=${{ fill: store.state === 'info' ? 'var(--ink)' : `var(--${store.state})` }}>${kept}</text><text class="small" x="14" y="61">in ${count(store.in_rate)}/s, out ${count(store.out_rate)}/s</text>
@@ -38,22 +40,27 @@ function Way({ store, clients, joins, at }) {
 function headline(s, joins) {
   const readers = [s.consumers && plural(s.consumers, 'client'), joins && plural(joins, 'join')].filter(Boolean).join(' and ') || 'nobody';
   const taken = s.consumers ? plural(s.consumers, 'client') : 'nobody';
+  if (s.paused) return `It is paused. ${plural(s.waits, 'message waits', 'messages wait')}.`;
   if (s.why) return `${plural(s.waits || s.depth, 'message')} ${(s.waits || s.depth) === 1 ? 'waits' : 'wait'}: ${s.why}.`;
-  if (s.kind === 'channel') return `${plural(s.depth, 'event')} kept, read by ${readers}.`;
+  if (s.kind === 'channel') return `${plural(s.depth, 'event')} kept${readers === 'nobody' ? '. No client reads now' : `, read by ${readers}`}.`;
+  if (!s.waits && s.scheduled) return `${plural(s.scheduled, 'message is', 'messages are')} scheduled.`;
   if (!s.waits) return s.consumers ? `Nothing waits. ${taken} ${s.consumers === 1 ? 'takes' : 'take'} from it.` : 'It is empty, and nobody takes from it.';
   return `${plural(s.waits, 'message')} ${s.waits === 1 ? 'waits' : 'wait'}. ${s.consumers ? `${taken} ${s.consumers === 1 ? 'takes' : 'take'} from it.` : 'Nobody takes from it.'}`;
 }
 
 export function Store({ at, kind, name, brokers }) {
-  const { data: store, error } = usePath(`/stores/${kind}/${enc(name)}`, at);
+  const path = `/stores/${kind}/${segment(name)}`, { data: store, error, again } = usePath(path, at);
   const clients = usePath(`/clients?limit=50&store=${enc(name)}`, at).data?.items ?? [];
-  const joins = useLive(() => askAll(brokers, '/joins'), `${brokers} joins`).data?.found.flatMap(({ at, items }) => items.map(join => ({ at, ...join }))) ?? [];
-  const [sending, send] = useState(false);
+  const joins = useLive(() => askAll(brokers, '/joins?limit=10000'), `${brokers} joins`).data?.found.flatMap(({ at, items }) => items.map(join => ({ at, ...join }))) ?? [];
+  const place = { at, kind, name }, { manage, browse } = useRights(at, kind, name), { buttons, form } = useManagement(place, store, again);
   if (!store) return html`<${Head} title=${line(name)} sub=${error ? '' : 'Asking …'}/><${Fault} error=${error}/>`;
   const oldest = store.waits && store.oldest_ms > 1000 ? ` The oldest has waited for ${age(store.oldest_ms)}.` : '';
   return html`<${Head} title=${headline(store, joins.filter(j => j.at === at && j.source === name).length)} sub=${html`<b>${line(name)}</b>, a ${kind} at <a href=${to.broker(at)}>${at}</a>.${oldest}`}>
-      ${!store.transmission && html`<button class="btn" type="button" aria-expanded=${sending} onClick=${() => send(!sending)}>Send a message</button>`}</${Head}>
-    <${Fault} error=${error}/>${sending && html`<${Send} at=${at} kind=${kind} name=${name} onClose=${() => send(false)}/>`}
+      ${manage && !store.transmission && buttons}</${Head}>
+    <${Fault} error=${error}/>${form}
     <${Way} store=${store} clients=${clients} joins=${joins} at=${at}/>
-    <${Messages} key=${`${at} ${kind} ${name}`} at=${at} kind=${kind} name=${name} depth=${store.depth} newest=${store.last_event_id}/>`;
+    ${kind === 'channel' && html`<${SubscriberLists} at=${at} channel=${name}/>`}
+    ${browse && store.scheduled > 0 && html`<${Scheduled} store=${place} total=${store.scheduled} manage=${manage}/>`}
+    <div class="stack">${browse && html`<${Messages} store=${place} depth=${store.depth} newest=${store.last_event_id} manage=${manage}/>`}
+      <${Day} path="${path}/history" at=${at}/></div>`;
 }

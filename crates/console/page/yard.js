@@ -23,7 +23,7 @@ export function yard(stores, joins, brokers, around) {
   const near = key => !around || JSON.parse(key)[2].toLowerCase().includes(around.toLowerCase());
   const linked = new Set(joins.flatMap(j => [j.from, j.to])), wanted = new Set(joins.filter(j => near(j.from) || near(j.to)).flatMap(j => [j.from, j.to])), rows = {};
   return brokers.map(at => {
-    const shown = stores.filter(s => s.at === at && (near(id(s)) || wanted.has(id(s)))).sort((a, b) => linked.has(id(b)) - linked.has(id(a)) || b.in_rate - a.in_rate || (a.name < b.name ? -1 : 1)).slice(0, 6);
+    const shown = stores.filter(s => s.at === at && (near(id(s)) || wanted.has(id(s)))).sort((a, b) => linked.has(id(b)) - linked.has(id(a)) || b.in_rate - a.in_rate || (b.kind === 'channel') - (a.kind === 'channel') || (a.name < b.name ? -1 : 1)).slice(0, 6);
     const level = s => { const known = joins.flatMap(j => j.to === id(s) && j.from in rows ? [rows[j.from]] : j.from === id(s) && j.to in rows ? [rows[j.to]] : []); return known.length ? known.reduce((a, b) => a + b) / known.length : linked.has(id(s)) ? 2.5 : 9 };
     const sorted = shown.map(s => [level(s), s]).sort(([a, s], [b, t]) => a - b || (t.kind === 'channel') - (s.kind === 'channel')).map(([, s]) => s);
     sorted.forEach((s, row) => { rows[id(s)] = row });

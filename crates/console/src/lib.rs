@@ -31,6 +31,14 @@ files! {
     "joins.js": "text/javascript; charset=utf-8",
     "yard.js": "text/javascript; charset=utf-8",
     "explain.js": "text/javascript; charset=utf-8",
+    "controls.js": "text/javascript; charset=utf-8",
+    "form.js": "text/javascript; charset=utf-8",
+    "things.js": "text/javascript; charset=utf-8",
+    "stores.js": "text/javascript; charset=utf-8",
+    "subscribers.js": "text/javascript; charset=utf-8",
+    "day.js": "text/javascript; charset=utf-8",
+    "message.js": "text/javascript; charset=utf-8",
+    "manage.js": "text/javascript; charset=utf-8",
     "others.js": "text/javascript; charset=utf-8",
 }
 
@@ -64,7 +72,8 @@ mod tests {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/page")).unwrap();
         for entry in folder {
             let name = entry.unwrap().file_name().into_string().unwrap();
-            assert!(name.ends_with(".md") || file(&name).is_some(), "{name} is not served");
+            let is_for_developers = name.ends_with(".md") || name.ends_with(".d.ts");
+            assert!(is_for_developers || file(&name).is_some(), "{name} is not served");
         }
     }
 

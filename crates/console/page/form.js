@@ -1,0 +1,165 @@
+// Forms that are made from the schemas of `openapi.json`: a new setting of the broker appears here by itself.
+import { ask, segment, useLive } from './api.js';
+import { Sheet, typing } from './controls.js';
+import { Fault, Field, line, Mark, useAction } from './parts.js';
+import { html, useState } from './preact.js';
+
+/**
+ * @typedef {{type: string[], description: string, enum?: (string | null)[], items?: {type: string},
+ *   'x-kind'?: string, 'x-default': unknown, 'x-once'?: boolean}} Setting
+ * @typedef {(text: string, write: (text: string) => void) => unknown} Editor
+ * @typedef {object} Kind
+ * @property {string} noun
+ * @property {string} schema Its name in `openapi.json`.
+ * @property {string} path The list below `api/v1`.
+ * @property {string[]} first The settings that most people need. All others are folded away.
+ * @property {string[]} [hidden]
+ * @property {Record<string, Editor>} [editors]
+ */
+
+/** @type {Promise<Record<string, {properties: Record<string, Setting>}>> | undefined} */
+let schemas;
+
+function loadSchemas() {
+  schemas ??= ask('/openapi.json').then(
+    (document) => document.components.schemas,
+    (error) => {
+      schemas = undefined;
+      throw error;
+    },
+  );
+  return schemas;
+}
+
+const EXAMPLES = /** @type {Record<string, string>} */ ({
+  duration: 'Such as 30s, 5m or 7d.',
+  size: 'Such as 64KiB.',
+  selector: "Such as region = 'EU'.",
+});
+
+/** @param {Setting} setting */
+const isWords = (setting) => setting.type[0] === 'array' && setting.items?.type === 'string';
+
+/** @param {Setting} setting @param {unknown} value */
+function written(setting, value) {
+  if (value === null || value === undefined) return '';
+  if (isWords(setting) && Array.isArray(value)) return value.join(', ');
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
+}
+
+/** @param {string} text */
+export const words = (text) => text.split(',').flatMap((word) => word.trim() || []);
+
+/**
+ * The value of a typed text. Nothing means the default.
+ * @param {string} name @param {Setting} setting @param {string} text
+ */
+function parsed(name, setting, text) {
+  if (!text.trim()) return null;
+  if (setting.type[0] === 'string') return text.trim();
+  if (isWords(setting)) return words(text);
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new Error(
+      `${labelled(name)}: '${text}' is no ${/integer|number/.test(setting.type[0]) ? 'number' : 'JSON'}.`,
+    );
+  }
+}
+
+/** @param {string} name */
+const labelled = (name) =>
+  name === 'ttl' ? 'Time to live' : name[0].toUpperCase() + name.slice(1).replaceAll('_', ' ');
+
+/** @param {{name: string, setting: Setting, text: string, write: (text: string) => void, editor?: Editor}} props */
+function Input({ name, setting, text, write, editor }) {
+  const usual = written(setting, setting['x-default']);
+  const help = html`<small>${setting.description} ${EXAMPLES[setting['x-kind'] ?? '']}</small>`;
+  if (editor) return html`<fieldset><legend>${labelled(name)}</legend>${editor(text, write)}${help}</fieldset>`;
+  const choices = setting.type[0] === 'boolean' ? [null, 'true', 'false'] : setting.enum;
+  /** @param {string?} word */
+  const option = (word) =>
+    html`<option value=${word ?? ''} selected=${(word ?? '') === text}>${word ?? `default${usual && `: ${usual}`}`}</option>`;
+  const control = choices
+    ? html`<select onChange=${typing(write)}>${[null, ...choices.filter(Boolean)].map(option)}</select>`
+    : html`<input class="text" spellcheck="false" value=${text} placeholder=${usual} onInput=${typing(write)}/>`;
+  return html`<div><${Field} label=${labelled(name)}>${control}</${Field}>${help}</div>`;
+}
+
+/**
+ * An editor for a list of known words.
+ * @param {string[]} known @returns {Editor}
+ */
+export const ticks = (known) => (text, write) => {
+  const chosen = words(text);
+  /** @param {string} word */
+  const turn = (word) =>
+    write((chosen.includes(word) ? chosen.filter((w) => w !== word) : [...chosen, word]).join(', '));
+  return html`<div class="buttons">${known.map(
+    (word) => html`<label class="check">
+      <input type="checkbox" checked=${chosen.includes(word)} onChange=${() => turn(word)}/>${word}</label>`,
+  )}</div>`;
+};
+
+/** @param {{warnings?: string[]}} props */
+export const Warnings = ({ warnings = [] }) =>
+  warnings.map((text) => html`<p class="what"><${Mark} state="warn"/><span>${line(text)}</span></p>`);
+
+/**
+ * PUT would replace a thing of that name, with all its settings.
+ * @param {Kind} kind @param {string} name @param {string} at
+ */
+async function refuseIfThere(kind, name, at) {
+  for (let after = '', isFirst = true; isFirst || after; isFirst = false) {
+    const isStore = kind.noun === 'queue' || kind.noun === 'channel';
+    const filter = encodeURIComponent(`kind = '${kind.noun}' AND name = '${name.replaceAll("'", "''")}'`);
+    const path = isStore
+      ? `/stores?filter=${filter}`
+      : `${kind.path}?limit=10000${after && `&after=${segment(after)}`}`;
+    const page = await ask(path, { at });
+    if (page.items.some((/** @type {{name: string}} */ item) => item.name === name)) {
+      throw new Error(`The ${kind.noun} '${name}' exists already.`);
+    }
+    after = page.next ?? '';
+  }
+}
+
+/**
+ * Makes a thing, or changes `thing`. Only settings that were touched are sent.
+ * @param {{kind: Kind, at: string, thing?: Record<string, any>, given?: Record<string, string>,
+ *   onDone: (answer: any) => void, onClose: () => void, children?: unknown}} props
+ */
+export function SettingsForm({ kind, at, thing, given = {}, onDone, onClose, children }) {
+  const { data, error } = useLive(loadSchemas, 'schemas', 0);
+  const [{ name = '', ...texts }, set] = useState(given);
+  const action = useAction(onDone);
+  /** @type {Record<string, Setting>} */
+  const settings = data?.[kind.schema].properties ?? {};
+  /** @param {string} key */
+  const writer = (key) => (/** @type {string} */ text) => set((old) => ({ ...old, [key]: text }));
+  const save = async () => {
+    const body = Object.fromEntries(
+      Object.entries(texts).map(([key, text]) => [key, parsed(key, settings[key], text)]),
+    );
+    if (!thing) await refuseIfThere(kind, name, at);
+    return ask(`${kind.path}/${segment(thing?.name ?? name)}`, { at, method: thing ? 'PATCH' : 'PUT', body });
+  };
+  const offered = Object.keys(settings).filter(
+    (key) => !kind.hidden?.includes(key) && !(thing && settings[key]['x-once']),
+  );
+  /** @param {string} key */
+  const input = (key) =>
+    html`<${Input} key=${key} name=${key} setting=${settings[key]} editor=${kind.editors?.[key]}
+      text=${texts[key] ?? written(settings[key], thing?.[key])} write=${writer(key)}/>`;
+  const others = offered.filter((key) => !kind.first.includes(key));
+  const title = thing ? `Settings of ${line(thing.name)}` : `New ${kind.noun} at ${at}`;
+  return html`<${Sheet} title=${title} onClose=${onClose} onSubmit=${() => action.run(save, 'Saved.')}>
+    <${Fault} error=${error}/>
+    <div class="sheet settings">${children}
+      ${!thing && html`<div><${Field} label="Name"><input class="text" required value=${name} onInput=${typing(writer('name'))}/></${Field}></div>`}
+      ${kind.first.filter((key) => offered.includes(key)).map(input)}</div>
+    ${others.length > 0 && html`<details class="lined"><summary>More settings</summary><div class="sheet settings">${others.map(input)}</div></details>`}
+    <div class="sheet lined">${action.said}<div class="buttons">
+      <button class="btn main" disabled=${!data || action.busy}>${thing ? 'Save' : `Create ${kind.noun}`}</button></div></div>
+  </${Sheet}>`;
+}

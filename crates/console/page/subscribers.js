@@ -1,0 +1,70 @@
+// Durable subscribers, and the events that wait for each.
+import { ask, post, query, segment, useRights } from './api.js';
+import { BrokerChoice, Search, Table, usePages, useRested } from './controls.js';
+import { age, ago, count, Fault, Head, line, Nothing, Panel, plural, State, Sure, to, useAction } from './parts.js';
+import { html, useState } from './preact.js';
+
+/** @param {{channel: string, owner: string, name: string}} subscriber */
+function pathOf({ channel, owner, name }) {
+  const parts =
+    owner === 'native' ? ['channels', channel, 'named-objects', name] : ['subscriptions', channel, owner, name];
+  return `/${parts.map(segment).join('/')}`;
+}
+
+/** @param {any} s */
+const Consumers = (s) =>
+  html`<${State} state=${s.consumers ? 'info' : s.backlog ? 'warn' : 'no'}>${s.consumers || 'none'}</${State}>`;
+
+/** @param {{at: string, list: string, title: string, channel?: string, wanted?: string}} props */
+function List({ at, list, title, channel, wanted }) {
+  const { manage } = useRights(at, 'channel', channel);
+  const path = (after = '') => query(list, { channel, match: wanted, limit: 50, after });
+  const { data, error, again, pager } = usePages((after) => ask(path(after), { at }), `${at} ${path()}`);
+  const action = useAction(again);
+  /** @param {any} s */
+  const tools = (s) => {
+    const owed = plural(s.backlog, 'event');
+    const purge = () => action.run(() => post(`${pathOf(s)}/purge`, {}, at), `${line(s.name)} is purged.`);
+    const remove = () => action.run(() => ask(pathOf(s), { at, method: 'DELETE' }), `${line(s.name)} is deleted.`);
+    return html`<span class="tools">
+      ${s.backlog > 0 && html`<${Sure} quiet label="Purge" question="It never gets its backlog, now ${owed}." yes="Purge" onYes=${purge}/>`}
+      <${Sure} quiet label="Delete" question="Delete it, with its backlog of ${owed}?" yes="Delete" onYes=${remove}/></span>`;
+  };
+  /** @type {import('./controls.js').Column[]} */
+  const columns = [
+    ['Name', (s) => html`<b>${line(s.name)}</b> <span class="faint">${s.owner !== 'native' && line(s.owner)}</span>`],
+    [
+      'Channel or topic',
+      (s) =>
+        s.channel[0] === '$'
+          ? line(s.topic ?? s.channel)
+          : html`<a href=${to.store(at, 'channel', s.channel)}>${line(s.channel)}</a>`,
+    ],
+    ['Selector', (s) => line(s.selector ?? ''), 'short wide'],
+    ['Backlog', (s) => count(s.backlog), 'num'],
+    ['Oldest', (s) => (s.backlog ? age(s.oldest_ms) : '–'), 'num'],
+    ['Consumers', Consumers],
+    ['Last read', (s) => ago(s.last_read_time), 'num wide'],
+  ];
+  if (channel && !data?.items.length && !pager) return null;
+  return html`<${Panel} title=${title} class="sending">${action.said}<${Fault} error=${error}/>
+    <${Table} columns=${manage ? [...columns, ['', tools, 'num']] : columns} rows=${data?.items ?? []} id=${pathOf}/>
+    ${data?.items.length === 0 && html`<${Nothing}>There is none${wanted && ' of that name'}.</${Nothing}>`}${pager}</${Panel}>`;
+}
+
+/**
+ * The subscribers of a broker, or of one of its channels.
+ * @param {{at: string, channel?: string, wanted?: string}} props
+ */
+export const SubscriberLists = (props) =>
+  html`<${List} list="/subscriptions" title="Subscriptions" ...${props}/>
+    <${List} list="/named-objects" title="Named objects" ...${props}/>`;
+
+/** @param {{at: string, brokers: string[]}} props */
+export function Subscribers({ at, brokers }) {
+  const [typed, setTyped] = useState('');
+  return html`<${Head} title="Subscribers of ${at}" sub="Events wait for a durable subscriber while it is away.">
+      <${Search} label="Name, client or channel" value=${typed} onChange=${setTyped}/>
+      <${BrokerChoice} page="subscribers" at=${at} brokers=${brokers}/></${Head}>
+    <${SubscriberLists} at=${at} wanted=${useRested(typed)}/>`;
+}

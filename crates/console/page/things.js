@@ -1,0 +1,191 @@
+// Links, topics, users and rights: lists of definitions, each with its form.
+import { ask, post, query, segment, session, useRights } from './api.js';
+import { BrokerChoice, Plain, Sheet, Table, typing, usePages } from './controls.js';
+import { SettingsForm, ticks, Warnings, words } from './form.js';
+import { Command, clock, count, Fault, Field, Head, line, Nothing, Panel, State, Sure, useAction } from './parts.js';
+import { html, useState } from './preact.js';
+
+/**
+ * @typedef {import('./form.js').Kind} Kind
+ * @typedef {import('./controls.js').Column} Column
+ * @typedef {{at: string, brokers: string[]}} Place
+ * @typedef {(work: () => Promise<unknown>, done: string) => void} Run
+ */
+
+/**
+ * @param {{kind: Kind, at: string, title: string, empty: string, columns: Column[], given?: Record<string, string>,
+ *   actions?: (thing: any, run: Run) => unknown}} props `given` opens the form with these texts.
+ */
+function Things({ kind, at, title, empty, columns, given, actions }) {
+  const { manage } = useRights(at);
+  const look = (/** @type {string} */ after) => ask(query(kind.path, { limit: 100, after }), { at });
+  const { data, error, again, pager } = usePages(look, `${at} ${kind.path}`);
+  const [open, setOpen] = useState(/** @type {{thing?: any, given?: object} | undefined} */ (given && { given }));
+  const [saved, setSaved] = useState(/** @type {any} */ (undefined));
+  const action = useAction(again);
+  /** @param {any} answer */
+  const done = (answer) => {
+    setOpen(undefined);
+    setSaved(answer);
+    action.run(async () => {}, `${line(answer.name)} is saved.`);
+  };
+  /** @param {any} thing */
+  const tools = (thing) => {
+    const remove = () => ask(`${kind.path}/${segment(thing.name)}`, { at, method: 'DELETE' });
+    return html`<span class="tools">${actions?.(thing, action.run)}
+      <${Plain} label="Settings" onClick=${() => setOpen({ thing })}/>
+      <${Sure} quiet label="Delete" question="Delete ${line(thing.name)}?" yes="Delete"
+        onYes=${() => action.run(remove, `${line(thing.name)} is deleted.`)}/></span>`;
+  };
+  const all = [['Name', (/** @type {any} */ thing) => html`<b>${line(thing.name)}</b>`], ...columns];
+  const add = html`<span class="grow"></span>
+    <button type="button" class="btn" onClick=${() => setOpen({})}>New ${kind.noun}</button>`;
+  return html`<div>
+    ${open && html`<${SettingsForm} key=${open.thing?.name} kind=${kind} at=${at} ...${open} onDone=${done} onClose=${() => setOpen(undefined)}/>`}
+    <${Panel} title=${title} tools=${manage && add}>${action.said}<${Fault} error=${error}/>
+      ${
+        Boolean(saved?.password || saved?.warnings?.length) &&
+        html`<div class="sheet"><${Warnings} warnings=${saved.warnings}/>
+          ${saved.password && html`<p>The password of ${line(saved.name)}. It is shown only now.</p><${Command} text=${saved.password}/>`}</div>`
+      }
+      <${Table} columns=${manage ? [...all, ['', tools, 'num']] : all} rows=${data?.items ?? []} id=${(/** @type {any} */ thing) => thing.name}/>
+      ${data?.items.length === 0 && html`<${Nothing}>${empty}</${Nothing}>`}${pager}
+    </${Panel}></div>`;
+}
+
+/** @param {unknown} value */
+const shown = (value) => line(Array.isArray(value) ? value.join(', ') : String(value ?? '')) || '–';
+
+/** @param {string} heading @param {string} member @returns {Column} */
+const column = (heading, member) => [heading, (thing) => shown(thing[member])];
+
+/** @type {Kind} */
+const LINK = {
+  noun: 'link',
+  schema: 'LinkSettings',
+  path: '/links',
+  first: ['address', 'to', 'direction', 'operators'],
+};
+const NEIGHBOUR_RIGHTS = ticks(['send', 'receive']);
+
+/** @param {{at: string, onClose: () => void}} props */
+function Invite({ at, onClose }) {
+  const [broker, setBroker] = useState('');
+  const [address, setAddress] = useState('');
+  const [allow, setAllow] = useState('send, receive');
+  const [made, setMade] = useState(/** @type {any} */ (undefined));
+  const action = useAction(setMade);
+  const body = { broker, allow: words(allow), ...(address && { address: words(address) }) };
+  return html`<${Sheet} title="Invite a broker to ${at}" onClose=${onClose} onSubmit=${() => action.run(() => post('/invitations', body, at), '')}>
+    <div class="sheet settings">
+      <${Field} label="Its name"><input class="text" required value=${broker} onInput=${typing(setBroker)}/></${Field}>
+      <${Field} label="The address at which it reaches ${at}"><input class="text" placeholder="that of the AMQP listener" value=${address} onInput=${typing(setAddress)}/></${Field}>
+      <fieldset><legend>Its rights here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+    <div class="sheet lined">${action.said}
+      ${
+        made &&
+        html`<p>Accept this in the console of ${line(made.broker)}, before ${clock(made.until)}. It holds a password. ${line(made.may)}.</p>
+          <${Command} text=${made.invitation}/><${Warnings} warnings=${made.warnings}/>`
+      }
+      <div class="buttons"><button class="btn main" disabled=${action.busy}>Create invitation</button></div></div>
+  </${Sheet}>`;
+}
+
+/** @param {{at: string, onClose: () => void}} props */
+function Accept({ at, onClose }) {
+  const [invitation, setInvitation] = useState('');
+  const [allow, setAllow] = useState('send, receive');
+  const [made, setMade] = useState(/** @type {any} */ (undefined));
+  const action = useAction(setMade);
+  const accept = () => post('/invitations/accept', { invitation: invitation.trim(), allow: words(allow) }, at);
+  return html`<${Sheet} title="Accept an invitation at ${at}" onClose=${onClose} onSubmit=${() => action.run(accept, 'The link is made.')}>
+    <div class="sheet">
+      <${Field} label="Invitation"><textarea rows="3" required placeholder="prl1.…" value=${invitation} onInput=${typing(setInvitation)}></textarea></${Field}>
+      <fieldset><legend>Rights of the other broker here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+    <div class="sheet lined">${action.said}<${Warnings} warnings=${made?.warnings}/>
+      <div class="buttons"><button class="btn main" disabled=${action.busy}>Accept</button></div></div>
+  </${Sheet}>`;
+}
+
+/** @param {Place} props */
+export function Links({ at, brokers }) {
+  const { manage } = useRights(at);
+  const [Form, setForm] = useState(/** @type {unknown} */ (undefined));
+  /** @type {Column[]} */
+  const columns = [
+    ['State', (link) => html`<${State} state=${link.state === 'running' ? 'info' : 'bad'}>${link.state}</${State}>`],
+    column('Address', 'address'),
+    ['Waiting', (link) => count(link.waiting), 'num'],
+    ['Forwarded', (link) => count(link.forwarded_total), 'num'],
+    ['Reason', (link) => shown(link.reason || link.warning)],
+  ];
+  /** @param {any} link @param {Run} run */
+  const actions = (link, run) => {
+    const turn = (/** @type {string} */ verb) => () => post(`/links/${segment(link.name)}/${verb}`, {}, at);
+    return link.state === 'stopped'
+      ? html`<${Plain} label="Start" onClick=${() => run(turn('start'), 'It is started.')}/>`
+      : html`<${Sure} quiet label="Stop" question="Stop it?" yes="Stop" onYes=${() => run(turn('stop'), 'It is stopped. Messages wait.')}/>`;
+  };
+  return html`<${Head} title="Links of ${at}" sub="One broker invites, the other accepts: that makes the link and its login.">
+      <${BrokerChoice} page="links" at=${at} brokers=${brokers}/>
+      ${
+        manage &&
+        html`<button type="button" class="btn" onClick=${() => setForm(() => Invite)}>Invite a broker</button>
+          <button type="button" class="btn" onClick=${() => setForm(() => Accept)}>Accept an invitation</button>`
+      }</${Head}>
+    ${Form && html`<${Form} at=${at} onClose=${() => setForm(undefined)}/>`}
+    <${Things} kind=${LINK} at=${at} title="Links" empty="There is none yet." columns=${columns} actions=${actions}/>`;
+}
+
+/** @type {Kind} */
+const TOPIC = {
+  noun: 'topic',
+  schema: 'TopicSettings',
+  path: '/topics',
+  first: ['topic_string', 'publish', 'subscribe', 'scope'],
+};
+
+/** @param {Place} props */
+export function Topics({ at, brokers }) {
+  const columns = [
+    column('Topic string', 'topic_string'),
+    column('Publish', 'publish'),
+    column('Subscribe', 'subscribe'),
+    column('Scope', 'scope'),
+  ];
+  return html`<${Head} title="Topics of ${at}" sub="A topic needs no definition. One with a definition gives settings and rights to its branch.">
+      <${BrokerChoice} page="topics" at=${at} brokers=${brokers}/></${Head}>
+    <${Things} kind=${TOPIC} at=${at} title="Topics" empty="There is none yet." columns=${columns}/>`;
+}
+
+/** @type {Kind} */
+const USER = { noun: 'user', schema: 'UserSettings', path: '/users', first: ['groups'], hidden: ['invited_until'] };
+const RIGHTS = ticks(['connect', 'send', 'receive', 'browse', 'view', 'manage', 'link']);
+/** @type {Kind} */
+const AUTHORITY = {
+  noun: 'authority',
+  schema: 'AuthoritySettings',
+  path: '/authorities',
+  first: ['who', 'queue', 'topic', 'allow', 'deny'],
+  editors: { allow: RIGHTS, deny: RIGHTS },
+};
+
+/** @param {Place} props */
+export function Users({ at, brokers }) {
+  const [given, give] = useState(/** @type {Record<string, string> | undefined} */ (undefined));
+  /** @param {{name: string}} user */
+  const actions = ({ name }) =>
+    html`<${Plain} label="Give rights" onClick=${() => give({ name: `${name}-${Date.now().toString(36)}`, who: `user:${name}` })}/>`;
+  /** @param {any} entry */
+  const subject = ({ queue, topic }) => line(queue ? `queue ${queue}` : topic ? `topic ${topic}` : 'the whole broker');
+  const isOpen = at === session.broker && session.open;
+  const sub = isOpen
+    ? 'This broker asks for no login: these count once it is secured.'
+    : 'An authority says who may do what, and where.';
+  return html`<${Head} title="Users and rights of ${at}" sub=${sub}><${BrokerChoice} page="users" at=${at} brokers=${brokers}/></${Head}>
+    <div class="stack">
+      <${Things} kind=${USER} at=${at} title="Users" empty="There is none yet." actions=${actions}
+        columns=${[column('Groups', 'groups'), column('Login of brokers', 'brokers')]}/>
+      <${Things} key=${given?.name} kind=${AUTHORITY} at=${at} title="Authorities" empty="There is none yet." given=${given}
+        columns=${[column('For', 'who'), ['On', subject], column('Allows', 'allow'), column('Denies', 'deny')]}/></div>`;
+}

@@ -1,0 +1,237 @@
+// An operator's daily jobs, in Chromium. Keys are used only to fill in fields.
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import { createRequire } from 'node:module';
+import { after, before, test } from 'node:test';
+import { proves } from '../node/broker.js';
+import { findChromium, openPage } from './browser.js';
+import { eventually, startAlone } from './network.js';
+
+const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const chromium = findChromium();
+const options = { skip: chromium ? false : 'this machine has no Chromium: install it, or name one in CHROMIUM' };
+/** More than any list of the console holds. `cargo xtask ci --long` asks an optimised broker for 10,000. */
+const MANY = Number(process.env.POSTROAD_QUEUES ?? 300);
+const SECURED = '[[user]]\nname = "ops"\npassword = "secret"\n';
+
+let browser, page, faults;
+
+before(async () => {
+  if (chromium) ({ browser, page, faults } = await openPage(chromium));
+});
+after(() => browser?.close());
+
+const press = (name, within = page) => within.getByRole('button', { name, exact: true }).click();
+const fill = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+const tick = (label, within = page) => within.getByLabel(label, { exact: true }).first().check();
+const see = (text) => page.getByText(text).first().waitFor();
+const go = (name) => page.locator('.side').getByRole('link', { name }).first().click();
+const confirm = () => page.locator('.sure .danger').click();
+const choose = (name, label) => page.getByRole('combobox', { name, exact: true }).selectOption({ label });
+
+async function logIn(site, user = 'ops', password = 'secret') {
+  await page.goto(site.url);
+  await fill('User', user);
+  await fill('Password', password);
+  await press('Log in');
+  await see('Needs attention');
+}
+
+async function create(noun, name) {
+  await go('Queues, channels');
+  await press(`New ${noun}`);
+  await fill('Name', name);
+  await press(`Create ${noun}`);
+  await see(`a ${noun} at`);
+}
+
+async function send(text, properties = '') {
+  await press('Send a message');
+  await page.getByLabel('Text').fill(text);
+  await page.getByLabel('Properties').fill(properties);
+  await press('Send');
+  await see('Sent and stored.');
+  await press('Close');
+}
+
+async function isAccessible() {
+  await page.evaluate(AXE);
+  const { violations } = await page.evaluate(() => globalThis.axe.run({ preload: false }));
+  assert.deepEqual(
+    violations.map((found) => `${found.help} (${found.nodes[0].target})`),
+    [],
+  );
+}
+
+/** The console of a broker below `/postroad/` of another port. */
+async function belowPrefix(t, site) {
+  const proxy = createServer((asked, answer) => {
+    if (!asked.url.startsWith('/postroad/')) return answer.writeHead(404).end();
+    const { method, headers } = asked;
+    const passed = request(site.url + asked.url.slice('/postroad'.length), { method, headers }, (got) =>
+      got.pipe(answer.writeHead(got.statusCode, got.headers)),
+    );
+    asked.pipe(passed.on('error', () => answer.destroy()));
+  });
+  await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  t.after(() => proxy.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${proxy.address().port}/postroad/` };
+}
+
+test(
+  'empty secured brokers get a queue, a user with rights, a link and a join, and a message flows',
+  options,
+  async (t) => {
+    const [east, west] = await Promise.all(['east', 'west'].map((name) => startAlone(t, SECURED, name)));
+    await logIn(await belowPrefix(t, west));
+    await create('queue', 'orders');
+    await go('Users, rights');
+    await press('New user');
+    await fill('Name', 'shop');
+    await press('Create user');
+    const password = await page.locator('.cmd code').innerText();
+    await press('Give rights', page.locator('tr', { hasText: 'shop' }));
+    await fill('Queue', 'orders');
+    await tick('receive');
+    await isAccessible();
+    await press('Create authority');
+    await see('queue orders');
+    await go('Links');
+    await press('Invite a broker');
+    await fill('Its name', 'east');
+    await press('Create invitation');
+    const invitation = await page.locator('.cmd code').innerText();
+
+    await logIn(east);
+    await go('Links');
+    await press('Accept an invitation');
+    await page.getByRole('textbox', { name: 'Invitation' }).fill(invitation);
+    await press('Accept');
+    await see('running');
+    await create('channel', 'sales');
+    await go('Joins');
+    await choose('From the channel', 'sales at east');
+    await choose('To', 'orders at west');
+    await press('Create join');
+    await see('orders@west');
+    await go('Queues, channels');
+    await page.getByRole('link', { name: 'sales' }).click();
+    await send('order 1', 'zip = 01234\ntotal = 12.5');
+
+    const shop = west.client('shop', { username: 'shop', password });
+    t.after(() => shop.close());
+    let got;
+    shop.open_receiver('orders').on('message', ({ message }) => {
+      got = message;
+    });
+    await eventually('the order', () => got);
+    assert.deepEqual([got.body, got.application_properties], ['order 1', { zip: '01234', total: 12.5 }]);
+    proves('CON-12');
+  },
+);
+
+test('a user who may only look is offered no change', options, async (t) => {
+  const viewer = '[[user]]\nname = "eve"\npassword = "look"\ngroups = []\n';
+  const right = '[[authority]]\nname = "look"\nwho = "user:eve"\nallow = ["view"]\n';
+  await logIn(await startAlone(t, `${SECURED}${viewer}${right}[[queue]]\nname = "orders"\n`), 'eve', 'look');
+  const rights = () => page.waitForResponse(/rights/).then((answer) => answer.finished());
+  await Promise.all([rights(), go('Queues, channels')]);
+  await page.getByRole('link', { name: 'orders' }).waitFor();
+  assert.equal(await page.getByRole('button', { name: /^New/ }).count(), 0);
+  await Promise.all([rights(), page.getByRole('link', { name: 'orders' }).click()]);
+  await see('The last 24 hours');
+  assert.deepEqual(await page.locator('main button').allInnerTexts(), []);
+  proves('CON-11');
+});
+
+test(
+  'a queue is changed, paused and deleted; its messages are read, saved and moved; markup stays text',
+  options,
+  async (t) => {
+    const site = await startAlone(t, '[[queue]]\nname = ".."\n');
+    const markup = `<img src=x>"'$(id)\`\\=1+1`;
+    await page.goto(site.url);
+    faults.length = 0;
+    await create('queue', 'a/b%c');
+    const client = site.client('sender');
+    t.after(() => client.close());
+    const sender = client.open_sender('a/b%c');
+    await once(sender, 'sendable');
+    const bytes = Buffer.alloc(300_000, '<script>\xff', 'latin1');
+    const binary = client.container.message.data_section(bytes);
+    sender.send({ body: binary, correlation_id: markup, application_properties: { note: markup } });
+    sender.send({ body: { [markup]: markup } });
+    sender.send({ body: markup, message_annotations: { 'x-opt-delivery-delay': 3_600_000 } });
+    await see('3c 73 63 72 69 70 74 3e');
+    await see('correlation_id');
+    await see('1 scheduled message');
+    const [file] = await Promise.all([page.waitForEvent('download'), press('Download')]);
+    assert.ok(readFileSync(await file.path()).equals(bytes));
+    await press('2');
+    await see('Body, a map');
+
+    const filter = `note = '${markup.replaceAll("'", "''")}'`;
+    await fill('Filter', filter);
+    await page.keyboard.press('Enter');
+    await see('1 of 2 match');
+    const command = await page.locator('.cmd code').innerText();
+    const words = execFileSync('sh', ['-c', `postroad() { printf '%s\\n' "$@"; }; ${command}`], { encoding: 'utf8' });
+    assert.deepEqual(words.trimEnd().split('\n'), ['queue', 'browse', 'a/b%c', '--filter', filter]);
+    assert.equal(await page.locator('main img, main script').count(), 0);
+
+    await tick('Choose number 1');
+    await press('..');
+    await press('Move 1 chosen');
+    await confirm();
+    await see('1 message moved to ...');
+    await press('Pause');
+    await see('It is paused.');
+    await press('Settings');
+    await fill('Capacity', '7');
+    await press('Save');
+    await see('Saved.');
+    const { capacity, paused, depth } = await site.rest('GET', '/queues/a%2Fb%25c');
+    assert.deepEqual([capacity, paused, depth], [7, true, 1]);
+    client.close();
+    await press('Delete …');
+    await page.getByLabel(/^Delete its/).check();
+    await press('Delete this queue');
+    await see('Bring it back');
+    await page.getByRole('link', { name: '..', exact: true }).click();
+    await see('correlation_id');
+    assert.deepEqual(faults, []);
+  },
+);
+
+test('the last of many queues is found, opened and joined', options, async (t) => {
+  const queues = Array.from({ length: MANY }, (_, i) => `[[queue]]\nname = "q${String(i).padStart(4, '0')}"\n`);
+  const last = `q${String(MANY - 1).padStart(4, '0')}`;
+  const channel = '[[channel]]\nname = "news"\n[[channel.named_object]]\nname = "archive"\n';
+  const site = await startAlone(t, queues.join('') + channel);
+  await page.goto(`${site.url}/#/stores`);
+  await press('Name');
+  await see('100 of');
+  await press('Next');
+  await page.getByRole('link', { name: 'q0150' }).waitFor();
+  await page.getByLabel('Name, or a pattern').fill(last.slice(1));
+  await page.getByRole('link', { name: last }).click();
+  await see('a queue at');
+  await go('Joins');
+  await choose('From the channel', 'news at alone');
+  await fill('Search: To', last.slice(1));
+  await choose('To', `${last} at alone`);
+  await press('Create join');
+  await page.getByRole('button', { name: 'news at alone' }).waitFor();
+  await site.rest('POST', '/messages', { to: 'channel://news', body: 'x' });
+  await eventually('the copy', async () => (await site.rest('GET', `/queues/${last}`)).depth === 1);
+  await go('Subscribers');
+  await press('Purge', page.locator('tr', { hasText: 'archive' }));
+  await see('1 event');
+  await confirm();
+  await see('archive is purged.');
+  assert.equal((await site.rest('GET', '/channels/news/named-objects/archive')).backlog, 0);
+});
