@@ -16,6 +16,20 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: "Publishers are refused. Free space, or purge a backlog."
+      - alert: PostroadDiskLow
+        expr: postroad_alarms{code="DISK_LOW"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full"
+          description: "Free space, or purge a backlog, before publishers are refused."
+      - alert: PostroadNoLeader
+        expr: postroad_member_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of its cluster"
+          description: "Bring back a majority of the members."
       - alert: PostroadLinkCut
         expr: postroad_link_up == 0 and postroad_link_enabled == 1
         for: 5m
@@ -24,7 +38,7 @@ groups:
           summary: "Link {{ $labels.link }} of {{ $labels.instance }} is cut"
           description: "Run 'postroad link list' for the reason."
       - alert: PostroadAlarm
-        expr: postroad_alarms{code!~"DISK_FULL|LINK_CUT"} > 0
+        expr: postroad_alarms{code!~"DISK_FULL|DISK_LOW|LINK_CUT"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:

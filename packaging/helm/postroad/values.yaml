@@ -23,11 +23,19 @@ tls:
 # Besides HTTP: amqp, mqtt, stomp, openwire. Each has its usual port.
 protocols: [amqp]
 
+# "[::]" where pods have IPv6.
+listenAddress: 0.0.0.0
+
+# Further keys of the table [broker].
+brokerConfig: ""
+
 # Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the broker.
 config: ""
 
 service:
   type: ClusterIP
+  # For NodePort and LoadBalancer. Local keeps the clients' addresses, by which wrong logins are slowed down.
+  externalTrafficPolicy: Local
   annotations: {}
 
 storage:
@@ -35,7 +43,9 @@ storage:
   className: ""
 
 resources:
-  requests: { cpu: 500m, memory: 512Mi }
+  requests: { cpu: 500m, memory: 1Gi }
+  # The broker's limits for memory follow this one.
+  limits: { memory: 1Gi }
 
 podAnnotations: {}
 nodeSelector: {}

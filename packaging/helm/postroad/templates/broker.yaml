@@ -7,6 +7,8 @@ metadata:
 spec:
   # A second replica would be another broker of the same name.
   replicas: 1
+  # In order, a pod that never gets ready would not be replaced by a rollback.
+  podManagementPolicy: Parallel
   serviceName: {{ .Release.Name }}
   selector:
     matchLabels: {{- include "postroad.labels" . | nindent 6 }}

@@ -8,6 +8,7 @@ data:
     [broker]
     name = {{ .Values.brokerName | default .Release.Name | quote }}
     data_dir = "/data/broker"
+    {{- .Values.brokerConfig | nindent 4 }}
 
     [[user]]
     name = "admin"
@@ -16,7 +17,7 @@ data:
 
     [[listener]]
     protocol = "{{ $protocol }}"
-    address = "0.0.0.0:{{ $port }}"
+    address = "{{ $.Values.listenAddress }}:{{ $port }}"
     tls = {{ $.Values.tls.enabled }}
     {{- end }}
     {{- if .Values.tls.enabled }}
