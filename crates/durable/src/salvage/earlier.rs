@@ -6,7 +6,7 @@ use crate::log::KIND_STEP;
 use postroad_engine::Mending;
 use postroad_journal::{Lsn, Remains, Remnant};
 use postroad_model::id::{BodyId, StoreKey};
-use postroad_record::{IdRange, PAGE, Record, StoredBody, first_event, take_bodies, take_events};
+use postroad_record::{IdRange, PAGE, Record, StoredBody, Xid, first_event, take_bodies, take_events};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Stores and messages, as the frames before a checkpoint tell of them.
@@ -17,6 +17,10 @@ pub(super) struct Earlier {
     bodies: BTreeMap<BodyId, (StoredBody, Lsn)>,
     events: Held,
     scheduled: Held,
+    /// The `Repeats` records of those.
+    repeats: BTreeMap<(StoreKey, u64), Record>,
+    /// Prepared branches. They don't come back: one whose commit lay in a freed segment would be committed twice.
+    prepared: BTreeSet<Xid>,
 }
 
 /// `Stored` or `Scheduled` records by their store and number, each with its message and the frame that said so.
@@ -71,8 +75,12 @@ impl Earlier {
             }
             Record::Scheduled { store, number, event, .. } => {
                 let (key, body) = ((*store, *number), event.body);
+                self.repeats.remove(&key);
                 self.scheduled.insert(key, (record, body, lsn));
             }
+            Record::Repeats { store, number, .. } => drop(self.repeats.insert((*store, *number), record)),
+            Record::Prepared { xid, .. } => _ = self.prepared.insert(xid.clone()),
+            Record::Resolved { xid, .. } => _ = self.prepared.remove(xid),
             Record::Removed { store, ids, .. } => remove(&mut self.events, *store, ids),
             Record::Unscheduled { store, numbers, .. } => remove(&mut self.scheduled, *store, numbers),
             Record::BodyPage { page } => {
@@ -96,7 +104,7 @@ impl Earlier {
     }
 
     /// Applies what is left of a checkpoint, and adds the messages of the pages that it lacks. A page that it has is the whole truth.
-    pub(super) fn complete(self, state: Vec<Part>, mending: &mut Mending) {
+    pub(super) fn complete(mut self, state: Vec<Part>, mending: &mut Mending) {
         let (mut body_pages, mut event_pages) = (BTreeSet::new(), BTreeSet::new());
         let page_of = |number: u64| number / PAGE as u64;
         for part in &state {
@@ -115,6 +123,8 @@ impl Earlier {
         }
         let lacked = self.bodies.values().filter(|(body, _)| !body_pages.contains(&page_of(body.id.0)));
         lacked.for_each(|(body, _)| mending.body(body));
+        mending.expect_prepared(self.prepared);
+        self.repeats.retain(|key, _| self.scheduled.contains_key(key));
         state.into_iter().for_each(|part| part.apply(mending));
         let events =
             self.events.into_iter().filter(|((store, id), _)| !event_pages.contains(&(*store, page_of(*id))));
@@ -123,6 +133,7 @@ impl Earlier {
                 mending.record(record);
             }
         }
+        self.repeats.into_values().for_each(|record| mending.record(record));
     }
 }
 

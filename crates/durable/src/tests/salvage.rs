@@ -1,9 +1,12 @@
 //! Salvage of journals whose last checkpoint is damaged.
 
 use super::logs::with_messages;
-use super::{Broker, setup};
+use super::{Broker, message, setup};
 use crate::{Findings, Salvage, Use, look, open};
+use postroad_engine::{Command, Effect, LinkNo, XaOrder, Xid};
 use postroad_journal::{Disk, MemDisk, Options};
+use postroad_model::annotations::Repeat;
+use postroad_model::message::Incoming;
 use std::sync::Arc;
 
 /// Ends a broker, and makes zeros of bytes in the checkpoint at which the next start would begin.
@@ -75,4 +78,44 @@ fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
     // Some come back that were consumed: the steps that said so are gone.
     assert!(store.saved >= 23 && store.last == 83 && store.missing.is_empty(), "{findings:?}");
     assert_eq!(broker.consume(name), store.saved);
+}
+
+#[test]
+fn repeats_outlive_a_damaged_checkpoint_and_a_prepared_transaction_is_reported() {
+    let disk = MemDisk::new();
+    assert_eq!(with_messages(&disk, 1_000_000, 60, 1_000).consume("q"), 60);
+    let mut broker = with_messages(&disk, 1_000_000, 20, 1_000);
+    let ((conn, producer), now, mut txn) = (broker.producer(6, "q"), broker.now, None);
+    broker.engine.handle(now, Command::Declare { conn, link: LinkNo(1), tag: 0 });
+    broker.engine.flush().unwrap();
+    broker.settle_seeing(|effect| {
+        if let Effect::Declared { txn: number, .. } = effect {
+            txn = Some(*number);
+        }
+    });
+    let repeat = Repeat { wait: 10_000, period: 10_000, count: Some(1), ..Repeat::default() };
+    let repeated = Incoming { repeat: Some(Box::new(repeat)), ..message(10) };
+    for (tag, message, txn) in [(0, repeated, None), (1, message(10), txn)] {
+        let message = Box::new(message);
+        broker.engine.handle(now, Command::Publish { producer, tag, message, settled: false, txn });
+    }
+    let xid = Xid { format: 1, global: vec![2], branch: vec![3] };
+    let end = XaOrder::End { xid: xid.clone(), txn: txn.unwrap(), accepted: Vec::new() };
+    for order in [end, XaOrder::Prepare { xid, stamp: 0 }] {
+        broker.engine.handle(now, Command::Xa { conn, tag: 0, order: Box::new(order) });
+    }
+    broker.turn();
+    broker.settle();
+    checkpoint_and_publish(&mut broker, 3);
+    damage_checkpoint(broker, &disk);
+    let (findings, mut broker) = salvaged(&disk);
+    assert!(findings.lost.iter().any(|lost| lost.contains("transaction 1:02:03")), "{findings:?}");
+    for _ in 0..3 {
+        broker.now.wall += 20_000;
+        broker.now.mono += 20_000;
+        broker.turn();
+        broker.settle();
+    }
+    let store = findings.stores.iter().find(|store| store.saved > 0).unwrap();
+    assert_eq!(broker.consume(store.what.split('\'').nth(1).unwrap()), store.saved + 1);
 }

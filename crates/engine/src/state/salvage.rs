@@ -9,7 +9,7 @@ use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings};
 use postroad_record::{
     IdRange, MadeBy, PagedEvent, Record, Removal, StoreDefinition, StoredBody, StoredEvent, Unscheduling,
-    Work, take_bodies, take_events,
+    Work, Xid, take_bodies, take_events,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,8 @@ pub struct Mending {
     /// Holes so far.
     gaps: u64,
     lost: BTreeSet<String>,
+    /// Branches that were prepared before a damaged checkpoint, and whose end is not known.
+    undecided: BTreeSet<Xid>,
 }
 
 /// The losses of one store so far.
@@ -73,7 +75,14 @@ impl Mending {
         let mut engine = Engine::new(BrokerSettings::default(), seed);
         engine.storage().work.replaying = true;
         engine.storage().state.bodies.replaying = true;
-        Self { engine, earlier, accounts: BTreeMap::new(), gaps: 0, lost: BTreeSet::new() }
+        Self {
+            engine,
+            earlier,
+            accounts: BTreeMap::new(),
+            gaps: 0,
+            lost: BTreeSet::new(),
+            undecided: BTreeSet::new(),
+        }
     }
 
     /// The level of the data: see [`Record::level`].
@@ -85,6 +94,11 @@ impl Mending {
     /// Records are missing here.
     pub const fn gap(&mut self) {
         self.gaps += 1;
+    }
+
+    /// These branches were prepared before a damaged checkpoint. Each is reported, unless a record brings it back or ends it.
+    pub fn expect_prepared(&mut self, branches: BTreeSet<Xid>) {
+        self.undecided = branches;
     }
 
     /// Whether it is known where a message lies.
@@ -169,6 +183,7 @@ impl Mending {
             Record::Begun { .. } if self.engine.state().links.incarnation > 0 => {
                 self.engine.storage().state.bodies.sweep();
             }
+            Record::Prepared { xid, .. } | Record::Resolved { xid, .. } => _ = self.undecided.remove(xid),
             Record::Counted { .. } => return false,
             _ => {}
         }
@@ -295,8 +310,11 @@ impl Mending {
         Mended { pieces, stores, lost: self.lost.into_iter().collect() }
     }
 
-    /// Takes the messages that can't be read out of prepared transactions.
+    /// Takes the messages that can't be read out of prepared transactions, and reports those that are gone.
     fn mend_prepared(&mut self, unreadable: &BTreeSet<BodyId>) {
+        self.lost.extend(
+            self.undecided.iter().map(|xid| format!("the prepared transaction {xid}, unless it had ended")),
+        );
         for (xid, mut branch) in self.engine.state().prepared.branches.clone() {
             let before = branch.sends.len();
             branch
