@@ -80,7 +80,7 @@ pub struct Adapter {
     waiting: VecDeque<Structure>,
     pub(crate) out: Frames,
     /// Bytes of it that are no messages.
-    answers: usize,
+    pub(crate) answers: usize,
     pub(crate) outgoing: Outgoing,
     /// The latest link number. None is given twice.
     last_link: u32,
@@ -296,6 +296,9 @@ impl Adapter {
 
     /// Takes memory from the budget of all clients, or ends the connection. A small frame may have become a large message.
     fn take_share(&mut self, commands: &mut Vec<Command>) {
+        if let Err(fault) = self.advisories.check_unread() {
+            self.fail(Reply(None), &fault, commands);
+        }
         if self.stage != Stage::Over && !self.has_share_for(0) {
             let text = "unfinished messages of all clients fill their memory: send it again later";
             self.fail(Reply(None), &Fault::new(Code::LimitReached, text), commands);
@@ -385,6 +388,7 @@ impl ProtocolAdapter for Adapter {
         {
             commands.push(Command::Written { conn: self.conn, bytes });
         }
+        self.advisories.note_waiting(out.len() + self.answers);
         self.answers = 0;
         self.out.take().for_each(|chunk| out.push(chunk));
         self.outgoing.polled(0);

@@ -16,6 +16,10 @@ use std::sync::Arc;
 
 /// Advisory topics and queue wildcards of one connection.
 const MAX_WATCHES: usize = 1_000;
+/// Those of them that are `Queue` or `Topic`. Each begins with all stores of the broker.
+const MAX_OF_STORES: usize = 16;
+/// Bytes of advisories that a client may leave unread. The first ones for 100,000 queues fit.
+const MAX_UNREAD: usize = 32 << 20;
 
 /// The consumers of advisories of a connection.
 #[derive(Debug, Default)]
@@ -23,6 +27,8 @@ pub(crate) struct Advisories {
     /// Each with the names of its topics behind [`ADVISORY`].
     watchers: BTreeMap<Key, (ConsumerId, Vec<String>)>,
     watches: BTreeMap<LinkNo, Told>,
+    /// Bytes of advisories that the socket may not have taken yet.
+    unread: usize,
 }
 
 /// The things that a consumer was told of one watch.
@@ -39,6 +45,23 @@ struct Told {
 impl Advisories {
     pub(crate) fn is_watcher(&self, key: Key) -> bool {
         self.watchers.contains_key(&key)
+    }
+
+    /// No more than so many bytes wait for the socket.
+    pub(crate) fn note_waiting(&mut self, bytes: usize) {
+        self.unread = self.unread.min(bytes);
+    }
+
+    /// Advisories have no credit, so a client that does not keep up with them loses its connection.
+    pub(crate) fn check_unread(&self) -> Result<(), Fault> {
+        if self.unread <= MAX_UNREAD {
+            return Ok(());
+        }
+        let text = format_args!(
+            "{} MiB of advisories wait for this connection: subscribe to fewer",
+            MAX_UNREAD >> 20
+        );
+        Err(Fault::new(Code::LimitReached, text))
     }
 }
 
@@ -115,6 +138,12 @@ impl Adapter {
         self.check_watches(topics.len())?;
         let topics: Vec<String> =
             topics.iter().map(|topic| topic.name[ADVISORY.len()..].to_owned()).collect();
+        let all = self.advisories.watchers.values().flat_map(|(_, topics)| topics).chain(&topics);
+        if all.filter(|topic| matches!(topic.as_str(), "Queue" | "Topic")).count() > MAX_OF_STORES {
+            let text =
+                format_args!("a connection reads {ADVISORY}Queue and .Topic {MAX_OF_STORES} times at most");
+            return Err(Fault::new(Code::LimitReached, text));
+        }
         for watch in topics.iter().filter_map(|topic| watch_for(topic)) {
             let link = self.next_link()?;
             self.advisories
@@ -204,6 +233,10 @@ impl Adapter {
     }
 
     fn advise(&mut self, watcher: Key, topic: &str, command: Structure, consumers: Option<i32>) {
+        // The connection ends before anything else is sent.
+        if self.advisories.unread > MAX_UNREAD {
+            return;
+        }
         let consumer = self.advisories.watchers.get(&watcher).map(|(id, _)| id.clone());
         let destination =
             Some(Destination { name: format!("{ADVISORY}{topic}"), is_topic: true, is_temporary: false });
@@ -228,6 +261,8 @@ impl Adapter {
             ..Message::default()
         };
         let message = Some(Structure::Message(MessageKind::Plain, Box::new(message)));
+        let before = self.answers;
         self.send(MessageDispatch { consumer, destination, message, ..MessageDispatch::default() });
+        self.advisories.unread += self.answers - before;
     }
 }

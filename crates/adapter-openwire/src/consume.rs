@@ -3,7 +3,7 @@
 use crate::adapter::{Adapter, MAX_ID, Progress, Reply};
 use crate::advisory::{is_advisory, label_of};
 use crate::deliver::Pull;
-use crate::destination::{is_pattern, is_queue_pattern, parts, virtual_topic};
+use crate::destination::{drop_covered, is_pattern, is_queue_pattern, parts, virtual_topic};
 use crate::fault::{Fault, required};
 use crate::transaction::TxnKey;
 use postroad_engine_api::{
@@ -164,15 +164,18 @@ impl Adapter {
         if self.consumers.by_id.contains_key(&(id.session, id.value)) {
             return Ok(if self.consumers.are_opening() { Progress::Later } else { Progress::Done });
         }
-        let destinations = parts(required(info.destination.as_ref(), "destination")?)?;
+        let mut destinations = parts(required(info.destination.as_ref(), "destination")?)?;
         if destinations.iter().all(is_advisory) {
             return self.watch(id, &destinations, info.head.into(), commands);
         }
-        if info.predicate.is_some() || (info.subscription.is_some() && destinations.len() > 1) {
-            let text =
-                "a consumer has no predicate besides its selector, and a durable subscription has one topic";
+        if info.predicate.is_some() {
+            return Err(Fault::new(Code::NotSupported, "a consumer has no predicate besides its selector"));
+        }
+        if info.subscription.is_some() && destinations.len() > 1 {
+            let text = "a durable subscription has one topic: make one for each, or write a wildcard";
             return Err(Fault::new(Code::NotSupported, text));
         }
+        drop_covered(&mut destinations);
         let specs = destinations
             .iter()
             .map(|destination| self.spec_of(info, destination))
@@ -209,10 +212,13 @@ impl Adapter {
     }
 
     fn spec_of(&self, info: &ConsumerInfo, destination: &Destination) -> Result<ConsumerSpec, Fault> {
-        if is_queue_pattern(destination)
-            && (info.browser || virtual_topic(destination).is_some_and(is_pattern))
-        {
-            let text = "a browser has no wildcards, nor has the name of a virtual topic: name the queues, with commas between them";
+        if is_queue_pattern(destination) && info.browser {
+            let text = "a browser has no wildcards: name the queues, with commas between them";
+            return Err(Fault::new(Code::NotSupported, text));
+        }
+        if is_queue_pattern(destination) && virtual_topic(destination).is_some_and(is_pattern) {
+            let text =
+                "the name of a virtual topic has no wildcards: name the queues, with commas between them";
             return Err(Fault::new(Code::NotSupported, text));
         }
         let source = if is_queue_pattern(destination) {

@@ -45,6 +45,16 @@ pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
     Ok(parts)
 }
 
+/// Leaves out the topics of a consumer that one of its wildcards has too, so that it gets their messages once.
+pub(crate) fn drop_covered(parts: &mut Vec<Destination>) {
+    let is_topic =
+        |part: &Destination| part.is_topic && !part.is_temporary && !part.name.starts_with(ADVISORY);
+    let wild = parts.iter().filter(|part| is_topic(part) && is_pattern(&part.name));
+    let filters: Vec<String> = wild.map(|part| format!("{DOTTED}{}", part.name)).collect();
+    let is_covered = |name: &str| filters.iter().any(|filter| postroad_topics::matches(filter, name));
+    parts.retain(|part| !is_topic(part) || is_pattern(&part.name) || !is_covered(&part.name));
+}
+
 /// Whether a name has ActiveMQ's wildcards.
 pub(crate) fn is_pattern(name: &str) -> bool {
     name.split('.').any(|level| matches!(level, "*" | ">"))

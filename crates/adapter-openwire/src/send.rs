@@ -77,6 +77,8 @@ pub(crate) struct Receipt {
     bytes: usize,
     /// The commit tells of a refusal.
     is_in_transaction: bool,
+    /// The transaction of a send to several destinations, of which this is one copy.
+    copy_in: Option<TxnKey>,
 }
 
 impl From<Reply> for Receipt {
@@ -313,13 +315,15 @@ impl Adapter {
         receipt: Receipt,
     ) {
         let mut receipt = Some(receipt);
-        if copies.len() > 1 && txn.is_none() {
+        let is_own = copies.len() > 1 && txn.is_none();
+        if is_own {
             txn = receipt.take().map(|receipt| self.transactions.begin_own(receipt, number.take()));
         }
         let last = copies.len() - 1;
         for (at, mut message) in copies.into_iter().enumerate() {
             let mut receipt = receipt.take_if(|_| at == last).unwrap_or_default();
             receipt.is_in_transaction = txn.is_some();
+            receipt.copy_in = txn.filter(|_| is_own);
             receipt.bytes = MESSAGE_OVERHEAD + message.message.len();
             self.sending.unanswered += receipt.bytes;
             message.is_unanswered = receipt.reply.0.is_none() && txn.is_none();
@@ -410,6 +414,9 @@ impl Adapter {
     /// Tells the client the outcome of a message, or of the end of a transaction.
     pub(crate) fn finish(&mut self, receipt: Receipt, fault: Option<&Fault>) {
         self.sending.unanswered -= receipt.bytes;
+        if let Some((txn, fault)) = receipt.copy_in.zip(fault) {
+            self.transactions.note_refused_copy(txn, fault);
+        }
         if let Some((producer, size)) = receipt.window {
             self.send(ProducerAck { producer: Some(producer), size, ..ProducerAck::default() });
         }

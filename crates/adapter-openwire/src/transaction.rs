@@ -51,6 +51,8 @@ struct Transaction {
     end: Option<(TxnEnd, Receipt)>,
     /// For one send to several destinations.
     number: Option<SendNumber>,
+    /// The first refusal of one of its copies. Its client knows no transaction, and gets this in place of the commit's refusal.
+    refused_copy: Option<Fault>,
     /// The branch of which it is a part. Its commit only hands it over.
     xid: Option<Xid>,
     /// Further sessions that work for that branch.
@@ -165,6 +167,12 @@ impl Transactions {
         if let Some(transaction) = self.all.get_mut(&txn) {
             let text = format_args!("the transaction was rolled back: {}", why.text);
             transaction.failed.get_or_insert(Fault::new(Code::TxnRolledBack, text));
+        }
+    }
+
+    pub(crate) fn note_refused_copy(&mut self, txn: TxnKey, why: &Fault) {
+        if let Some(transaction) = self.all.get_mut(&txn) {
+            transaction.refused_copy.get_or_insert_with(|| why.clone());
         }
     }
 
@@ -363,12 +371,13 @@ impl Adapter {
     }
 
     fn conclude(&mut self, key: TxnKey, refused: Option<Fault>, commands: &mut Vec<Command>) {
-        let Some(Transaction { consumers, failed, end: Some((end, receipt)), .. }) =
+        let Some(Transaction { consumers, failed, refused_copy, end: Some((end, receipt)), .. }) =
             self.transactions.all.remove(&key)
         else {
             return;
         };
-        let fault = failed.or(refused).filter(|_| end == TxnEnd::Commit);
+        let fault =
+            failed.or(refused).map(|fault| refused_copy.unwrap_or(fault)).filter(|_| end == TxnEnd::Commit);
         for consumer in consumers {
             self.release_enlisted(consumer, key, end == TxnEnd::Commit && fault.is_none(), commands);
         }

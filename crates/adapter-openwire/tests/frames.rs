@@ -407,6 +407,65 @@ fn the_broker_shows_that_it_lives_and_gives_up_a_silent_client() {
     assert!(answers[..12] == ["KeepAliveInfo"; 12] && answers[12].contains("silent"), "{answers:?}");
 }
 
+fn topic(name: &str) -> Option<Destination> {
+    Some(Destination { name: name.into(), is_topic: true, is_temporary: false })
+}
+
+fn subscriber(value: i64, name: &str) -> ConsumerInfo {
+    ConsumerInfo { destination: topic(name), ..consumer(value, "", 10) }
+}
+
+#[test]
+fn advisories_are_limited_in_subscribers_and_in_unread_bytes() {
+    let mut world = World::new();
+    let of_queues: Vec<Structure> =
+        (0..17).map(|n| subscriber(n, "ActiveMQ.Advisory.Queue").into()).collect();
+    let answers = world.say(&of_queues);
+    assert_eq!(answers.iter().filter(|answer| answer.starts_with("LIMIT_REACHED")).count(), 1, "{answers:?}");
+
+    let (mut world, name) = (World::new(), "q".repeat(200));
+    world.say(&(0..100).map(|n| consumer(n, &name, 1).into()).collect::<Vec<Structure>>());
+    let many: Vec<Structure> =
+        (100..700).map(|n| subscriber(n, "ActiveMQ.Advisory.Consumer.Queue.>").into()).collect();
+    let answers = world.say(&many);
+    assert!(answers.last().unwrap().contains("advisories wait") && world.adapter.is_closed());
+    assert!(world.delivered.len() < 60_000);
+}
+
+#[test]
+fn a_topic_that_a_wildcard_of_its_consumer_has_too_arrives_once() {
+    let mut world = World::new();
+    assert_eq!(world.say(&[subscriber(1, "OV.a,OV.*,B").into()]), ["Response"]);
+    for (sequence, name) in [(1, "OV.a"), (2, "B")] {
+        world.say(&[send(Message { destination: topic(name), ..message("", sequence) })]);
+    }
+    let names: Vec<_> = world.delivered.iter().map(|message| message.destination.clone()).collect();
+    assert_eq!(names, [topic("OV.a"), topic("B")]);
+}
+
+#[test]
+fn the_original_destination_is_the_virtual_topic_and_that_of_its_dead_letter_is_the_queue() {
+    let (mut world, name) = (World::new(), "Consumer.P.VirtualTopic.C");
+    world.say(&[consumer(1, name, 10).into(), consumer(2, "ActiveMQ.DLQ", 10).into()]);
+    world.say(&[send(Message { destination: topic("VirtualTopic.C"), ..message("", 1) })]);
+    world.say(&[ack(1, MessageAck::POISON, world.delivered[0].id.clone()).into()]);
+    world.say(&[send(message(name, 2))]);
+    let originals: Vec<_> =
+        world.delivered.iter().map(|message| message.original_destination.clone()).collect();
+    assert_eq!(originals, [topic("VirtualTopic.C"), queue(name), None]);
+}
+
+#[test]
+fn a_send_to_a_composite_destination_has_the_error_of_its_refused_part() {
+    let mut world = World::new();
+    let alone = world.say(&[send(message("r@nowhere", 1))]);
+    assert_ne!(alone, ["Response"]);
+    for (sequence, to) in [(2, "q,r@nowhere"), (3, "r@nowhere,q")] {
+        assert_eq!(world.say(&[send(message(to, sequence))]), alone);
+    }
+    assert!(world.contents("q").is_empty());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(0x61616), cases: 128, ..Default::default() })]
 

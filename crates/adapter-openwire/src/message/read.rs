@@ -7,6 +7,7 @@ use super::{
     digest, id_text,
 };
 use crate::adapter::AdapterConfig;
+use crate::destination::virtual_topic;
 use bytes::Bytes;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use postroad_adapter::{Body, Draft, Note};
@@ -47,14 +48,11 @@ pub(crate) fn delivered(
     let id = MessageId { broker_sequence: sequence, ..own.unwrap_or_else(|| foreign_id(delivery, text)) };
     let topic = delivery.annotations.topic.as_ref().filter(|_| source.is_topic);
     let reply_to = properties.reply_to.map(|name| Draft::reply_to_of(stored, name));
-    let was_topic = matches!(annotation(stored, "x-opt-jms-dest"), Some(ValueRef::Int(1 | 3)));
     let message = Message {
         producer: id.producer.clone(),
         id: Some(id),
         destination: Some(topic.map_or_else(|| source.clone(), |topic| config.destination_of(topic, true))),
-        original_destination: dead
-            .map(|dead| config.destination_of(properties.to.as_ref().unwrap_or(&dead.dest), was_topic))
-            .or_else(|| composite(stored)),
+        original_destination: original_of(delivery, properties.to.as_deref(), source, config),
         group: properties.group_id,
         group_sequence: properties.group_sequence.map_or(0, u32::cast_signed),
         correlation_id: properties.correlation_id.map(postroad_adapter::id_text),
@@ -80,6 +78,27 @@ pub(crate) fn delivered(
 
 fn annotation<'a>(stored: &'a Stored, name: &str) -> Option<ValueRef<'a>> {
     find_in_map(stored.annotations()?, name)
+}
+
+/// The original destination of a message that was sent to `to`. That of a dead letter from a virtual topic's queue is the queue,
+/// so that a program that sends it again does not reach the other queues.
+fn original_of(
+    delivery: &Delivery,
+    to: Option<&str>,
+    source: &Destination,
+    config: &AdapterConfig,
+) -> Option<Destination> {
+    let stored = &delivery.message;
+    if let Some(dead) = &delivery.annotations.dead {
+        let queue = config.destination_of(&dead.dest, false);
+        if virtual_topic(&queue).is_some() {
+            return Some(queue);
+        }
+        let was_topic = matches!(annotation(stored, "x-opt-jms-dest"), Some(ValueRef::Int(1 | 3)));
+        return Some(config.destination_of(to.unwrap_or(&dead.dest), was_topic));
+    }
+    let is_sent_to = |topic: &&str| to.is_some_and(|to| to.strip_prefix("topic://").unwrap_or(to) == *topic);
+    composite(stored).or_else(|| Some(config.destination_of(virtual_topic(source).filter(is_sent_to)?, true)))
 }
 
 fn composite(stored: &Stored) -> Option<Destination> {
