@@ -170,6 +170,14 @@ impl State {
         self.neighbour_user(conn).map(str::to_owned).map_or(Ok(()), |user| self.charge(&user, size))
     }
 
+    /// The same for a further delivery of a scheduled message.
+    pub(crate) fn charge_repeat(&mut self, user: &str, size: u64, durable: bool) -> Result<(), Refusal> {
+        if self.is_short() {
+            self.check_kept_room(user, durable)?;
+        }
+        self.charge(user, size)
+    }
+
     /// Refuses one more flow of a neighbour.
     pub(crate) fn check_flows(&self, conn: ConnId) -> Result<(), Refusal> {
         let Some(user) = self.neighbour_user(conn) else { return Ok(()) };

@@ -15,7 +15,7 @@ use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
 use postroad_access::{On, Person, Verdict};
-use postroad_model::definition::{BASE_TOPIC, Definition, LinkRights, Right};
+use postroad_model::definition::{BASE_TOPIC, Definition, DestinationPattern, LinkRights, Right};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -24,6 +24,7 @@ use postroad_model::suggest::without_suggestion;
 use postroad_model::transit::{Carried, Transit};
 use postroad_record::StoredEvent;
 use postroad_resolver::{Ask, Intent, Place, resolve};
+use postroad_topics::DOTTED;
 use std::sync::Arc;
 
 /// A neighbour that may not do everything.
@@ -83,15 +84,25 @@ impl State {
         party.judge(self.verdict_of(party.person, right, subject))
     }
 
-    /// Refuses a definition that another member of the cluster could not read.
+    /// Refuses a definition that another member of the cluster could not read, or would pass over. One that is stored may stay.
     pub(crate) fn check_members_read(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
-        if self.level >= 2
-            || !matches!(definition, Definition::Link(link) if link.rights == LinkRights::Granted)
-        {
+        let known = || self.definitions.get(&(definition.noun(), name.to_owned()));
+        if self.level >= 2 || known().is_some_and(|known| known.definition == *definition) {
             return Ok(());
         }
-        let text =
-            "a member of this cluster does not know the setting 'rights' of links: upgrade all members first";
+        let has_dots =
+            |patterns: &[DestinationPattern]| patterns.iter().any(|it| it.pattern.starts_with(DOTTED));
+        let unknown = match definition {
+            Definition::Link(link) if link.rights == LinkRights::Granted => "the setting 'rights' of links",
+            Definition::Link(link)
+                if has_dots(&link.include) || has_dots(&link.r#static) || has_dots(&link.exclude) =>
+            {
+                "filters for topics with dots"
+            }
+            Definition::Authority(entry) if entry.topic.ends_with(".>") => "rights for topics with dots",
+            _ => return Ok(()),
+        };
+        let text = format!("a member of this cluster does not know {unknown}: upgrade all members first");
         Err(Refusal::new(Code::NotSupported, name, text))
     }
 

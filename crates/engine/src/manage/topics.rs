@@ -87,7 +87,7 @@ pub(super) fn end_stream(broker: &mut Broker, name: &str) {
     broker.storage.record(Record::Undefined { noun: Noun::Topic, name: name.to_owned() }, true);
     let Ok(key) = stores::store_key(&broker.storage.state, StoreKind::Queue, name) else { return };
     let Some(store) = broker.storage.state.store(key) else { return };
-    if store.taken() == 0 && store.consumers.is_empty() && store.producers.is_empty() {
+    if broker.storage.state.is_vacant(store) && store.consumers.is_empty() && store.producers.is_empty() {
         broker.delete_store_now(key);
         return;
     }
@@ -168,11 +168,11 @@ pub(super) fn all_implied(state: &State, noun: Noun) -> BTreeMap<String, Defined
 
 /// Warnings about a stream or a topic object (STR-5, STR-8, AU-5).
 pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<String> {
-    if let Some(AuthoritySettings { topic, .. }) =
+    if let Some(AuthoritySettings { topic, own, .. }) =
         configure::plain(state, name).filter(|_| noun == Noun::Authority)
     {
         let is_known = topic.is_empty()
-            || topic.strip_suffix(".>").is_some_and(|stem| !stem.contains(['*', '>']))
+            || topic.strip_suffix(".>").is_some_and(|stem| !own && !stem.contains(['*', '>']))
             || settings::string_of_object(state, topic).is_some()
             || state.channels.contains_key(topic.as_str());
         let text = format!(

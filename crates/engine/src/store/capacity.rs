@@ -342,6 +342,11 @@ impl Storage {
 }
 
 impl State {
+    /// Whether a store has no message, and no prepared transaction would bring it one.
+    pub(crate) fn is_vacant(&self, store: &Store) -> bool {
+        store.taken() == 0 && !self.prepared.sends_to(store)
+    }
+
     /// Whether the store is full also without what an event with these values of publish keys replaces.
     fn lacks_room(&self, store: &Store, values: &[(String, String)]) -> bool {
         let replaced = || store.replaced_by(values).len() as u64;

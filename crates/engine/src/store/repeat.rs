@@ -1,7 +1,7 @@
 //! The times of a scheduled message that is delivered more than once (OW-18). Times that pass while the broker is down give one
 //! delivery together.
 
-use chrono::DateTime;
+use chrono::{DateTime, NaiveDate, NaiveTime};
 use croner::parser::{CronParser, Seconds, Year};
 use postroad_model::annotations::Repeat;
 use postroad_model::id::WallMs;
@@ -53,6 +53,10 @@ fn next_start(cron: &str, after: WallMs) -> Result<WallMs, String> {
     let parser =
         CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).sloppy_ranges(true);
     let cron = parser.build().parse(cron).map_err(|error| error.to_string())?;
+    // A search gives up only in the library's last year. Every day that can be named comes within 40 years, so a search from
+    // shortly before that year tells quickly whether there is one.
+    let late = NaiveDate::from_ymd_opt(croner::YEAR_UPPER_LIMIT - 42, 1, 1).unwrap_or_default();
+    cron.find_next_occurrence(&late.and_time(NaiveTime::MIN), false).map_err(|_| "no such day comes")?;
     let after = DateTime::from_timestamp((after / 1_000).cast_signed(), 0).ok_or("the clock is wrong")?;
     let next = cron.find_next_occurrence(&after.naive_utc(), false).map_err(|_| "no such day comes")?;
     Ok(next.and_utc().timestamp_millis().cast_unsigned())
@@ -78,6 +82,13 @@ mod tests {
         // 1970 began on a Thursday.
         let sundays = Repeat { cron: "0 0 * * 0".into(), count: Some(0), ..Repeat::default() };
         assert_eq!(times(sundays, 0)[..2], [72 * HOUR, 240 * HOUR]);
+    }
+
+    #[test]
+    fn the_rarest_days_are_found() {
+        for cron in ["0 0 29 2 *", "0 0 * 2 0#5", "0 0 * 2 3#5", "0 0 * 2 6#5"] {
+            assert!(next_start(cron, 0).is_ok(), "{cron}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! They are accepted once they are on disk, as others are. When its time comes a message becomes an event as if it were
 //! published then, in one step with the record that takes it out of those that wait: so no reader can be past it.
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::collections::ranges::push_id;
 use crate::hooks;
@@ -16,6 +17,7 @@ use crate::store::capacity::component;
 use crate::store::dead_letter::Cause;
 use crate::store::{Store, repeat};
 use postroad_model::annotations::Repeat;
+use postroad_model::definition::{Definition, Right};
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
@@ -212,10 +214,13 @@ impl Broker {
             facts.expires = if repeat.ttl == 0 { 0 } else { now.saturating_add(repeat.ttl) };
             again = repeat::advance(&mut repeat, due, now).map(|due| (due, event.clone(), repeat));
         }
-        // A message that stays in the schedule keeps its room, so the event needs its own.
-        if again.is_some()
-            && self.admit(target, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts)).is_err()
-        {
+        let store = &self.storage.state.stores[target];
+        if again.is_some() && !self.storage.state.may_repeat(store, &event) {
+            let user = event.sender();
+            tracing::warn!(store = %store.name, number, user, "a scheduled message is delivered for the last time: its user may not send it any more");
+            again = None;
+        }
+        if again.is_some() && self.admit_repeat(target, &event, &facts).is_err() {
             self.storage.state.stores[key].schedule.postpone(number, now.saturating_add(DISK_RETRY_MS));
             return true;
         }
@@ -238,6 +243,23 @@ impl Broker {
         }
         self.storage.state.bodies.release(event.body, false);
         true
+    }
+
+    /// A message that stays in the schedule keeps its room, so its event needs its own, and counts as a send of its user. A store
+    /// without events takes one beyond its capacity: no consumer could make room there.
+    fn admit_repeat(&mut self, key: StoreKey, event: &StoredEvent, facts: &Facts) -> Result<(), Refusal> {
+        if let Some(user) = event.sender() {
+            let size = self.storage.state.bodies.size(event.body);
+            self.storage.state.charge_repeat(user, size, facts.stays_on_disk)?;
+        }
+        let admitted = self.admit(key, Source::Forwarded, &Candidate::new(Body::Held(event.body), facts));
+        let has_events = self.storage.state.stores[key].log.len() > 0;
+        match admitted {
+            Err(refusal) if !has_events && matches!(refusal.code, Code::QueueFull | Code::ChannelFull) => {
+                Ok(())
+            }
+            other => other,
+        }
     }
 
     /// Whether the messages that are due next are in memory; else the task goes on when they are.
@@ -430,6 +452,30 @@ impl State {
         let expires = std::mem::take(&mut facts.expires);
         repeat.ttl = if expires == 0 { 0 } else { expires.saturating_sub(self.now.wall).max(1) };
         repeat::first(repeat, self.now.wall)
+    }
+
+    /// Whether the user of a scheduled message could still send it to this store. The name that it wrote is not kept, so any alias
+    /// of a queue counts, and for a temporary store or one on the way to another broker the user only has to exist.
+    fn may_repeat(&self, store: &Store, event: &StoredEvent) -> bool {
+        let Some(user) = event.sender() else { return true };
+        if self.was_deleted(user) {
+            return false;
+        }
+        if store.owner.is_some() || store.is_transmission() || event.destination().is_some() {
+            return true;
+        }
+        let may_send = |subject: Subject| self.verdict(user, Right::Send, &subject).allowed;
+        if !store.is_queue() {
+            let topic = event.extra.as_ref().and_then(|extra| extra.topic.as_deref());
+            return may_send(Subject::Topic(topic.unwrap_or(&store.name).to_owned()));
+        }
+        let aliases = self.definitions.iter().filter(|(_, defined)| match &defined.definition {
+            Definition::Alias(alias) => *alias.target == *store.name,
+            Definition::Remote(remote) => *remote.queue == *store.name,
+            _ => false,
+        });
+        let mut names = std::iter::once(&*store.name).chain(aliases.map(|((_, name), _)| name.as_str()));
+        names.any(|name| may_send(Subject::Queue(name.to_owned())))
     }
 
     /// Refuses one more message that waits for its time, where the broker holds as many as it may.

@@ -118,7 +118,7 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     if seen.1 != store.next_id {
         *seen = (now.mono, store.next_id);
     }
-    Some(now.mono - seen.0 >= time)
+    Some(now.mono - seen.0 >= time && !state.prepared.sends_to(&store))
 }
 
 /// Whether a store has no message and no client, and remembers nothing. Messages of other brokers would not make it again.

@@ -2,11 +2,15 @@
 
 use super::Draft;
 use super::broker::Broker;
-use super::script::{check, continue_with};
+use super::script::{check, check_with, continue_with};
+use crate::admin::{ConsoleRequest, Request, TransactionRequest};
 use crate::{Command, ConnId, ProducerTarget, XaOrder, Xid};
 use postroad_model::address::Address;
 use postroad_model::annotations::Repeat;
+use postroad_model::definition::{AuthoritySettings, Definition, DestinationPattern, LinkSettings, Right};
 use postroad_model::message::Incoming;
+use postroad_model::refusal::Code;
+use postroad_model::settings::{BrokerSettings, Limit, UserLimits};
 use postroad_testkit::proves;
 
 fn xid() -> Xid {
@@ -102,4 +106,103 @@ fn a_repeated_message_keeps_its_count_through_restarts_and_waits_for_room() {
     continue_with(&mut broker, "got C = m m");
     assert_eq!(broker.engine.state().scheduled, 0);
     proves("OW-18");
+}
+
+/// Prepares a branch with one message for `b`.
+fn prepare_send(broker: &mut Broker, name: &str) {
+    continue_with(broker, &format!("begin {name} by=A\npublish b 1 txn={name}"));
+    let txn = broker.txns[name].number.unwrap();
+    order(broker, XaOrder::End { xid: xid(), txn, accepted: Vec::new() });
+    order(broker, XaOrder::Prepare { xid: xid(), stamp: 7 });
+}
+
+#[test]
+fn a_queue_of_first_use_stays_for_a_prepared_transaction() {
+    let mut broker =
+        Broker::with(BrokerSettings { auto_create_queues: vec![">".into()], ..Broker::settings() });
+    prepare_send(&mut broker, "T");
+    broker.cut("A");
+    for _ in 0..4 {
+        broker.wait(broker.settings.delete_unused_after);
+    }
+    order(&mut broker, XaOrder::Commit { xid: xid(), one_phase: false });
+    continue_with(&mut broker, "stored b = 1");
+}
+
+#[test]
+fn a_branch_that_an_operator_committed_is_not_committed_again_after_a_failover() {
+    let mut broker = check("queue b");
+    prepare_send(&mut broker, "T");
+    let decide = TransactionRequest::Decide { id: xid().to_string(), is_commit: true };
+    broker.ask(Request::Console(ConsoleRequest::Transactions(decide))).unwrap();
+    order(&mut broker, XaOrder::Commit { xid: xid(), one_phase: false });
+    broker.crash();
+    prepare_send(&mut broker, "U");
+    order(&mut broker, XaOrder::Commit { xid: xid(), one_phase: false });
+    continue_with(&mut broker, "stored b = 1");
+}
+
+fn send_repeated(broker: &mut Broker, to: &str, period: u64, count: Option<u32>) {
+    let producer = broker.producer("A", ProducerTarget::Address(Address::parse(to, None).unwrap())).unwrap();
+    let repeat = Repeat { wait: period, period, count, ..Repeat::default() };
+    broker.publish(&producer, Incoming { repeat: Some(Box::new(repeat)), ..Draft::new("m").incoming() });
+}
+
+#[test]
+fn a_queue_that_is_full_of_repeated_messages_delivers_them() {
+    for honours in [true, false] {
+        let mut broker = check(&format!("queue q capacity=1 honour_capacity={honours}\nconsume C q"));
+        send_repeated(&mut broker, "q", 10_000, Some(2));
+        for _ in 0..3 {
+            broker.wait(10_000);
+            continue_with(&mut broker, "got C = m\nack C m");
+        }
+        assert_eq!(broker.engine.state().scheduled, 0);
+    }
+}
+
+fn put(name: &str, definition: Definition) -> Request {
+    Request::PutDefinition { name: name.into(), definition }
+}
+
+fn entry(queue: &str, topic: &str, right: Right) -> AuthoritySettings {
+    let (queue, topic, who) = (queue.into(), topic.into(), "user:anonymous".into());
+    AuthoritySettings { queue, topic, who, allow: vec![right], ..AuthoritySettings::default() }
+}
+
+#[test]
+fn repeats_keep_to_the_rate_of_their_user_and_end_with_its_right() {
+    for (to, is_deleted) in [("q", true), ("q", false), ("c", false)] {
+        let limits = UserLimits { who: "anyone".into(), values: [(Limit::MessagesPerSecond, 1)].into() };
+        let settings = BrokerSettings { user_limits: vec![limits], ..Broker::settings() };
+        let mut broker = check_with(settings, "queue q\nchannel c");
+        let (queue, topic) = if to == "q" { (to, "") } else { ("", to) };
+        broker.ask(put("E", Definition::Authority(entry(queue, topic, Right::Send)))).unwrap();
+        broker.ask(Request::SetUsers(Some([("anonymous".to_owned(), Vec::new())].into()))).unwrap();
+        send_repeated(&mut broker, to, 10, None);
+        (0..300).for_each(|_| broker.wait(10));
+        let messages: u64 = broker.engine.state().all_stores().map(|store| store.log.len()).sum();
+        assert!((2..=5).contains(&messages) && broker.engine.state().scheduled == 1, "{to}: {messages}");
+        let request = if is_deleted {
+            Request::SetUsers(Some([].into()))
+        } else {
+            put("E", Definition::Authority(entry(queue, topic, Right::Browse)))
+        };
+        broker.ask(request).unwrap();
+        broker.wait(2_000);
+        assert_eq!(broker.engine.state().scheduled, 0, "{to}");
+    }
+}
+
+#[test]
+fn new_patterns_with_dots_wait_until_all_members_know_them() {
+    let mut broker = Broker::new();
+    let stored = Definition::Authority(AuthoritySettings { own: true, ..entry("", "A.>", Right::Send) });
+    broker.ask(put("OLD", stored.clone())).unwrap();
+    broker.engine.broker.storage.state.level = 1;
+    broker.ask(put("OLD", stored.clone())).unwrap();
+    assert_eq!(broker.ask(put("NEW", stored)).unwrap_err().code, Code::NotSupported);
+    let link =
+        LinkSettings { exclude: vec![DestinationPattern::topic("+/$dots/A.>")], ..LinkSettings::default() };
+    assert!(broker.engine.state().check_members_read("L", &Definition::Link(Box::new(link))).is_err());
 }

@@ -51,6 +51,9 @@ pub(crate) struct Transactions {
     pub(crate) operations: usize,
     /// The sum of their costs.
     cost: usize,
+    /// The part of both that prepared branches have.
+    held_operations: usize,
+    held_cost: usize,
     /// A timer runs for those that are not used.
     watched: bool,
 }
@@ -206,6 +209,7 @@ impl Transaction {
         self.outcomes.extend(other.outcomes);
         self.operations += other.operations;
         self.cost += other.cost;
+        self.searched += other.searched;
         self.failed = self.failed.take().or(other.failed);
     }
 
@@ -221,18 +225,7 @@ impl Transaction {
 
     /// The same after more operations of this cost.
     fn check_limit_with(&self, operations: usize, cost: usize) -> Result<(), Refusal> {
-        let text = if self.operations + operations >= MAX_OPERATIONS {
-            format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
-        } else if self.cost + cost >= MAX_COMMIT {
-            return Err(too_costly());
-        } else if self.searched >= MAX_SEARCHED {
-            format!(
-                "the publications of the transaction make {MAX_SEARCHED} copies for subscriptions, the limit"
-            )
-        } else {
-            return Ok(());
-        };
-        Err(too_large(&text))
+        check_size(self.operations + operations, self.cost + cost, self.searched)
     }
 
     /// Adds deliveries with their outcome; those that follow on go together.
@@ -252,6 +245,20 @@ impl Transaction {
         }
         self.outcomes.push(enlisted);
     }
+}
+
+/// Refuses a transaction that has reached one of its limits.
+fn check_size(operations: usize, cost: usize, searched: u64) -> Result<(), Refusal> {
+    let text = if operations >= MAX_OPERATIONS {
+        format!("the transaction has {MAX_OPERATIONS} messages and acknowledgements, the limit")
+    } else if cost >= MAX_COMMIT {
+        return Err(too_costly());
+    } else if searched >= MAX_SEARCHED {
+        format!("the publications of the transaction make {MAX_SEARCHED} copies for subscriptions, the limit")
+    } else {
+        return Ok(());
+    };
+    Err(too_large(&text))
 }
 
 fn too_large(what: &str) -> Refusal {

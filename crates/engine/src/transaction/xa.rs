@@ -11,7 +11,9 @@ use crate::command::{ConnId, ConsumerKey, Settlement, TxnNo};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::transaction::coordinator::Coordinator;
-use crate::transaction::{Enlisted, Taken, Transaction, Transactions, prepared, rolled_back};
+use crate::transaction::{
+    Enlisted, MAX_COMMITS, MAX_TOGETHER, Taken, Transaction, Transactions, check_size, prepared, rolled_back,
+};
 use postroad_engine_api::{XaAnswer, XaError, XaOrder};
 use postroad_model::definition::Right;
 use postroad_model::refusal::{Code, Refusal};
@@ -57,8 +59,39 @@ impl Transactions {
     pub(super) fn hold(&mut self, xid: Xid, transaction: Transaction, askers: Vec<Asker>) {
         self.operations += transaction.operations;
         self.cost += transaction.cost;
+        self.held_operations += transaction.operations;
+        self.held_cost += transaction.cost;
         self.held.insert(xid, Held { transaction, askers });
     }
+
+    fn release(&mut self, xid: &Xid) -> Option<Held> {
+        let held = self.held.remove(xid)?;
+        self.operations -= held.transaction.operations;
+        self.cost -= held.transaction.cost;
+        self.held_operations -= held.transaction.operations;
+        self.held_cost -= held.transaction.cost;
+        Some(held)
+    }
+
+    /// Prepared branches have no timeout, so they leave half of the limits of all together to other transactions.
+    fn check_held(&self, more: &Transaction) -> Result<(), Refusal> {
+        let (operations, cost) = (MAX_TOGETHER / 2, MAX_COMMITS / 2);
+        if self.held_operations + more.operations <= operations && self.held_cost + more.cost <= cost {
+            return Ok(());
+        }
+        let text = format!(
+            "prepared transactions may have {operations} messages and acknowledgements, and {} MiB for their commits: end those that are in doubt",
+            cost >> 20
+        );
+        Err(Refusal::new(Code::LimitReached, "transaction", text))
+    }
+}
+
+/// The limits of one transaction hold for all parts together (TX-6).
+fn check_sum<'a>(parts: impl Iterator<Item = &'a Transaction>) -> Result<(), Refusal> {
+    let (operations, cost, searched) =
+        parts.fold((0, 0, 0), |sum, it| (sum.0 + it.operations, sum.1 + it.cost, sum.2 + it.searched));
+    check_size(operations, cost, searched)
 }
 
 fn unknown(xid: &Xid) -> (XaError, String) {
@@ -177,7 +210,9 @@ impl Coordinator<'_> {
             }
             self.check_outcomes(part.asker.0, part.txn, &part.accepted)
         };
-        if let Err(reason) = parts.iter().try_for_each(check).and_then(|()| self.check_sum(parts)) {
+        let all = parts.iter().filter_map(|part| self.engine.transactions.open.get(&part.txn));
+        let together = || if parts.len() > 1 { check_sum(all) } else { Ok(()) };
+        if let Err(reason) = parts.iter().try_for_each(check).and_then(|()| together()) {
             self.drop_branch(xid);
             return Err(refused(&reason));
         }
@@ -205,14 +240,6 @@ impl Coordinator<'_> {
         }
     }
 
-    /// The limits of one transaction hold for all parts together (TX-6).
-    fn check_sum(&self, parts: &[Part]) -> Result<(), Refusal> {
-        let mut all = parts.iter().filter_map(|part| self.engine.transactions.open.get(&part.txn));
-        let Some(first) = all.next().filter(|_| parts.len() > 1) else { return Ok(()) };
-        let (operations, cost) = all.fold((0, 0), |sum, it| (sum.0 + it.operations, sum.1 + it.cost));
-        first.check_limit_with(operations, cost)
-    }
-
     fn prepare(&mut self, xid: Xid, stamp: u64) -> Answer {
         let prepared = &self.engine.state().prepared;
         let held = prepared.branches.get(&xid).map(|branch| branch.stamp);
@@ -227,6 +254,10 @@ impl Coordinator<'_> {
         if held.transaction.operations == 0 {
             self.tell_parts(held.askers, false);
             return Ok(XaAnswer::ReadOnly);
+        }
+        if let Err(reason) = self.engine.transactions.check_held(&held.transaction) {
+            self.undo_held(held, true);
+            return Err(refused(&reason));
         }
         let branch = Box::new(prepared::durable_part(self.engine.storage(), &held.transaction, stamp));
         let record = Record::Prepared { xid: xid.clone(), branch };
@@ -282,19 +313,20 @@ impl Coordinator<'_> {
         }
     }
 
+    /// A commit stays known as the manager's own, if its client may send the branch again.
     fn forget_decision(&mut self, xid: Xid) -> Answer {
-        if !self.engine.state().prepared.decision(&xid).is_some_and(|decision| decision.is_heuristic) {
+        let Some(earlier) = self.engine.state().prepared.decision(&xid).filter(|it| it.is_heuristic) else {
             return Err((XaError::Protocol, format!("no operator has decided the transaction {xid}")));
-        }
-        self.engine.storage().record(Record::Resolved { xid, decision: None }, true);
+        };
+        let decision = (earlier.is_commit && earlier.stamp != 0)
+            .then(|| Decision { is_heuristic: false, ..earlier.clone() });
+        self.engine.storage().record(Record::Resolved { xid, decision }, true);
         Ok(XaAnswer::Done)
     }
 
     /// Ends a prepared branch; whether there was one. Nothing refuses that.
     fn resolve(&mut self, xid: &Xid, is_commit: bool, is_heuristic: bool) -> bool {
-        let Some(mut held) = self.engine.transactions.held.remove(xid) else { return false };
-        self.engine.transactions.operations -= held.transaction.operations;
-        self.engine.transactions.cost -= held.transaction.cost;
+        let Some(mut held) = self.engine.transactions.release(xid) else { return false };
         self.drop_branch(xid);
         let PreparedBranch { user, stamp, .. } = &self.engine.state().prepared.branches[xid];
         let decision = Decision { user: user.clone(), stamp: *stamp, is_commit, is_heuristic };
@@ -384,5 +416,36 @@ fn view(engine: &Engine, xid: &Xid) -> TransactionView {
         sends: transaction.puts.len() as u64,
         acknowledgements: transaction.acknowledgements() as u64,
         destinations: destinations.into_iter().take(SHOWN).map(str::to_owned).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Client, LinkNo};
+    use crate::transaction::MAX_SEARCHED;
+
+    fn sized(operations: usize, cost: usize, searched: u64) -> Transaction {
+        let (id, user, address) = Default::default();
+        let client = Client { id, user, address, protocol: "", sole: false };
+        Transaction { operations, cost, searched, ..Transaction::new((ConnId(0), LinkNo(0)), client, 0) }
+    }
+
+    #[test]
+    fn the_parts_of_a_branch_share_the_limit_of_copies() {
+        let part = sized(1, 1, MAX_SEARCHED / 2);
+        assert!(check_sum([&part, &sized(1, 1, 1)].into_iter()).is_ok());
+        assert!(check_sum([&part, &part].into_iter()).unwrap_err().message.contains("copies"));
+    }
+
+    #[test]
+    fn prepared_branches_leave_room_for_other_transactions() {
+        for full in [sized(MAX_TOGETHER / 2, 0, 0), sized(0, MAX_COMMITS / 2, 0)] {
+            let (mut all, xid) = (Transactions::default(), Xid { format: 1, global: vec![], branch: vec![] });
+            assert!(all.check_held(&full).is_ok());
+            all.hold(xid.clone(), full, Vec::new());
+            assert!(all.check_held(&sized(1, 1, 0)).is_err() && all.check_together().is_ok());
+            assert!(all.release(&xid).is_some() && all.check_held(&sized(1, 1, 0)).is_ok());
+        }
     }
 }

@@ -109,8 +109,6 @@ impl Settings for AuthoritySettings {
         });
         let own = (self.own && self.topic.is_empty())
             .then(|| Fault::new("own", "needs a topic", "name the topic below which each user has a branch"));
-        let dotted = (self.own && self.topic.ends_with(".>"))
-            .then(|| Fault::new("own", "stands beside a pattern", "name a topic object"));
-        [who, both, open, elsewhere, nothing, misplaced, own, dotted].into_iter().flatten().collect()
+        [who, both, open, elsewhere, nothing, misplaced, own].into_iter().flatten().collect()
     }
 }

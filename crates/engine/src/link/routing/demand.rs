@@ -243,7 +243,7 @@ pub(super) fn tidy_routes(broker: &mut Broker) {
     let made = std::mem::take(&mut broker.storage.state.links.demand.in_transit);
     for (key, since) in made {
         match broker.storage.state.store(key).filter(|store| store.made_by == MadeBy::Transit) {
-            Some(store) if !unused(store) => {
+            Some(store) if !unused(store) || broker.storage.state.prepared.sends_to(store) => {
                 broker.storage.state.links.demand.note_in_transit(key, now);
             }
             Some(store) if now.saturating_sub(since) >= UNUSED_MS => {

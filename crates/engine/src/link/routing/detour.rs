@@ -169,8 +169,9 @@ impl<'a> Detours<'a> {
             link.sends() && (served.is_empty() || served.iter().any(|queue| queue == name))
         };
         let is_served = state.links.table.values().any(serves);
-        let is_idle =
-            |store: &Store| store.is_transmission() && store.made_by == MadeBy::Broker && store.taken() == 0;
+        let is_idle = |store: &Store| {
+            store.is_transmission() && store.made_by == MadeBy::Broker && state.is_vacant(store)
+        };
         if !is_served && !name.starts_with('$') && state.store(key).is_some_and(is_idle) {
             self.broker.delete_store_now(key);
         }

@@ -45,7 +45,8 @@ impl<'a> DeadEnds<'a> {
                 left -= 1;
                 self.broker.storage.work.end_long_step();
             }
-            if self.broker.storage.state.store(queue).is_some_and(|store| store.taken() == 0) {
+            let state = &self.broker.storage.state;
+            if state.store(queue).is_some_and(|store| state.is_vacant(store)) {
                 self.broker.delete_store_now(queue);
             }
         }
