@@ -50,7 +50,7 @@ const BROKER: &[Known] = &[
     (
         &["advisorySupport"],
         Fate::Needless,
-        "brokers need no advisories; programs that read them ask the REST interface instead",
+        "advisories of destinations and consumers are always there over OpenWire; for others ask the REST interface",
     ),
     (
         &["schedulerSupport", "schedulerDirectory"],

@@ -78,7 +78,7 @@ const ENTRY: &[Known] = &[
             "includeBodyForAdvisory",
         ],
         Fate::Missing,
-        "there are no advisories: ask the REST interface, or read the metrics",
+        "there are no such advisories: ask the REST interface, or read the metrics",
     ),
     (
         &["timeBeforeDispatchStarts", "consumersBeforeDispatchStarts"],
