@@ -230,8 +230,8 @@ impl Unsettled {
 
     /// Takes out what is there of a range.
     fn take(&mut self, first: u64, last: u64) -> Vec<(u64, EventId)> {
-        let mut taken = Vec::new();
-        let from = self.find(first);
+        let most = self.count.min(last.saturating_sub(first).saturating_add(1));
+        let (mut taken, from) = (Vec::with_capacity(usize::try_from(most).unwrap_or(0)), self.find(first));
         for (tag, event) in self.entries.range_mut(from..).take_while(|(tag, _)| *tag <= last) {
             taken.extend(event.take().map(|event| (*tag, event)));
         }

@@ -13,7 +13,13 @@ use std::sync::Arc;
 
 impl Broker {
     /// Takes a message from a producer; whether it was accepted.
-    pub(crate) fn publish(&mut self, key: ProducerKey, tag: u64, message: Incoming, settled: bool) -> bool {
+    pub(crate) fn publish(
+        &mut self,
+        key: ProducerKey,
+        tag: u64,
+        message: Box<Incoming>,
+        settled: bool,
+    ) -> bool {
         let moved = self.place_again(key);
         let Some(producer) = self.clients.producers.get_mut(key) else { return false };
         producer.note_received();
@@ -99,7 +105,7 @@ impl Broker {
         conn: ConnId,
         placed: Option<Placed>,
         options: Options,
-        message: Incoming,
+        message: Box<Incoming>,
     ) -> Result<Step, Refusal> {
         let before = self.storage.state.stores.of_first_use();
         let (placed, mut options) = match self.place_of_message(conn, placed, options, &message) {

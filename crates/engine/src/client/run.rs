@@ -18,6 +18,9 @@ use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_record::Removal;
 
+/// Deliveries for which a run makes room at once.
+const USUAL_LENGTH: usize = 64;
+
 /// Deliveries from one store. The state changes only when they are all made.
 struct Run<'a> {
     state: &'a State,
@@ -63,6 +66,9 @@ impl<'a> Run<'a> {
         let consumer = &mut self.clients.consumers[key];
         let tag = consumer.note_sent(entry.event.id);
         let again = self.state.deliver(self.work, (consumer, tag), (self.store, entry, message), from);
+        if self.made.deliveries.is_empty() {
+            self.made.deliveries.reserve(USUAL_LENGTH);
+        }
         self.made.deliveries.push((tag, entry.event.id));
         self.made.redelivered += u64::from(again);
         self.made.full = (consumer.window(self.state.settings.max_window) == 0).then_some(key);

@@ -74,7 +74,7 @@ impl Broker {
         &mut self,
         key: ProducerKey,
         tag: u64,
-        message: Incoming,
+        message: Box<Incoming>,
         number: &SendNumber,
     ) {
         let Some(conn) = self.clients.producers.get(key).map(|producer| producer.conn()) else { return };

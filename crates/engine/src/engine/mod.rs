@@ -261,13 +261,13 @@ impl Engine {
                 watch::watch(&mut self.broker, conn, link, watch.map(|it| *it));
             }
             Command::PublishOnce { producer, tag, message, number } => {
-                self.broker.publish_once(producer, tag, *message, &number);
+                self.broker.publish_once(producer, tag, message, &number);
             }
             Command::Commit(commit) => Coordinator::new(self).commit_with(*commit),
             Command::Xa { conn, tag, order } => Coordinator::new(self).xa(conn, tag, *order),
             Command::OpenProducer { conn, link, target } => self.broker.open_producer(conn, link, &target),
             Command::Publish { producer, tag, message, settled, txn: None } => {
-                self.broker.publish(producer, tag, *message, settled);
+                self.broker.publish(producer, tag, message, settled);
             }
             Command::CloseProducer { producer } => self.broker.close_producer(producer),
             Command::OpenConsumer { conn, link, spec } => self.broker.open_consumer(conn, link, &spec),

@@ -135,7 +135,7 @@ impl Broker {
         conn: ConnId,
         placed: Placed,
         options: &Options,
-        mut message: Incoming,
+        mut message: Box<Incoming>,
     ) -> Result<Option<Step>, Refusal> {
         self.storage.state.check_unclaimed("")?;
         match self.admit_sent(Source::Client(conn), placed, options, &mut message) {

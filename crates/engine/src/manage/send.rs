@@ -32,7 +32,8 @@ pub(super) fn send(
         broker.clients.admit(NOBODY, Conn::new(client));
         charged = broker.charge(NOBODY, incoming.message.len());
     }
-    let sent = charged.and_then(|()| broker.publish_into(NOBODY, placed, &address.options, incoming));
+    let sent =
+        charged.and_then(|()| broker.publish_into(NOBODY, placed, &address.options, Box::new(incoming)));
     broker.clients.forget(NOBODY);
     sent.map(|_| Response::Done).inspect_err(|_| broker.undo_first_use(store, before))
 }

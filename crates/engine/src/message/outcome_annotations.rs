@@ -75,7 +75,11 @@ impl OutcomeAnnotations {
 
     /// Forgets an event; the bytes that are free.
     #[must_use]
+    #[inline]
     pub(crate) fn forget(&mut self, event: EventId) -> u64 {
+        if self.events.is_empty() {
+            return 0;
+        }
         self.events.remove(&event).map_or(0, |added| added.size())
     }
 
@@ -252,6 +256,7 @@ impl State {
     }
 
     /// A message of a store with what was added to it there and where its consumer reads, and the step for which it waits.
+    #[inline]
     pub(crate) fn with_added(
         &self,
         message: &Message,
@@ -263,6 +268,11 @@ impl State {
         if self.outcome_annotation_bytes == 0 {
             return (message.clone(), Step(0));
         }
+        self.annotated(message, store, event, source)
+    }
+
+    #[cold]
+    fn annotated(&self, message: &Message, store: &Store, event: EventId, source: Source) -> (Message, Step) {
         let at_reader = match source {
             Source::Reader(reader) => self.added_at_reader(reader, event),
             Source::Queue | Source::Browser { .. } => None,

@@ -18,7 +18,7 @@ impl SessionManager<'_> {
         (conn, key): (ConnId, SessionKey),
         (producer, tag): (ProducerKey, u64),
         (id, checksum): (u16, u32),
-        message: Incoming,
+        message: Box<Incoming>,
     ) {
         let known = self.session(key).and_then(|session| session.taken.get(&id).copied());
         if known == Some(checksum) {

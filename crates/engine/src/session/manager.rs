@@ -49,7 +49,7 @@ impl<'a> SessionManager<'a> {
             SessionRequest::Subscribe { id, subscriptions } => self.subscribe((conn, key), id, subscriptions),
             SessionRequest::Unsubscribe { id, filters } => self.unsubscribe((conn, key), id, filters),
             SessionRequest::Publish { producer, tag, id, checksum, message } => {
-                self.publish((conn, key), (producer, tag), (id, checksum), *message);
+                self.publish((conn, key), (producer, tag), (id, checksum), message);
             }
             SessionRequest::Release { id } => self.release((conn, key), id),
             SessionRequest::Receive { consumer, tag, id } => self.receive((conn, key), (consumer, tag), id),

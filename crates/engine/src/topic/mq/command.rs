@@ -109,7 +109,7 @@ fn answer_command(
     };
     let mut bytes = Vec::new();
     whole.encode(&mut bytes);
-    broker.publish_into(NOBODY, placed, &address.options, Incoming::parse(&bytes)?).map(|_| ())
+    broker.publish_into(NOBODY, placed, &address.options, Box::new(Incoming::parse(&bytes)?)).map(|_| ())
 }
 
 /// An id of a message, to be written again.
