@@ -441,7 +441,7 @@ impl State {
         let is_addressed = path.is_empty();
         if let Some(store) = self.store(source) {
             path.push(store.uid);
-            origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward(&store.name).to_string()));
+            origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward_text(&store.name)));
         }
         if path.len() > PATH_LENGTH {
             path.drain(..path.len() - PATH_LENGTH);

@@ -54,6 +54,11 @@ impl Abroad {
         self.streams.outward(topic).into()
     }
 
+    /// The same as a text of its own.
+    pub(crate) fn outward_text(&self, topic: &str) -> String {
+        self.streams.outward(topic).into()
+    }
+
     /// The name under which a publication goes on. It keeps the name that its first broker gave it, whatever streams the brokers on
     /// its way have.
     pub(crate) fn onward(&self, topic: &str, first_name: Option<&str>) -> Arc<str> {
