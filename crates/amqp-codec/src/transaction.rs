@@ -30,10 +30,6 @@ pub mod capability {
 
     /// Transactions of one session.
     pub const LOCAL: Symbol = Symbol::from_static("amqp:local-transactions");
-    /// Distributed transactions.
-    pub const DISTRIBUTED: Symbol = Symbol::from_static("amqp:distributed-transactions");
-    /// Promotion of local transactions to distributed ones.
-    pub const PROMOTABLE: Symbol = Symbol::from_static("amqp:promotable-transactions");
     /// More than one transaction at a time on one session.
     pub const MULTI_PER_SESSION: Symbol = Symbol::from_static("amqp:multi-txns-per-ssn");
     /// Transactions that span sessions.

@@ -200,16 +200,6 @@ impl Value {
         }
     }
 
-    /// The value without its descriptors, if it has any.
-    #[must_use]
-    pub fn undescribed(&self) -> &Value {
-        let mut value = self;
-        while let Self::Described(described) = value {
-            value = &described.value;
-        }
-        value
-    }
-
     /// The place of the type in the order of types.
     fn rank(&self) -> u8 {
         match self {
