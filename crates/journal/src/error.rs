@@ -186,7 +186,11 @@ impl fmt::Display for Flaw {
                 write!(f, "{expected} was synced there, but {found} is there")
             }
             Self::Gap { expected, found } => {
-                write!(f, "{expected} was synced and must follow, but the next segment begins with {found}")
+                let cause = "this file is sound, and the segment before it is missing or cut short";
+                write!(
+                    f,
+                    "{expected} was synced and must follow, but the next segment begins with {found}: {cause}"
+                )
             }
             Self::Overlap { expected, found } => {
                 write!(f, "the segment begins with {found}, but {expected} is the next one")

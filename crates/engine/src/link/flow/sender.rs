@@ -381,13 +381,14 @@ fn neighbour_regressed(storage: &mut Storage, key: FlowKey, conn: ConnId, stored
     let flow = &storage.state.links.outflows[key];
     let (first, last, queue) = (stored + 1, flow.told, flow.queue);
     let join = joins::join_of(&storage.state, queue).and_then(|join| storage.state.joins.get(&join));
+    let lost = "they are lost, unless it had delivered them or passed them on";
     let (of, result) = match join {
         Some(join) => (format!("join '{}'", join.name), "those that its source still has are sent again"),
         None if storage.state.stores[queue].is_transmission() => {
             let queue = storage.state.address_of(queue);
-            (format!("those that were sent to its queues (transmission queue '{queue}')"), "they are lost")
+            (format!("those that were sent to its queues (transmission queue '{queue}')"), lost)
         }
-        None => (format!("queue '{}'", storage.state.address_of(queue)), "they are lost"),
+        None => (format!("queue '{}'", storage.state.address_of(queue)), lost),
     };
     tracing::error!(
         code = %Code::ReceiverRegressed, to = %flow.to, first, last, of, result,
