@@ -62,6 +62,19 @@ fn the_steps_before_a_damaged_checkpoint_stand_in_for_it() {
 }
 
 #[test]
+fn a_salvaged_state_that_loses_its_end_does_not_count_as_whole() {
+    let (disk, sound) = (MemDisk::new(), MemDisk::new());
+    let mut broker = with_messages(&disk, 200_000, 20, 1_000);
+    checkpoint_and_publish(&mut broker, 3);
+    damage_checkpoint(broker, &disk);
+    let mut salvage = Salvage::read(&disk, setup(u64::MAX, Options::small().segment_size)).unwrap();
+    salvage.write(Arc::new(sound.clone())).unwrap();
+    damage_checkpoint(with_messages(&sound, u64::MAX, 3, 1_000), &sound);
+    let (findings, _) = salvaged(&sound);
+    assert!(findings.lost_state, "{findings:?}");
+}
+
+#[test]
 fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
     let disk = MemDisk::new();
     let mut broker = with_messages(&disk, 1_000_000, 60, 1_000);

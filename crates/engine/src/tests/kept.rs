@@ -248,6 +248,20 @@ fn a_redirected_publication_that_the_successor_has_had_before_becomes_a_dead_let
     at(&mut net, 0, "stored DLQ = 1 2");
 }
 
+#[test]
+fn a_cluster_that_claimed_a_broker_at_its_start_can_claim_it_again_after_a_pause() {
+    for was_claimed in [false, true] {
+        let mut broker = Broker::new();
+        continue_with(&mut broker, "queue q");
+        if was_claimed {
+            broker.ask(Request::Claimed { trusted: false }).unwrap();
+        }
+        continue_with(&mut broker, "wait 120000\npublish q 1");
+        broker.ask(Request::Claimed { trusted: false }).unwrap();
+        continue_with(&mut broker, if was_claimed { "publish q 2 => DISK_FULL" } else { "publish q 2" });
+    }
+}
+
 /// The reasons for which `net stuck` lists messages.
 fn stuck(broker: &mut Broker) -> String {
     serde_json::to_string(&broker.ask(Request::Network(NetworkRequest::Resting)).unwrap()).unwrap()
