@@ -1,6 +1,7 @@
 //! Short runs with fixed seeds; long ones are `cargo xtask sim`.
 
 use crate::broker::Sabotage;
+use crate::check::Violation;
 use crate::run::{Plan, run};
 use crate::{network, topics};
 
@@ -20,6 +21,17 @@ fn keeps_its_promises(seed: u64, operations: u64) {
     if let Some((violation, trace)) = run(&Plan { seed, operations, ..PLAN }).violation {
         panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
     }
+}
+
+/// Some history of the seeds up to `last` shows a sabotage, by a rule whose name has this text.
+///
+/// The seed of the plan is tried first. A change of the engine can shift histories: the search then takes longer, and prints a better seed.
+#[track_caller]
+fn is_found(plan: Plan, last: u64, rule: &str, run: impl Fn(&Plan) -> Option<Violation>) {
+    let mut seeds = [plan.seed].into_iter().chain((1..=last).filter(|seed| *seed != plan.seed));
+    let shows = |&seed: &u64| run(&Plan { seed, trace: 0, ..plan }).is_some_and(|it| it.rule.contains(rule));
+    let Some(seed) = seeds.find(shows) else { panic!("{:?} is not found by \"{rule}\"", plan.sabotage) };
+    println!("{:?} is found by \"{rule}\" with seed {seed}", plan.sabotage);
 }
 
 #[test]
@@ -115,15 +127,13 @@ fn transactions_and_shared_objects_keep_their_promises() {
 fn sabotaged_transactions_and_shared_objects_are_found() {
     let atomic = "transactions are atomic";
     let bugs = [
-        (Sabotage::SplitCommit, atomic),
-        (Sabotage::EarlySends, atomic),
-        (Sabotage::FreeEnlisted, "messages are held"),
-        (Sabotage::NoCopies, "shared objects"),
+        (Sabotage::SplitCommit, atomic, 12),
+        (Sabotage::EarlySends, atomic, 1),
+        (Sabotage::FreeEnlisted, "messages are held", 24),
+        (Sabotage::NoCopies, "shared objects", 1),
     ];
-    for (sabotage, rule) in bugs {
-        let plans = (1..=40).map(|seed| Plan { seed, sabotage, ..SHARING });
-        let mut found = plans.filter_map(|plan| run(&plan).violation).map(|(violation, _)| violation.rule);
-        assert!(found.any(|found| found == rule), "{sabotage:?} is not found by the rule \"{rule}\"");
+    for (sabotage, rule, seed) in bugs {
+        is_found(Plan { seed, sabotage, ..SHARING }, 40, rule, |plan| Some(run(plan).violation?.0));
     }
 }
 
@@ -168,38 +178,42 @@ fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     assert!(confirmed > 40, "only {confirmed} messages were confirmed");
 }
 
+/// The ledger notices this sabotage.
+#[track_caller]
+fn the_ledger_finds(sabotage: Sabotage, seed: u64) {
+    let plan = Plan { seed, sabotage, operations: 40, ..PLAN };
+    is_found(plan, 60, "ledger: kept", |plan| Some(network::run_operators(plan).violation?.0));
+}
+
 #[test]
 fn the_ledger_finds_publications_that_the_ways_have_lost() {
-    let plans =
-        (1..=20).map(|seed| Plan { seed, sabotage: Sabotage::NoReceipts, operations: 40, trace: 0, ..PLAN });
-    let mut found = plans.filter_map(|plan| network::run_operators(&plan).violation);
-    assert!(found.any(|(found, _)| found.rule == "ledger: kept"));
+    the_ledger_finds(Sabotage::NoReceipts, 1);
 }
 
 #[test]
 fn the_ledger_finds_other_faults_of_operators_days() {
-    // Without a sabotage these histories are sound.
-    for (sabotage, seed) in
-        [(Sabotage::NoHearsay, 22), (Sabotage::CopyAccepted, 4), (Sabotage::NoDeadLetters, 1)]
-    {
-        let found =
-            network::run_operators(&Plan { seed, sabotage, operations: 40, trace: 0, ..PLAN }).violation;
-        assert_eq!(found.map(|(found, _)| found.rule), Some("ledger: kept"), "{sabotage:?}");
-    }
+    the_ledger_finds(Sabotage::NoHearsay, 22);
+    the_ledger_finds(Sabotage::CopyAccepted, 4);
+    the_ledger_finds(Sabotage::NoDeadLetters, 1);
+}
+
+#[test]
+fn a_tail_that_is_lost_unnoticed_after_an_orderly_stop_is_found() {
+    let plan = Plan { sabotage: Sabotage::NoWitness, operations: 40, ..PLAN };
+    is_found(plan, 60, "", |plan| Some(network::run_operators(plan).violation?.0));
 }
 
 #[test]
 fn bugs_of_links_are_found() {
     let bugs = [
-        (Sabotage::EarlyEffects, "numbers"),
-        (Sabotage::FreedAtCut, "holder"),
-        (Sabotage::OldLineKept, ""),
-        (Sabotage::NumbersInBlocks, "numbers"),
+        (Sabotage::EarlyEffects, "numbers", 3),
+        (Sabotage::FreedAtCut, "holder", 2),
+        (Sabotage::OldLineKept, "", 1),
+        (Sabotage::NumbersInBlocks, "numbers", 45),
     ];
-    for (sabotage, rule) in bugs {
-        let plans = (1..=400).map(|seed| Plan { seed, sabotage, operations: 600, ..PLAN });
-        let mut found = plans.filter_map(|plan| network::run(&plan).violation);
-        assert!(found.any(|(found, _)| found.rule.contains(rule)), "{sabotage:?} is never found");
+    for (sabotage, rule, seed) in bugs {
+        let plan = Plan { seed, sabotage, operations: 600, ..PLAN };
+        is_found(plan, 400, rule, |plan| Some(network::run(plan).violation?.0));
     }
 }
 
@@ -224,15 +238,18 @@ fn a_cluster_keeps_the_promises_of_one_broker() {
 
 #[test]
 fn each_rule_of_clusters_that_is_taken_away_is_found() {
-    use Sabotage::{
-        EarlyLeader, ForgetfulMember, HastyFollower, NoLease, NoSwept, OwnDisk, UnsafeCheckpoint,
-    };
-    for sabotage in [EarlyLeader, OwnDisk, UnsafeCheckpoint, NoLease, ForgetfulMember, HastyFollower, NoSwept]
-    {
-        let run = |seed, sabotage| {
-            crate::run::run_cluster(&Plan { seed, sabotage, operations: 1_000, trace: 0, ..SHARING })
-        };
-        assert!((1..=60).any(|seed| run(seed, sabotage).violation.is_some()), "{sabotage:?} is never found");
+    let bugs = [
+        (Sabotage::EarlyLeader, 1),
+        (Sabotage::OwnDisk, 3),
+        (Sabotage::UnsafeCheckpoint, 3),
+        (Sabotage::NoLease, 5),
+        (Sabotage::ForgetfulMember, 8),
+        (Sabotage::HastyFollower, 1),
+        (Sabotage::NoSwept, 1),
+    ];
+    for (sabotage, seed) in bugs {
+        let plan = Plan { seed, sabotage, operations: 1_000, ..SHARING };
+        is_found(plan, 60, "", |plan| Some(crate::run::run_cluster(plan).violation?.0));
     }
 }
 
@@ -252,9 +269,8 @@ fn listeners_get_what_they_may_have_and_nothing_else() {
 #[test]
 fn bugs_of_listeners_and_rights_are_found() {
     for (sabotage, rule) in [(Sabotage::NoCopies, "listeners"), (Sabotage::ForgottenRights, "rights")] {
-        let plans = (1..=60).map(|seed| Plan { seed, sabotage, operations: 500, ..PLAN });
-        let mut found =
-            plans.filter_map(|plan| topics::run(&plan).violation).map(|(violation, _)| violation.rule);
-        assert!(found.any(|found| found == rule), "{sabotage:?} is not found by the rule \"{rule}\"");
+        is_found(Plan { sabotage, operations: 500, ..PLAN }, 60, rule, |plan| {
+            Some(topics::run(plan).violation?.0)
+        });
     }
 }

@@ -339,7 +339,9 @@ impl Operator<'_> {
         }
         let network = &mut *self.network;
         let before = network.accounts[at].clone();
-        network.accounts[at].doubt();
+        if !is_orderly {
+            network.accounts[at].doubt();
+        }
         network.tally.damages += 1;
         let is_excused = match network.start(at) {
             Ok(()) => !is_orderly,
