@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::report::{Report, Totals};
+use crate::scratch::Scratch;
 use crate::workspace::Workspace;
 use crate::{activemq, fuzz, instructions, interop, lint, releases, run, rust, setup, sim, soak, tidy};
 
@@ -122,6 +123,7 @@ struct Runner {
     program: PathBuf,
     logs: PathBuf,
     ids: PathBuf,
+    scratch: Option<Scratch>,
 }
 
 impl Runner {
@@ -132,7 +134,7 @@ impl Runner {
         let program = logs.join("xtask");
         let copied = std::env::current_exe().and_then(|own| std::fs::copy(own, &program));
         copied.map_err(|e| format!("{}: {e}", program.display()))?;
-        Ok(Self { program, logs, ids: report.raw_ids().to_owned() })
+        Ok(Self { program, logs, ids: report.raw_ids().to_owned(), scratch: Scratch::in_memory()? })
     }
 
     /// Runs lanes beside each other, and further ones at the lowest priority.
@@ -158,6 +160,9 @@ impl Runner {
         let mut command = Command::new("nice");
         command.args(["-n", nice]).arg(&self.program).args(["ci", "--only", name]);
         command.env(Report::IDS, &self.ids).envs(is_built.then_some((rust::IS_BUILT, "1")));
+        // The long stages test the disk, too.
+        let scratch = self.scratch.as_ref().filter(|_| LONG.iter().all(|stage| stage.name != name));
+        command.envs(scratch.map(|scratch| ("TMPDIR", scratch.path())));
         // A build server throws its target folder away.
         command.envs(run::is_build_server().then_some(("CARGO_INCREMENTAL", "0")));
         let (succeeded, output) =

@@ -46,7 +46,8 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Repo
 /// Compiles all targets as far as their types, which needs no nightly compiler.
 pub(crate) fn check(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let mut check = Command::new("cargo");
-    check.args(["check", "--locked", "--quiet", "--manifest-path", "fuzz/Cargo.toml", "--target-dir"]);
+    check.args(["check", "--locked", "--quiet", "--no-default-features"]);
+    check.args(["--manifest-path", "fuzz/Cargo.toml", "--target-dir"]);
     report.step(
         "fuzz targets",
         run::status(check.arg(workspace.cargo_target()).current_dir(workspace.root()))?,

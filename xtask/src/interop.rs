@@ -158,7 +158,7 @@ impl Suites {
     fn pytest(&self, folder: &str) -> Result<Command, String> {
         let test = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "console_output_style=count"];
         let mut pytest = self.command(self.python_program()?, folder, &test);
-        pytest.env("PYTHONDONTWRITEBYTECODE", "1");
+        pytest.args(["-o", "tmp_path_retention_policy=failed"]).env("PYTHONDONTWRITEBYTECODE", "1");
         Ok(pytest)
     }
 

@@ -18,6 +18,7 @@ mod releases;
 mod report;
 mod run;
 mod rust;
+mod scratch;
 mod setup;
 mod sim;
 mod soak;

@@ -49,7 +49,7 @@ final class Broker {
     /** With a `founder` it is a member of that one's cluster. */
     Broker(String name, String protocol, String more, Broker founder) throws IOException, InterruptedException {
         join = founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort);
-        folder = Files.createTempDirectory("postroad-java-");
+        folder = Files.createTempDirectory(Path.of(System.getenv().getOrDefault("TMPDIR", "/tmp")), "postroad-java-");
         try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
                 ServerSocket third = new ServerSocket(0); ServerSocket fourth = new ServerSocket(0)) {
             stompPort = fourth.getLocalPort();

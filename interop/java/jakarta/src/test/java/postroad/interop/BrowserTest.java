@@ -86,10 +86,15 @@ class BrowserTest extends Conformance {
         Session session = session();
         Queue queue = queue(session);
         String[] texts = new String[3_000];
-        for (int at = 0; at < texts.length; at++) {
-            texts[at] = Integer.toString(at);
+        // In one transaction: each send by itself would wait for the disk.
+        Session sends = session(Session.SESSION_TRANSACTED);
+        try (var producer = sends.createProducer(queue)) {
+            for (int at = 0; at < texts.length; at++) {
+                texts[at] = Integer.toString(at);
+                producer.send(sends.createTextMessage(texts[at]));
+            }
         }
-        send(queue, texts);
+        sends.commit();
         try (QueueBrowser browser = session.createBrowser(queue)) {
             assertEquals(List.of(texts), all(browser));
         }

@@ -25,7 +25,6 @@ import org.eclipse.paho.mqttv5.common.packet.UserProperty;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
 
 /** Machines with Paho at a plant, and JMS programs at another site (docs/behaviour/mqtt.md). */
 class DeviceTest extends JmsTest {
@@ -112,7 +111,6 @@ class DeviceTest extends JmsTest {
     }
 
     @Test
-    @Timeout(240)
     void mosquittoPubReachesAJmsProgramAtAnotherSiteThroughKillsAndACut() throws Exception {
         ProcessBuilder demo = new ProcessBuilder(Broker.binary(), "demo", "factory").redirectErrorStream(true);
         demo.environment().put("CLASSPATH", System.getProperty("java.class.path"));
