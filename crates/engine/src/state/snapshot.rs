@@ -104,7 +104,9 @@ impl State {
             if store.deleted {
                 self.visit_jobs(|job| job.store() == Some(store.key), visit);
             }
-            if store.remembers_on_disk() && !deleted::is_gone(self, store) {
+            // The origins of a queue of kept publications are marks.
+            let has_memory = store.remembers_on_disk() || crate::topic::kept::kept_for(&store.name).is_some();
+            if has_memory && !deleted::is_gone(self, store) {
                 visit_memory(store, self.now.wall, visit);
             }
         }

@@ -191,13 +191,15 @@ fn the_backlog_of_a_deleted_link_is_rescued_in_pieces() {
 
 #[test]
 fn the_backlog_of_a_deleted_link_becomes_dead_letters_where_the_new_one_bars_it() {
-    for restarts in [false, true] {
+    for restart in 0..3 {
         let mut net = with_backlog(2);
         at(&mut net, 0, "publish topic://t/y 3");
         net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
-        if restarts {
-            net.settle();
-            net.crash(0);
+        net.settle();
+        match restart {
+            0 => {}
+            1 => net.crash(0),
+            _ => net.brokers[0].restart_clean(true),
         }
         let exclude = serde_json::from_str(r#"[{"kind": "topic", "match": "t/x"}]"#).unwrap();
         net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
