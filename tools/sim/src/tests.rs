@@ -200,7 +200,7 @@ fn the_ledger_finds_other_faults_of_operators_days() {
 #[test]
 fn a_tail_that_is_lost_unnoticed_after_an_orderly_stop_is_found() {
     let plan = Plan { sabotage: Sabotage::NoWitness, operations: 40, ..PLAN };
-    is_found(plan, 60, "", |plan| Some(network::run_operators(plan).violation?.0));
+    is_found(plan, 60, "recovery", |plan| Some(network::run_operators(plan).violation?.0));
 }
 
 #[test]

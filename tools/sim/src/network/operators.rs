@@ -327,6 +327,7 @@ impl Operator<'_> {
         wait(self.network, 1)?;
         let (disk, bytes) = (&self.network.nodes[at].disk, 1 + self.network.random.index(1_000));
         let mut files = disk.list().map_err(|error| Violation::new("damage", error.to_string()))?;
+        files.retain(|name| std::path::Path::new(name).extension().is_some_and(|it| it == "seg"));
         files.sort_unstable();
         let written = |name: &String| {
             let content = disk.content(name)?;
