@@ -317,7 +317,8 @@ impl Table {
         if after == 0 {
             self.entries.begin_anew(id, incarnation, newest);
         } else if incarnation != known.incarnation || after > known.number {
-            // Entries in between were lost. The next comparison of the tables brings them.
+            // Entries in between were lost, or their broker had no link when this table was filled.
+            self.ask(from, id, Version { incarnation, number: newest }, now);
             return Ok(());
         }
         let before = self.entries.version(id).number;

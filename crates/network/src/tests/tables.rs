@@ -35,6 +35,21 @@ fn a_broker_that_connects_while_another_is_asked_about_it_is_asked_itself() {
 }
 
 #[test]
+fn a_change_of_an_unknown_broker_brings_its_earlier_entries_at_once() {
+    let ((mut a, mut b), mut c) = (pair(), Network::new(id(2), "C", 1));
+    a.set(queue("old"), Some(wanted(1)), 0);
+    talk(&mut a, &mut b, 0);
+    b.attach(id(2));
+    c.attach(id(1));
+    // The first comparison leaves A out, as it does with a broker that has no link.
+    while b.say(id(2)).is_some() || c.say(id(1)).is_some() {}
+    a.set(queue("new"), Some(wanted(1)), 0);
+    talk(&mut a, &mut b, 0);
+    talk(&mut b, &mut c, 0);
+    assert_eq!(c.all_demand().count(), 2);
+}
+
+#[test]
 fn a_question_without_an_answer_leads_to_a_comparison_with_the_next_tick() {
     let (_, mut c) = with_open_question();
     c.tick(1_000);
