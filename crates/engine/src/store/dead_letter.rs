@@ -266,8 +266,13 @@ impl Broker {
         let wanted = [expiry_queue, store.dead_event_store()].into_iter().flatten();
         let names: Vec<String> = wanted.map(str::to_owned).collect();
         let dest = store.name.to_string();
+        // A neighbour has named the expiry queue of a queue in transit, with its right for a plain queue of that name.
+        let is_of_neighbour = store.made_by == postroad_record::MadeBy::Transit;
         for name in names {
-            let dead_store = self.storage.state.named_store(&name).filter(|&dead_store| dead_store != key);
+            let state = &self.storage.state;
+            let is_allowed = |dead: &Store| !is_of_neighbour || (dead.is_queue() && !dead.is_transmission());
+            let dead_store =
+                state.named_store(&name).filter(|&dead| dead != key && is_allowed(&state.stores[dead]));
             if dead_store
                 .is_some_and(|dead_store| self.store_dead_letter(dead_store, key, event, &dest, cause))
             {

@@ -70,6 +70,36 @@ fn messages_on_the_way_to_a_consumer_that_leaves_keep_their_order_for_the_next_o
 }
 
 #[test]
+fn messages_go_home_only_over_links_that_let_their_queue_pass() {
+    let mut net = star();
+    let exclude = serde_json::from_str(r#"[{"kind": "queue", "match": "jobs"}]"#).unwrap();
+    net.link(0, "c", 2, LinkSettings { exclude, ..LinkSettings::default() });
+    play(
+        &mut net,
+        "pass 2
+         abcd: queue jobs exclusive=true
+         c: consume C jobs credit=2
+         a: publish jobs 1..4
+         c: got C = 1 2; ack C 1 2; close C
+         pass 2
+         d: consume D jobs
+         pass 1
+         d: got D = 3 4",
+    );
+}
+
+#[test]
+fn an_exclusive_reader_of_dead_letters_leaves_those_of_other_brokers_to_their_readers() {
+    play(
+        &mut star(),
+        "ac: queue DLQ.x exclusive=true
+         c: consume C DLQ.x
+         pass 2
+         a: consume A DLQ.x; publish DLQ.x 1; got A = 1",
+    );
+}
+
+#[test]
 fn the_copies_of_a_join_keep_their_order_too() {
     let mut net = star();
     play(

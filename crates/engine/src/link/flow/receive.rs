@@ -69,6 +69,8 @@ struct Intake<'a> {
     /// The store that the flow names; `None`: each message names its own.
     target: Option<StoreKey>,
     on_demand: bool,
+    /// The neighbour has the present message on disk.
+    is_stored: bool,
     /// The facts that the latest message brought, and its way. No definition or right changes within a run.
     latest: Option<(Arc<Transit>, Way)>,
 }
@@ -84,7 +86,7 @@ pub(crate) fn take(engine: &mut Engine, key: ProducerKey, messages: Vec<Arriving
     };
     let (conn, link, target, on_demand) =
         (producer.conn(), producer.link(), producer.store(), producer.is_on_demand());
-    let mut intake = Intake { broker, conn, link, inflow, target, on_demand, latest: None };
+    let mut intake = Intake { broker, conn, link, inflow, target, on_demand, is_stored: false, latest: None };
     let mut after = Step(0);
     for arriving in messages {
         intake.broker.storage.work.commit();
@@ -113,6 +115,7 @@ impl Intake<'_> {
     fn take(&mut self, arriving: Arriving) -> Result<Step, Stop> {
         let Arriving { tag, number, stored, message, mut carried } = arriving;
         self.check_claims(number, &carried)?;
+        self.is_stored = stored;
         carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
         let size = message.message.len() as u64;
         self.broker.storage.state.charge_neighbour(self.conn, size, stored).map_err(Stop::Refused)?;
@@ -221,11 +224,19 @@ impl Intake<'_> {
             None => {}
         }
         if is_returning && demand::is_public_queue(&self.state().stores[store]) {
-            let taken = home::take_back(self.broker, store, &event, tries);
+            let taken = home::take_back(self.broker, store, &event, tries).or_else(|refusal| {
+                if refusal.code == Code::MsgTooBig {
+                    self.dead_letter(&event, store, &refusal)
+                } else {
+                    Err(refusal)
+                }
+            });
             self.broker.storage.state.bodies.release(event.body, false);
             return taken;
         }
-        retained::forget_older(self.broker, &event);
+        if self.state().fanout.log == Some(store) {
+            retained::forget_older(self.broker, &event);
+        }
         if self.drops_second_name(store, &event) {
             return Ok(());
         }
@@ -274,7 +285,11 @@ impl Intake<'_> {
         tries: Tries,
     ) -> Result<(), Refusal> {
         let is_returning = event.extra.as_ref().is_some_and(|extra| home::is_returning(&extra.path));
-        let arrival = arrive(self.broker, store, event);
+        let arrival = if is_returning && self.is_stored && self.state().stores[store].is_transmission() {
+            home::pass_on_disk(self.broker, store, event)
+        } else {
+            arrive(self.broker, store, event)
+        };
         if let Arrival::Stored(Some(id)) = arrival {
             keep_tries(&mut self.broker.storage, store, id, tries);
             if is_returning {
@@ -487,10 +502,17 @@ fn way_of_repeated(storage: &mut Storage, topics: StoreKey, carried: &Carried) -
 fn way_home(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
     let (state, to) =
         (&storage.state, carried.transit.as_ref().and_then(|transit| transit.destination.as_ref()));
+    to.map_or(Ok(()), |to| state.check_filters(conn, DestinationKind::Queue, &to.store))?;
     let Some(to) =
         to.filter(|to| to.broker == state.settings.name && transit::passes_through(state, &to.store))
     else {
-        let Way { store, transit } = way_of(storage, conn, carried)?;
+        let Way { mut store, transit } = way_of(storage, conn, carried)?;
+        if let Some((to, transit)) =
+            to.zip(transit.as_ref()).filter(|_| storage.state.stores[store].is_transmission())
+        {
+            store = no_route::way_for(&mut storage.state, &to.broker, &transit.path, Some(&to.store))
+                .unwrap_or(store);
+        }
         return Ok(Way {
             store,
             transit: transit.map(|transit| storage.state.with_link_user(conn, store, transit)),

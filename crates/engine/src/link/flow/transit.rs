@@ -5,6 +5,7 @@ use crate::access::Subject;
 use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
+use postroad_model::definition::DestinationKind;
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
@@ -69,7 +70,9 @@ pub(crate) fn queue_for(
     let state = &storage.state;
     let check = |name: &str| state.check_bringing(conn, &Subject::Queue(name.to_owned()));
     check(name)?;
-    let may_fill = |queue: &String| queue != name && check_queue_name(queue).is_ok() && check(queue).is_ok();
+    let passes =
+        |queue: &str| check(queue).is_ok() && state.filters_let_in(conn, DestinationKind::Queue, queue);
+    let may_fill = |queue: &String| queue != name && check_queue_name(queue).is_ok() && passes(queue);
     let expiry_queue = traits.expiry_queue.clone().filter(may_fill);
     let settings = settings_for(state, &QueueTraits { expiry_queue, ..traits.clone() });
     let Some(&store) = state.queues.get(name) else { return make(storage, name, settings) };

@@ -155,7 +155,10 @@ fn note_unused(state: &mut State, name: &str) {
 }
 
 fn queue_named(state: &State, name: &str) -> Option<StoreKey> {
-    state.queues.get(name).copied().filter(|key| demand::is_public_queue(&state.stores[*key]))
+    // Each broker's dead letters stay with it, so their consumers need no owner.
+    let is_shared =
+        |key: &StoreKey| demand::is_public_queue(&state.stores[*key]) && !state.is_dead_letter_queue(*key);
+    state.queues.get(name).copied().filter(is_shared)
 }
 
 /// The facts about a queue at this broker.

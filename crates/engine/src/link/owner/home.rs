@@ -6,7 +6,9 @@
 
 use crate::broker::Broker;
 use crate::client::redelivery::Tries;
+use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::receive;
 use crate::link::routing::{no_route, replay};
 use crate::queue::owners::Keys;
@@ -118,7 +120,8 @@ impl Sweep {
 fn send_home(broker: &mut Broker, key: StoreKey, id: EventId, home: BrokerId) -> Option<(StoreKey, EventId)> {
     let state = &mut broker.storage.state;
     let name = state.links.network.as_ref()?.name(home)?.to_string();
-    let over = no_route::way_without(state, &name, &[])
+    let queue = Arc::clone(&state.stores[key].name);
+    let over = no_route::way_for(state, &name, &[], Some(&queue))
         .filter(|_| state.links.named_brokers.get(name.as_str()) == Some(&home))?;
     let store = &state.stores[key];
     let mut extra = store.log[id].event.extra.as_deref()?.clone();
@@ -132,6 +135,15 @@ fn send_home(broker: &mut Broker, key: StoreKey, id: EventId, home: BrokerId) ->
 /// Whether a message that has passed these stores is on its way home.
 pub(crate) fn is_returning(path: &[StoreUid]) -> bool {
     path.first() == Some(&RETURNING)
+}
+
+/// Stores a message on its way home in a transmission queue: on disk, as at the broker before, even if it is not durable.
+pub(crate) fn pass_on_disk(broker: &mut Broker, over: StoreKey, event: &StoredEvent) -> Arrival {
+    let facts = Facts { stays_on_disk: true, ..Facts::of(event) };
+    match broker.admit(over, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts)) {
+        Ok(()) => Arrival::Stored(Some(broker.store_event(over, event.body, &facts, event.extra.clone()))),
+        Err(refusal) => refusal.into(),
+    }
 }
 
 /// A message on its way home was stored in a transmission queue.
@@ -165,10 +177,10 @@ fn place_in(queue: &Store, origin: Origin, path: &mut Vec<StoreUid>) -> Option<E
     id.filter(|id| (1..queue.next_id).contains(id))
 }
 
-/// Stores a message that has come home. It was admitted before, so it needs no room.
+/// Stores a message that has come home. One that has a place there was admitted before, so it needs no room.
 ///
 /// # Errors
-/// `DISK_FULL`
+/// The refusals of admission.
 pub(crate) fn take_back(
     broker: &mut Broker,
     key: StoreKey,
@@ -191,11 +203,13 @@ pub(crate) fn take_back(
         return Ok(());
     }
     let durable = store.keeps_on_disk(event.durable);
+    state.check_size(store, state.bodies.size(event.body))?;
     if durable {
         state.check_disk(&store.name)?;
     }
     let (facts, extra) = (Facts::of(event), Some(Arc::new(extra)));
     let Some(id) = place else {
+        broker.admit(key, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts))?;
         let id = broker.store_event(key, event.body, &facts, extra);
         receive::keep_tries(&mut broker.storage, key, id, tries);
         return Ok(());

@@ -107,8 +107,19 @@ fn leads_back(state: &State, queue: &str, passed: &[BrokerId]) -> bool {
 
 /// The transmission queue of the shortest open way to a broker that leads through none of these.
 pub(crate) fn way_without(state: &mut State, to: &str, passed: &[BrokerId]) -> Option<StoreKey> {
+    way_for(state, to, passed, None)
+}
+
+/// The same over links whose filters and rights let a queue pass.
+pub(crate) fn way_for(
+    state: &mut State,
+    to: &str,
+    passed: &[BrokerId],
+    queue: Option<&str>,
+) -> Option<StoreKey> {
+    let key = queue.map(|queue| postroad_network::Key::Queue(queue.into()));
     let broker = *state.links.named_brokers.get(state.links.rosters.renamed(to).unwrap_or(to))?;
-    let next = state.links.network.as_mut()?.next_hop(broker, passed, None, 0)?;
+    let next = state.links.network.as_mut()?.next_hop(broker, passed, key.as_ref(), 0)?;
     let queue = *state.queues.get(state.links.sending_link(next)?.transmission_queue()?)?;
     state.store(queue)?.is_transmission().then_some(queue)
 }
