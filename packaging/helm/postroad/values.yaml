@@ -44,8 +44,7 @@ storage:
 
 resources:
   requests: { cpu: 500m, memory: 1Gi }
-  # The broker's limits for memory follow this one.
-  limits: { memory: 1Gi }
+  # With `limits: { memory: 1Gi }` the broker's limits for memory follow that one.
 
 podAnnotations: {}
 nodeSelector: {}

@@ -237,10 +237,12 @@ fn place_of_dead(event: &StoredEvent) -> Result<Address, Refusal> {
 }
 
 /// When a dead letter expires if it goes on now: what was left of its life when it died is left again (DLQ-4).
+/// Another message keeps its expiry.
 fn life_left(state: &State, event: &StoredEvent) -> u64 {
     let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
     match dead.filter(|dead| dead.expires > dead.time) {
         Some(dead) => state.now.wall.saturating_add(dead.expires - dead.time),
+        None if dead.is_none() => event.expires,
         None => 0,
     }
 }

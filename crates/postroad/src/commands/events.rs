@@ -56,11 +56,16 @@ impl PurgeArgs {
         let mut body = self.body();
         let counted = api.post(&path.clone().flag("dry_run", true), body.clone())?.body;
         let more = if counted["more"] == true { " or more" } else { "" };
-        let question = format!("Remove {}{more} of '{}' for good?", counted["purged"], written(name));
-        if counted["purged"] != 0 && !print::asks(&question)? {
+        // Only a purge without bounds takes scheduled messages, too.
+        let is_all = body.is_empty();
+        let rest = if is_all { ", and all that is scheduled or comes meanwhile," } else { "" };
+        let question = format!("Remove {}{more} of '{}'{rest} for good?", counted["purged"], written(name));
+        if (is_all || counted["purged"] != 0) && !print::asks(&question)? {
             return Err(Failure::failed("nothing was removed"));
         }
-        body.insert("to".to_owned(), counted["to"].clone());
+        if !is_all {
+            body.insert("to".to_owned(), counted["to"].clone());
+        }
         removed(api, path, body)
     }
 }

@@ -89,8 +89,9 @@ impl Collector {
         for variable in ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"] {
             for (name, value) in pairs(variable)? {
                 let header = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(value).ok());
+                // The text may be a credential, so the error does not show it.
                 let (name, value) = header
-                    .ok_or_else(|| std::io::Error::other(format!("'{name}' in {variable} is no header")))?;
+                    .ok_or_else(|| std::io::Error::other(format!("an entry of {variable} is no header")))?;
                 headers.insert(name, value);
             }
         }
