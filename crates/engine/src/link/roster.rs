@@ -30,7 +30,7 @@ const MAX_FORMER: usize = 64;
 pub(crate) struct Roster {
     pub(crate) name: String,
     /// Names that lead to it until another broker takes them, oldest first.
-    former: Vec<String>,
+    pub(crate) former: Vec<String>,
     /// Rises when the broker is retired, and when it comes back all the same: it is odd while the broker is retired.
     pub(crate) term: u32,
     /// The filters of its durable subscriptions, by their names in the network.

@@ -48,6 +48,18 @@ struct Gone {
     has_name: bool,
 }
 
+impl Gone {
+    /// Whether a name is its present or a former one, and leads to no other broker.
+    fn is_called(&self, state: &State, name: &str) -> bool {
+        let rosters = &state.links.rosters;
+        let had_it =
+            |id: &BrokerId| rosters.all.get(id).is_some_and(|it| it.former.iter().any(|it| it == name));
+        let is_former = rosters.renamed(name) == Some(&self.name)
+            || (rosters.is_retired(name) && self.ids.iter().any(had_it));
+        self.has_name && (name == self.name || is_former)
+    }
+}
+
 /// How far the queues have been gone through.
 #[derive(Debug, Default)]
 struct Scan {
@@ -359,7 +371,7 @@ fn waiting_for(
     let joined: BTreeMap<StoreKey, &Join> = joins_to(state, gone)
         .filter_map(|join| Some((flow::joins::queue_of(state, join.key)?, join)))
         .collect();
-    let flows = state.links.outflows.values().filter(|flow| gone.has_name && *flow.to == *gone.name);
+    let flows = state.links.outflows.values().filter(|flow| gone.is_called(state, &flow.to));
     let in_doubt: BTreeMap<_, _> = flows.map(|flow| (flow.key, flow.queue)).collect();
     let kept = gone.ids.iter().filter_map(|id| state.queues.get(kept_queue(*id).as_str()));
     let others = state.queues.iter().filter(|(name, _)| gone.has_name && kept_for(name).is_none());
@@ -402,8 +414,8 @@ fn waiting_for(
                 Hold::Given(_) => continue,
                 _ if join.is_some() => Reason::Joined,
                 _ if !store.is_transmission() || flow::joins::join_of(state, key).is_some() => continue,
-                _ if to == Some(&gone.name) => Reason::Addressed,
-                _ if to.is_some() && *store.name == *gone.name => Reason::Passing,
+                _ if to.is_some_and(|to| gone.is_called(state, to)) => Reason::Addressed,
+                _ if to.is_some() && gone.is_called(state, &store.name) => Reason::Passing,
                 _ => continue,
             };
             waiting.push((key, event.id, reason));
