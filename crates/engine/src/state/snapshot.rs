@@ -104,9 +104,7 @@ impl State {
             if store.deleted {
                 self.visit_jobs(|job| job.store() == Some(store.key), visit);
             }
-            // The origins of a queue of kept publications are marks.
-            let has_memory = store.remembers_on_disk() || crate::topic::kept::kept_for(&store.name).is_some();
-            if has_memory && !deleted::is_gone(self, store) {
+            if has_durable_memory(store) && !deleted::is_gone(self, store) {
                 visit_memory(store, self.now.wall, visit);
             }
         }
@@ -357,6 +355,11 @@ fn visit_store(store: &Store, visit: &mut dyn FnMut(Record)) {
         visit(Record::StoreUidRenewed { store: key, uid, from });
     }
     visit(Record::IdsReserved { store: key, below: store.horizon() });
+}
+
+/// Whether the origins of a store outlive a restart. Those of a queue of kept publications are marks.
+fn has_durable_memory(store: &Store) -> bool {
+    store.remembers_on_disk() || crate::topic::kept::kept_for(&store.name).is_some()
 }
 
 /// Visits the origins and message-ids that a store remembers.

@@ -24,7 +24,7 @@ const SITES: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Deed {
-    /// So many messages with one message-id or group, each of which fails so often.
+    /// `count` messages with one message-id or group, each of which fails `failures` times.
     Send { site: usize, queue: usize, count: usize, name: u8, failures: u32 },
     /// A consumer attaches. It takes so many messages, and then hangs.
     Attach { site: usize, queue: usize, credit: u64 },
