@@ -154,7 +154,8 @@ def test_no_command_panics_with_every_global_flag_and_variable(tmp_path):
 
     def leaves(path):
         text = run(*path, "-h").stdout
-        listed = re.search(r"(?ms)^Commands:\n(.*?)^$", text)
+        # The first page has its commands in groups.
+        listed = re.search(r"(?ms)^Commands:\n(.*?)^$" if path else r"(?ms)^Usage:(.*?)^Options:", text)
         below = [name for name in re.findall(r"(?m)^  ([a-z][\w-]*)", listed[1] if listed else "") if name != "help"]
         if not below:
             yield path, text
