@@ -72,8 +72,12 @@ impl Ledger {
     }
 
     /// Of a broker's disk only so much is `left`. A copy of a publication that only passes there excuses nothing.
+    /// A message whose store was lost lies in a queue `salvaged.N`, of which the operator was told: no consumer is owed it.
     pub(super) fn lose_disk(&mut self, at: usize, account: &Account, left: &Account) {
-        let lost = |is_meant: fn(&str) -> bool| &account.numbers_in(is_meant) - &left.numbers_in(is_meant);
+        let lost = |is_meant: fn(&str) -> bool| {
+            &account.numbers_in(is_meant)
+                - &left.numbers_in(|name| is_meant(name) && !name.starts_with("salvaged."))
+        };
         let (held, kept) = (lost(|name| !is_keeping(name) && !name.starts_with("$join/")), lost(is_keeping));
         let any = lost(|_| true);
         for (&(number, to), debt) in &mut self.owed {
