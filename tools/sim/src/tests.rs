@@ -194,7 +194,7 @@ fn the_ledger_finds_publications_that_the_ways_have_lost() {
 fn the_ledger_finds_other_faults_of_operators_days() {
     the_ledger_finds(Sabotage::NoHearsay, 22);
     the_ledger_finds(Sabotage::CopyAccepted, 1);
-    the_ledger_finds(Sabotage::NoDeadLetters, 1);
+    the_ledger_finds(Sabotage::NoDeadLetters, 19);
 }
 
 #[test]
