@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- The broker under Qpid JMS and ActiveMQ's client. The tests are written once, for Jakarta Messaging (module jakarta,
      Qpid JMS 2.x, ActiveMQ 6); the module javax runs the same sources, with the package renamed while building, against Qpid JMS 1.x
-     and ActiveMQ 5, but for those of frameworks that are written for Jakarta Messaging. -->
+     and ActiveMQ 5, but for those that its pom excludes. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>postroad.interop</groupId>

@@ -53,6 +53,24 @@
       </exclusions>
     </dependency>
     <dependency>
+      <groupId>org.apache.camel</groupId>
+      <artifactId>camel-jms</artifactId>
+      <version>3.22.4</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.camel</groupId>
+      <artifactId>camel-core-languages</artifactId>
+      <version>3.22.4</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.messaginghub</groupId>
+      <artifactId>pooled-jms</artifactId>
+      <version>1.2.4</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
       <groupId>org.jboss.narayana.jta</groupId>
       <artifactId>narayana-jta</artifactId>
       <version>5.13.1.Final</version>
@@ -94,7 +112,7 @@
               <target>
                 <delete dir="${sources}" />
                 <copy todir="${sources}" encoding="UTF-8">
-                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/*FrameworksTest.java,**/GuidesTest.java,**/DeviceTest.java" />
+                  <fileset dir="${project.basedir}/../jakarta/src/test/java" excludes="**/FrameworksTest.java,**/ActiveMqProtocolsTest.java,**/GuidesTest.java,**/DeviceTest.java" />
                   <filterchain>
                     <tokenfilter>
                       <replacestring from="jakarta.jms" to="javax.jms" />
