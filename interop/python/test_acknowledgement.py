@@ -207,11 +207,11 @@ def test_redelivery_waits_longer_each_time(broker):
 
 
 def test_other_messages_pass_a_delayed_one_on_a_queue_and_wait_on_an_ordered_object(broker):
-    broker.queues("q", redelivery_delay="1500ms")
+    broker.queues("q", redelivery_delay="50s")
     put(broker, 1, 2)
     receiver = broker.connect().receiver("q")
     receiver.receive().modify(failed=True)
-    assert receiver.receive(timeout=1.2).body == 2
+    assert receiver.receive().body == 2
     broker.channels("c", retention="interest")
     broker.object("c", "d", redelivery_delay="500ms")
     broker.connect().sender("c", capability="topic").send_all([1, 2])

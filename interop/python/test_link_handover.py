@@ -104,7 +104,7 @@ def test_default_transmission_queues_that_face_each_other_keep_no_message(make_b
     eventually(lambda: a.depth("DLQ", "queues") + b.depth("DLQ", "queues"), 1)
     finder = b if b.depth("DLQ", "queues") else a
     assert letters(finder) == [("lost", "ROUTE_LOOP", 0)]
-    assert (a.show("links", "B")["given"], a.show("links", "B")["waiting"]) == (0, 0)
+    eventually(lambda: (a.show("links", "B")["given"], a.show("links", "B")["waiting"]), (0, 0))
     traced = a.cli("explain", "Q@NOWHERE", "--trace")
     assert traced.returncode == 1 and "ROUTE_LOOP" in traced.stdout
     proves("addressing:49", "ARR-6")
@@ -255,6 +255,9 @@ def test_the_sender_dies_before_or_between_its_messages(hand_over):
 
 
 def test_a_line_is_cut_before_the_receiver_has_stored_anything(hand_over):
+    # A gives nothing before B has given it credit.
+    hand_over.send(0)
+    hand_over.finish(0)
     # B gets nothing of what A sends.
     hand_over.line.hold("there")
     hand_over.send(1, 2, 3)

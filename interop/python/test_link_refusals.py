@@ -84,8 +84,8 @@ def test_brokers_of_one_name_are_not_linked_with_the_same_neighbour(pair, make_b
     namesake = make_broker(name="A")
     namesake.api.must("PUT", "links", "B", body={"address": [b.url]})
     eventually(lambda: "give one of them another name" in namesake.api.must("GET", "links", "B")["reason"])
-    assert "'A'" in namesake.api.must("GET", "links", "B")["reason"]
-    assert "another broker named 'A' is connected" in b.tail()
+    eventually(lambda: "'A'" in namesake.api.must("GET", "links", "B")["reason"])
+    eventually(lambda: "another broker named 'A' is connected" in b.tail())
     a.connect().sender("PAY@B").send("of the first one")
     assert b.connect().receiver("PAY").accept(1) == ["of the first one"]
     proves("NET-E05")
@@ -156,7 +156,6 @@ def test_a_message_that_is_too_large_for_a_neighbour_stays_and_others_go_on(make
     letter = a.connect().receiver("DLQ").receive()
     assert letter.annotations["x-opt-postroad-dl-reason"] == "MSG_TOO_BIG"
     assert len(letter.body) == 20_000
-    said = a.tail()
-    assert "too large for a neighbour" in said and "limit=10240" in said
+    eventually(lambda: "too large for a neighbour" in a.tail() and "limit=10240" in a.tail())
     assert a.link_state("B") == "running"
     proves("NET-E08", "NET-1008")

@@ -67,6 +67,7 @@ def test_a_message_passes_a_broker_in_between(line):
     a.connect().sender("PAY@C").send("far")
     assert c.connect().receiver("PAY").accept(1) == ["far"]
     assert b.depth("PAY", "queues") == 0
+    eventually(lambda: len(a.api.must("GET", "network", "topology")["links"]), 4)
     network = json.loads(must(a.cli("net", "topology", "--json")))
     assert [(n["name"], n["via"], n["hops"]) for n in network["brokers"]] == [("B", "B", 1), ("C", "B", 2)]
     ends = {(link["broker"], link["to"]) for link in network["links"]}
@@ -165,9 +166,12 @@ def test_a_link_says_why_it_does_not_run(broker, make_broker):
     away = make_broker(name="B")
     away.kill()
     must(broker.cli("link", "create", "B", "--to", "B", "--address", away.url))
-    eventually(lambda: broker.link_state("B"), "retrying")
-    link = broker.api.must("GET", "links", "B")
-    assert "refused" in link["reason"] and link["next_call_in_ms"] > 0
+
+    def waits_to_call_again():
+        link = broker.api.must("GET", "links", "B")
+        return link["state"] == "retrying" and "refused" in link["reason"] and link["next_call_in_ms"] > 0
+
+    eventually(waits_to_call_again)
     # Messages wait for it all the same.
     broker.connect().sender("PAY@B").send("later", durable=True)
     assert broker.api.must("GET", "links", "B")["waiting"] == 1

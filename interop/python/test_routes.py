@@ -88,8 +88,6 @@ def test_light_load_takes_the_shortest_way(mesh, consumed_at_e):
         mesh.await_routes("B", queue, **ALL)
         before = mesh.crossed("BE", "BA", "BC", "AF", "CD", "FE", "DE")
         one_at_a_time(sender, receiver, 300)
-        # The neighbour's word that it has the last one may come after the message itself.
-        eventually(lambda: mesh.crossed("BE")[0] - before[0] >= 300)
         after = mesh.crossed("BE", "BA", "BC", "AF", "CD", "FE", "DE")
     assert [now - then for now, then in zip(after, before)] == [300, 0, 0, 0, 0, 0, 0]
     proves("network:5.3", "NET-301")
@@ -376,8 +374,7 @@ def test_a_queue_that_is_not_diverted_waits_for_its_best_way(triangle):
         for queue in (divert, wait):
             triangle.await_routes("A", queue, B=-5, C=-6)
             send(sender.sender(queue), numbers(1, 20))
-        eventually(lambda: triangle.held("B", wait), numbers(1, 10))
-        assert triangle.held("A", wait) == numbers(11, 20)
+        eventually(lambda: (triangle.held("B", wait), triangle.held("A", wait)), (numbers(1, 10), numbers(11, 20)))
         eventually(lambda: sorted(triangle.held("B", divert)), numbers(1, 20))
     proves("network:5.14", "NET-414")
 

@@ -40,7 +40,7 @@ def encrypted(make_broker, request):
         broker.ca = "tls/ca.pem"
     assert made.returncode == 0, made.stderr
     broker.config.write_text(text)
-    broker.ready = lambda: "serving HTTP" in broker.tail(2)
+    broker.ready = lambda: "serving HTTP" in broker.tail()
     return broker.start()
 
 

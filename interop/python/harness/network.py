@@ -113,7 +113,9 @@ class Network:
         return self[link[0]].api.must("GET", "links", link[1])
 
     def crossed(self, *links):
-        """How many messages crossed each link so far."""
+        """How many messages crossed each link so far. A message counts when the neighbour's word has come, which may be after its
+        consumer has it."""
+        eventually(lambda: [self.show_link(link)["given"] for link in links], [0] * len(links))
         return [self.show_link(link)["forwarded_total"] for link in links]
 
     @contextlib.contextmanager

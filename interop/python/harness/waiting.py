@@ -6,11 +6,17 @@ PATIENCE_S = 15.0
 
 
 def eventually(look, expected=True, within=PATIENCE_S):
-    """Call `look` until it returns `expected`; fail with what it returned last. Returns that value."""
+    """Call `look` until it returns `expected`; fail with what it returned last. Returns that value.
+
+    A look at an item or a member that is not there yet counts as "not yet", too.
+    """
     deadline = time.monotonic() + within
     pause = 0.005
     while True:
-        seen = look()
+        try:
+            seen = look()
+        except (LookupError, StopIteration) as missing:
+            seen = missing
         if seen == expected:
             return seen
         if time.monotonic() > deadline:
