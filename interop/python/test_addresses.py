@@ -80,8 +80,9 @@ def test_the_dead_letter_queue_is_there_from_the_start(make_broker):
 def test_evidence_does_not_expire(broker):
     broker.queues("q")
     client = broker.connect()
+    receiver = client.receiver("q", credit=1)
     client.sender("q").send("x", ttl=0.6)
-    client.receiver("q").receive().reject()
+    receiver.receive().reject()
     eventually(lambda: broker.depth("DLQ", "queues"), 1)
     time.sleep(1.0)
     assert [m.body for m in client.receiver("DLQ").drain()] == ["x"]

@@ -33,9 +33,9 @@ def test_a_delayed_message_comes_when_it_is_due_and_not_before(q):
     receiver = client.receiver("q", credit=10)
     sender = client.sender("q", capability="queue")
     due = now_ms() + 1500
-    sender.send("time", annotations={TIME: timestamp(due), DELAY: ulong(1)})
-    sender.send("delay", annotations={DELAY: ulong(500)})
-    sender.send("past", annotations={TIME: timestamp(1)})
+    sender.start("time", annotations={TIME: timestamp(due), DELAY: ulong(1)})
+    sender.start("delay", annotations={DELAY: ulong(500)})
+    sender.start("past", annotations={TIME: timestamp(1)})
     sender.send("none")
     assert receiver.accept(3) == ["past", "none", "delay"]
     last = receiver.receive()
@@ -74,10 +74,10 @@ def test_a_delayed_event_has_the_id_of_its_time(broker):
 
 def test_delayed_messages_survive_a_kill_and_are_cancelled(q):
     sender = q.connect().sender("q", capability="queue")
+    due = now_ms() + 2500
     for body, delay in (("late", HOUR_MS), ("soon", 2500), ("cancelled", HOUR_MS)):
         sender.send(body, durable=True, annotations={DELAY: delay})
     sender.send("in memory", annotations={DELAY: 1})
-    due = now_ms() + 2400
     eventually(lambda: q.depth("q", "queues"), 1)
     q.restart("kill")
     assert scheduled(q, "q") in ([(2, "soon"), (1, "late"), (3, "cancelled")], [(1, "late"), (3, "cancelled")])

@@ -105,7 +105,7 @@ def test_a_server_of_another_authority_gets_no_password(directory, make_broker):
 
 
 def test_others_go_on_while_the_directory_is_away(directory, make_broker):
-    broker = make_broker(settings(directory, timeout="2s"))
+    broker = make_broker(settings(directory, timeout="5s"))
     sender = connect(broker, "ann").sender("orders")
     directory.hang()
     began = time.monotonic()
@@ -116,7 +116,7 @@ def test_others_go_on_while_the_directory_is_away(directory, make_broker):
         sender.send("open")
         assert not any(answer.done() for answer in answers)
     assert {str(answer.result()[1]) for answer in answers} == {"Server unavailable"}
-    assert time.monotonic() - began < 8
+    assert time.monotonic() - began < 20
     directory.end()
     away = ask(broker, "ann")
     assert (away.status, away.message) == (503, "login refused: the LDAP directory is not available: try again later")

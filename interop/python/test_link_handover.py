@@ -115,6 +115,12 @@ def test_messages_wait_for_room_in_order_and_then_become_dead_letters(line):
     c.queues("SMALL", capacity=1)
     c.queues("OTHER")
     alias(a, "C", "C", "B")
+
+    def let_wait(attempts):
+        c.api.must("PATCH", "links", "B", body={"message_retry_count": attempts})
+        eventually(lambda: (b.link_state("C"), c.link_state("B")), ("running", "running"))
+
+    let_wait(200)
     sender = a.connect().sender("SMALL@C")
     sender.send_all(["first", "second", "third"], durable=True)
     eventually(lambda: c.depth("SMALL", "queues"), 1)
@@ -123,6 +129,7 @@ def test_messages_wait_for_room_in_order_and_then_become_dead_letters(line):
     assert [receiver.accept(1) for _ in range(3)] == [["first"], ["second"], ["third"]]
     assert c.depth("DLQ", "queues") == 0
     receiver.close()
+    let_wait(LINK["message_retry_count"])
     sender.send_all(["stays", "never"], durable=True)
     assert letters(c) == [("never", "QUEUE_FULL", 2053)]
     assert c.connect().receiver("SMALL").accept(1) == ["stays"]

@@ -138,10 +138,11 @@ def test_expired_messages_are_never_delivered(broker):
 
 
 def test_a_delivery_does_not_expire_under_its_consumer(q):
-    put(q, "short", ttl=0.3)
-    receiver = q.connect().receiver("q")
+    client = q.connect()
+    receiver = client.receiver("q", credit=1)
+    client.sender("q").send("short", ttl=0.5)
     message = receiver.receive()
-    receiver.nothing(0.5)
+    receiver.nothing(0.7)
     message.accept()
     eventually(lambda: depth(q), 0)
     assert q.depth("DLQ", "queues") == 0

@@ -40,7 +40,8 @@ def encrypted(make_broker, request):
         broker.ca = "tls/ca.pem"
     assert made.returncode == 0, made.stderr
     broker.config.write_text(text)
-    broker.ready = lambda: "serving HTTP" in broker.tail()
+    broker.log.unlink()
+    broker.ready = lambda: all(f"serving {protocol}" in broker.tail() for protocol in ("AMQP", "HTTP"))
     return broker.start()
 
 

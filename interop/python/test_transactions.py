@@ -67,9 +67,10 @@ def test_one_that_nobody_ends_is_rolled_back(make_broker):
     broker.queues("in", "out")
     put(broker, "in", 1)
     client = broker.connect()
+    taken, sender = client.receiver("in").take(1), client.sender("out")
     transaction = Coordinator(client).begin()
-    transaction.accept(*client.receiver("in").take(1))
-    transaction.send(client.sender("out"), "never")
+    transaction.accept(*taken)
+    transaction.send(sender, "never")
     # The message is another consumer's as soon as the time is over.
     assert broker.connect().receiver("in").receive(timeout=20).delivery_count == 1
     with pytest.raises(Refused) as refused:

@@ -11,8 +11,7 @@ import time
 from proton import SSL, Connection, Endpoint, Terminus, Transport, symbol
 
 from harness.links import Receiver, Sender, filters
-
-PATIENCE_S = 10.0
+from harness.waiting import PATIENCE_S
 
 
 class Refused(Exception):

@@ -5,6 +5,7 @@ import time
 from proton import Described, Endpoint, symbol
 
 from harness.message import Message, encode
+from harness.waiting import PATIENCE_S
 
 SELECTOR = symbol("apache.org:selector-filter:string")
 NO_LOCAL = symbol("apache.org:no-local-filter:list")
@@ -165,7 +166,7 @@ class Receiver(_Link):
         self.link.flow(count)
         self.client.pump()
 
-    def receive(self, timeout=10.0):
+    def receive(self, timeout=PATIENCE_S):
         """The next message; gives credit for it if none is left."""
         if not self.link.credit and not self._complete():
             self.link.flow(1)
@@ -174,14 +175,14 @@ class Receiver(_Link):
             self.check()
         return self._take()
 
-    def take(self, count, timeout=10.0):
+    def take(self, count, timeout=PATIENCE_S):
         """So many messages, unsettled."""
         missing = count - self.link.credit - self.link.queued
         if missing > 0:
             self.link.flow(missing)
         return [self.receive(timeout) for _ in range(count)]
 
-    def accept(self, count, timeout=10.0):
+    def accept(self, count, timeout=PATIENCE_S):
         """Take so many messages and accept each; their bodies."""
         bodies = []
         for message in self.take(count, timeout):

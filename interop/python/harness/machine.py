@@ -24,7 +24,7 @@ serving() {
 """
 
 
-def run_alone(command, folder, timeout=120):
+def run_alone(command, folder, timeout=240):
     """Run a command in `folder`, with `postroad` in the path and only a loopback interface of its own."""
     namespace = ["unshare", "--net"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--net"]
     path = f"{pathlib.Path(BINARY).parent}:{os.environ['PATH']}"

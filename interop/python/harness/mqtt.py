@@ -10,7 +10,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
-PATIENCE_S = 15.0
+from harness.waiting import PATIENCE_S
 
 
 class Patient(paho.Client):

@@ -4,7 +4,8 @@ import queue
 
 import stomp
 
-PATIENCE_S = 15.0
+from harness.waiting import PATIENCE_S
+
 CLIENTS = {"1.0": stomp.Connection10, "1.1": stomp.Connection11, "1.2": stomp.Connection12}
 
 

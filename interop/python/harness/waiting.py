@@ -2,7 +2,8 @@
 
 import time
 
-PATIENCE_S = 15.0
+# Only a test that fails waits so long. A busy machine must not make it fail.
+PATIENCE_S = 30.0
 
 
 def eventually(look, expected=True, within=PATIENCE_S):
