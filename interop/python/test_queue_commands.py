@@ -1,12 +1,15 @@
 """An operator's work with messages: pause, move, export, import, delay."""
 
 import json
+import pty
+import subprocess
 import uuid
 
 import proton
 import pytest
 
 from harness import eventually
+from harness.broker import BINARY
 
 NASTY = '=1+1,"<b>\'$(x)\\\n\x1b[2J\u2028'
 
@@ -41,6 +44,32 @@ def test_messages_move_by_filter_by_id_or_all_and_never_by_default(broker):
     for choice in (["--filter", "n = 2"], ["--id", "2"], ["--all"]):
         must(broker, "queue", "move", "from", "to", *choice)
     assert broker.connect().receiver("to").accept(4) == ["m2", "m1", "m0", "m3"]
+
+
+def test_a_moved_message_keeps_its_expiry(broker):
+    broker.queues("from", "to")
+    broker.connect().sender("from").send("x", ttl=3_600)
+
+    def expiry(queue):
+        return broker.api.must("GET", "queues", queue, "browse")["items"][0]["expires"]
+
+    before = expiry("from")
+    must(broker, "queue", "move", "from", "to", "--all")
+    assert expiry("to") == before > 0
+
+
+@pytest.mark.parametrize("answer, left", [("n", 1), ("y", 0)])
+def test_a_purge_on_a_terminal_asks_and_takes_scheduled_messages_too(broker, answer, left):
+    broker.queues("jobs")
+    must(broker, "send", "jobs", "now")
+    must(broker, "send", "jobs", "later", "--delay", "1h")
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
+        keys.write(f"{answer}\n".encode())
+        purge = [BINARY, "queue", "purge", "jobs", "--all", "--url", broker.api.root]
+        subprocess.run(purge, stdin=screen, stdout=screen, stderr=screen, timeout=60, check=not left)
+    jobs = broker.show("queues", "jobs")
+    assert (jobs["depth"], jobs["scheduled"]) == (left, left)
 
 
 def test_an_export_is_json_and_its_import_keeps_every_type(broker):
