@@ -60,6 +60,8 @@ usage: cargo xtask COMMAND
                     every line of docs/benchmarks.md in one run; with `compare` beside Artemis and RabbitMQ
   bench activemq [--quick] [--program POSTROAD]
                     Postroad beside ActiveMQ 6, under ActiveMQ's client
+  bench network PROGRAM [--quick] [--program POSTROAD] [--data-dir DIR]
+                    this build and another one in turns: queues, durable publications and groups over links
   bench against PROGRAM [--quick] [--only LINE]…
                     this build and another `postroad` in turns, 15 rounds; fails where this one is a tenth slower.
                     Lines of several loads run only when named, twice for each build and without a verdict

@@ -14,7 +14,7 @@ use crate::workspace::{Workspace, read_list};
 const LAST: &str = "115e5c04";
 
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
-const BESIDE: [&str; 2] = ["test_cluster_upgrade.py", "test_link_upgrade.py"];
+const BESIDE: [&str; 3] = ["test_cluster_upgrade.py", "test_link_upgrade.py", "long_link_upgrade.py"];
 
 /// Files that assert nothing, and that the release's tests get in today's form: they let the tests run beside each other, and
 /// with Debian's Go and Node.

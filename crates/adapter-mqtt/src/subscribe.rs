@@ -7,7 +7,7 @@ use crate::message::QUEUES;
 use crate::refusal::reason_for_filter;
 use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
-    SessionRequest, Sharing, Subscription, is_elsewhere,
+    NETWORK, NETWORK_OBJECT, SessionRequest, Sharing, Subscription, is_elsewhere,
 };
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::EventId;
@@ -138,6 +138,10 @@ impl Adapter {
         commands: &mut Vec<Command>,
     ) {
         self.subscribing.refused.remove(&filter);
+        if let Some(topics) = filter.strip_prefix(NETWORK) {
+            // Its retained messages come from the session's queue.
+            self.delivering.filters.insert(topics.to_owned(), granted_elsewhere(options));
+        }
         // A client that subscribes again only changes the options.
         let known = self.subscribing.by_filter.get(&filter).copied();
         if let Some(source) = known.and_then(|link| self.delivering.sources.get_mut(&link)) {
@@ -222,6 +226,10 @@ impl Adapter {
 
     pub(crate) fn on_unsubscribe(&mut self, unsubscribe: Unsubscribe, commands: &mut Vec<Command>) {
         let Unsubscribe { id, filters, .. } = unsubscribe;
+        for filter in &filters {
+            // The end of a subscription of the network detaches its consumers, which would end the connection.
+            self.leave_place(&format!("{NETWORK}{filter}"), commands);
+        }
         self.ask(SessionRequest::Unsubscribe { id, filters }, commands);
     }
 
@@ -234,19 +242,24 @@ impl Adapter {
             .map(|(_, existed)| if *existed { reason::SUCCESS } else { reason::NO_SUBSCRIPTION_EXISTED });
         let reasons = reasons.collect();
         for (filter, _) in ended {
-            self.delivering.filters.remove(filter);
-            self.subscribing.refused.remove(filter);
-            let Some(link) = self.subscribing.by_filter.remove(filter) else { continue };
-            self.answer_link(link, self.delivering.sources.get(&link).map_or(0, |source| source.options.qos));
-            self.delivering.flush(commands);
-            self.subscribing.links.remove(&link);
-            let source = self.delivering.sources.remove(&link);
-            if let Some(consumer) = source.and_then(|source| source.consumer()) {
-                let (mode, leftover) = (CloseMode::Detach, Leftover::MaybeSeen);
-                commands.push(Command::CloseConsumer { consumer, mode, leftover });
-            }
+            self.delivering.filters.remove(filter.strip_prefix(NETWORK).unwrap_or(filter));
+            self.leave_place(filter, commands);
         }
         self.send(&Packet::UnsubAck(SubAck { id, reasons, properties: None }));
+    }
+
+    /// Detaches from the place of a filter, if it has one.
+    fn leave_place(&mut self, filter: &str, commands: &mut Vec<Command>) {
+        self.subscribing.refused.remove(filter);
+        let Some(link) = self.subscribing.by_filter.remove(filter) else { return };
+        self.answer_link(link, self.delivering.sources.get(&link).map_or(0, |source| source.options.qos));
+        self.delivering.flush(commands);
+        self.subscribing.links.remove(&link);
+        let source = self.delivering.sources.remove(&link);
+        if let Some(consumer) = source.and_then(|source| source.consumer()) {
+            let (mode, leftover) = (CloseMode::Detach, Leftover::MaybeSeen);
+            commands.push(Command::CloseConsumer { consumer, mode, leftover });
+        }
     }
 
     /// The subscriptions that the session had when the client came back to it.
@@ -271,11 +284,20 @@ fn granted_elsewhere(options: FilterOptions) -> FilterOptions {
     FilterOptions { qos: options.qos.min(QoS::AtLeastOnce as u8), ..options }
 }
 
-/// How to read `$share/GROUP/FILTER` or `$queue/NAME`.
+/// How to read `$share/GROUP/FILTER`, `$queue/NAME`, or a subscription of the network.
 fn place_of(filter: &str) -> Result<ConsumerSpec, Refusal> {
     if let Some(queue) = filter.strip_prefix(QUEUES) {
         let address = Address::parse(queue, Some(Kind::Queue))?;
         return Ok(ConsumerSpec::new(ConsumerSource::Address(address)));
+    }
+    if let Some(topics) = filter.strip_prefix(NETWORK) {
+        let address = Address { kind: Some(Kind::Topic), name: topics.to_owned(), ..Address::default() };
+        let durable = Some(format!("{NETWORK_OBJECT}{topics}"));
+        return Ok(ConsumerSpec {
+            durable,
+            skips_retained: true,
+            ..ConsumerSpec::new(ConsumerSource::Address(address))
+        });
     }
     let shared = filter.strip_prefix(SHARED).unwrap_or_default();
     let (_, topics) = shared.split_once('/').unwrap_or_default();

@@ -171,8 +171,13 @@ pub enum SessionEvent {
     },
 }
 
+/// Stands before a session's filter that is a subscription of the network. No client can write such a filter.
+pub const NETWORK: &str = "#/";
+/// Stands before the filter in the name of that durable subscription.
+pub const NETWORK_OBJECT: &str = "$mqtt/";
+
 /// Whether the client's adapter reads a shared subscription or a queue for a filter, so that the session only remembers it.
 #[must_use]
 pub fn is_elsewhere(filter: &str) -> bool {
-    ["$share/", "$queue/"].iter().any(|prefix| filter.starts_with(prefix))
+    ["$share/", "$queue/", NETWORK].iter().any(|prefix| filter.starts_with(prefix))
 }

@@ -29,6 +29,11 @@ pub(crate) use crate::topic::deliver::put_into;
 pub(crate) use crate::topic::deliver::put_or_wait;
 pub(crate) use crate::topic::deliver::put_retained;
 
+// A named object is shown, deleted or left by its consumer: it may be a subscription of the network, whose queue is a shared one.
+pub(crate) use crate::topic::network::attach::end_everywhere;
+pub(crate) use crate::topic::network::attach::is_consumed_elsewhere;
+pub(crate) use crate::topic::network::queue_of as network_queue_of;
+
 // A publication is admitted and stored: it may be retained, and filters may match its channel.
 pub(crate) use crate::topic::publish::copy_to_topics;
 pub(crate) use crate::topic::publish::has_no_local_topics;

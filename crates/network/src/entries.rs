@@ -3,7 +3,7 @@
 //! A broker has at most one entry for each key. Entries are stored by version, because neighbours ask for "everything after
 //! version N". A second index finds the entries of all brokers for one key.
 
-use crate::entry::{Key, LinkState, Name, Value, Wanted, size};
+use crate::entry::{KEEPS, Key, LinkState, Name, Value, Wanted, size};
 use crate::say::Version;
 use postroad_model::id::BrokerId;
 use smallvec::SmallVec;
@@ -206,6 +206,7 @@ impl Entries {
         if matches!(key, Key::Link(_)) {
             self.topology += 1;
         } else {
+            self.topology += u64::from(matches!(&key, Key::Awaited(name) if &**name == KEEPS));
             self.changed.insert(key);
         }
     }

@@ -20,6 +20,10 @@ pub const MAX_QUEUE_SELECTOR_BYTES: usize = 256 * 1024;
 /// Maximum size of the names of all joins in one entry, in bytes.
 pub const MAX_COPY_BYTES: usize = 64 * 1024;
 
+/// A broker that keeps publications and gives receipts awaits the broker of this name, which none can have. Brokers of earlier versions pass
+/// such an entry on, and would drop one of a new kind.
+pub const KEEPS: &str = "$keeps";
+
 /// The subject of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {

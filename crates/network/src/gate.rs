@@ -1,7 +1,7 @@
 //! The demand that one direction of a link lets through: both of its ends must agree.
 
 use crate::entry::{Key, LinkState};
-use postroad_model::definition::{Crossing, DestinationKind, LinkLimits, Rules};
+use postroad_model::definition::{Crossing, DestinationKind, LinkLimits, Rules, topics_of_queue};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Gate {
@@ -11,6 +11,8 @@ pub(crate) struct Gate {
     leaving: Rules,
     /// Rights and filters of the end that receives. Links of two brokers are not paired, so each of its links counts.
     arriving: Vec<[Rules; 2]>,
+    /// One end is of a release that refuses the queues of subscriptions.
+    pub(crate) is_old: bool,
 }
 
 impl Gate {
@@ -21,7 +23,7 @@ impl Gate {
         if arriving.iter().any(|both| both.iter().all(|rules| rules.0.is_empty())) {
             arriving.clear();
         }
-        Self { limits: link.limits.clone(), leaving: link.border.receive.clone(), arriving }
+        Self { limits: link.limits.clone(), leaving: link.border.receive.clone(), arriving, is_old: false }
     }
 
     pub(crate) const fn admits_all(&self) -> bool {
@@ -38,6 +40,7 @@ impl Gate {
             false => self.limits.may_cross(name),
         };
         crosses
+            && !(self.is_old && topics_of_queue(name).is_some())
             && pass(&self.leaving)
             && (self.arriving.is_empty() || self.arriving.iter().any(|both| both.iter().all(pass)))
     }

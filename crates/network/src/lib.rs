@@ -62,8 +62,8 @@ mod ways;
 mod wire;
 
 pub use entry::{
-    Key, LinkState, MAX_COPY_BYTES, MAX_QUEUE_SELECTOR_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name, Reach,
-    Value, Wanted,
+    KEEPS, Key, LinkState, MAX_COPY_BYTES, MAX_QUEUE_SELECTOR_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name,
+    Reach, Value, Wanted,
 };
 pub use say::{Changes, Control, Say, Version};
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};

@@ -4,7 +4,7 @@ use crate::entries::Entries;
 use crate::entry::Key;
 use crate::gate::Gate;
 use crate::graph::{Edge, Graph, Rank, Tree};
-use postroad_model::definition::LinkLimits;
+use postroad_model::definition::{LinkLimits, topics_of_queue};
 use postroad_model::id::BrokerId;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
@@ -131,7 +131,7 @@ impl Ways {
     }
 
     fn group(&mut self, destination: &Key) -> Group {
-        if self.graph.limits.iter().all(Gate::admits_all) {
+        if self.graph.limits.iter().all(Gate::admits_all) && topics_of_queue(destination.name()).is_none() {
             return 0;
         }
         if let Some(&group) = self.groups.get(destination) {

@@ -801,6 +801,20 @@ pub enum Record {
         /// The times.
         repeat: Box<Repeat>,
     },
+    /// A subscription of the network has this definition from now on.
+    SubscriptionKnown {
+        /// Its id in the network.
+        id: String,
+        /// The definition as JSON; `None` if it is forgotten.
+        text: Option<String>,
+    },
+    /// The retained publication of a topic of the network was removed.
+    RetainedRemoved {
+        /// The topic.
+        topic: String,
+        /// The time and the broker of the removal; `None` if the topic has a retained publication again.
+        stamp: Option<StoreUid>,
+    },
 }
 
 impl Record {
@@ -821,6 +835,8 @@ impl Record {
             | Self::Prepared { .. }
             | Self::Repeats { .. }
             | Self::Resolved { .. }
+            | Self::SubscriptionKnown { .. }
+            | Self::RetainedRemoved { .. }
             | Self::SendsTaken { .. } => 2,
             _ => 0,
         }

@@ -15,6 +15,7 @@ mod load;
 mod mqtt;
 mod mqtt_load;
 mod nats;
+mod network;
 mod pairs;
 mod peers;
 mod process;
@@ -91,6 +92,9 @@ pub(crate) fn start_artemis(workspace: &Workspace, data: &Path) -> Result<Runnin
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
     if let Some((_, rest)) = arguments.split_first().filter(|(first, _)| *first == "activemq") {
         return activemq::run(workspace, rest);
+    }
+    if let Some((_, rest)) = arguments.split_first().filter(|(first, _)| *first == "network") {
+        return network::run(workspace, rest);
     }
     let options = Options::read(arguments)?;
     let output = workspace.output().join("bench");

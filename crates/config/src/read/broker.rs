@@ -57,6 +57,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     set(&mut broker.routing, table.word("routing"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));
+    set(&mut broker.max_transit_queues, table.integer("max_transit_queues", 0..=1_000_000));
     set(&mut broker.changes, table.word("changes"));
     set(&mut broker.unknown_kind, table.word("unknown_kind"));
     set(&mut broker.max_message_size, table.size("max_message_size", 1..=1 << 30));

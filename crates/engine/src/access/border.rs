@@ -10,7 +10,10 @@ use crate::link::routing::demand;
 use crate::state::State;
 use crate::topic::settings;
 use postroad_access::{On, way_of_queue};
-use postroad_model::definition::{Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules};
+use postroad_model::definition::{
+    Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules, SUBSCRIPTION_QUEUE,
+    topics_of_queue,
+};
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_network::{Key, LinkState, MAX_RULES, Value};
@@ -65,6 +68,20 @@ impl State {
     }
 
     fn topic_rules(&self, party: Party<'_>, right: Right) -> Vec<Rule> {
+        let rules = self.own_topic_rules(party, right);
+        // Streams give topics other names in the network, which the patterns don't cover.
+        let renames = || settings::streams(self).any(|(name, string)| name != string);
+        if rules.iter().any(|rule| rule.passes) && renames() { Vec::new() } else { rules }
+    }
+
+    /// Whether a neighbour has a right for all topics of the subscription whose queue has this name.
+    pub(super) fn may_have_subscription(&self, party: Party<'_>, right: Right, queue: &str) -> bool {
+        let filter = self.topics.abroad.inward(topics_of_queue(queue).unwrap_or_default());
+        Rules(self.own_topic_rules(party, right)).pass_queue(&format!("{SUBSCRIPTION_QUEUE}/{filter}"))
+    }
+
+    /// The rules for topics by the names that they have here.
+    fn own_topic_rules(&self, party: Party<'_>, right: Right) -> Vec<Rule> {
         let may = |topic: &str| self.verdict_for(party, right, &Subject::Topic(topic.to_owned())).allowed;
         let mut branches = Vec::new();
         for on in self.places(party, right) {
@@ -87,12 +104,9 @@ impl State {
         };
         let patterns = branches.into_iter().map(|(topic, passes)| (pattern(&topic), passes));
         let patterns = patterns.chain([("#".to_owned(), may(""))]);
-        let rules: Vec<Rule> = patterns
+        patterns
             .map(|(pattern, passes)| Rule { pattern: DestinationPattern::topic(&pattern), passes })
-            .collect();
-        // Streams give topics other names in the network, which the patterns don't cover.
-        let renames = || settings::streams(self).any(|(name, string)| name != string);
-        if rules.iter().any(|rule| rule.passes) && renames() { Vec::new() } else { rules }
+            .collect()
     }
 
     /// Tells the network of a link that is up.

@@ -311,6 +311,9 @@ impl State {
     /// Refuses to let a user take, replace or delete a subscription that is not the user's: a client id is no proof.
     pub(crate) fn check_claim(&self, key: ObjectKey, user: &str) -> Result<(), Refusal> {
         let Some(object) = self.objects.get(&key).filter(|_| self.knows_users()) else { return Ok(()) };
+        if let Some(register) = crate::topic::network::register_of(self, object) {
+            return crate::topic::network::attach::check_user(self, register, user);
+        }
         let Some(topics) = &object.settings.topics else {
             return self.check_right(user, Right::Receive, &Subject::Topic(self.address_of(object.store)));
         };

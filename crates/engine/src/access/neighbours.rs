@@ -15,7 +15,9 @@ use crate::link::peer::connect::Link;
 use crate::state::State;
 use crate::store::Store;
 use postroad_access::{On, Person, Verdict};
-use postroad_model::definition::{BASE_TOPIC, Definition, DestinationPattern, LinkRights, Right};
+use postroad_model::definition::{
+    BASE_TOPIC, Definition, DestinationPattern, LinkRights, Right, topics_of_queue,
+};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -81,6 +83,11 @@ impl State {
     }
 
     pub(super) fn verdict_for(&self, party: Party<'_>, right: Right, subject: &Subject) -> Verdict {
+        if let Subject::Queue(name) = subject
+            && topics_of_queue(name).is_some()
+        {
+            return Verdict { allowed: self.may_have_subscription(party, right, name), entry: None };
+        }
         party.judge(self.verdict_of(party.person, right, subject))
     }
 
@@ -98,6 +105,9 @@ impl State {
                 if has_dots(&link.include) || has_dots(&link.r#static) || has_dots(&link.exclude) =>
             {
                 "filters for topics with dots"
+            }
+            Definition::Topic(topic) if topic.subscriptions.is_some() => {
+                "the setting 'subscriptions' of topic objects"
             }
             Definition::Authority(entry) if entry.topic.ends_with(".>") => "rights for topics with dots",
             _ => return Ok(()),
@@ -238,6 +248,9 @@ impl State {
 
     /// Whether an entry denies a neighbour to receive something.
     fn is_denied(&self, party: Party<'_>, of: &Subject) -> bool {
+        if matches!(of, Subject::Queue(name) if topics_of_queue(name).is_some()) {
+            return !self.verdict_for(party, Right::Receive, of).allowed;
+        }
         matches!(
             self.verdict_of(party.person, Right::Receive, of),
             Verdict { allowed: false, entry: Some(_) }

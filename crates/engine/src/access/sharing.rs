@@ -5,8 +5,8 @@ use super::{Clearance, MANY_ENTRIES, stem_of};
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
-use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
+use crate::topic::{network, settings};
 use postroad_access::On;
 use postroad_model::definition::Right;
 use postroad_model::id::ObjectKey;
@@ -16,7 +16,7 @@ use postroad_topics::below;
 
 impl State {
     /// Whether a user may receive every topic of a filter. Entries for other users don't matter.
-    pub(super) fn may_have_all(&self, user: &str, filter: &str) -> bool {
+    pub(crate) fn may_have_all(&self, user: &str, filter: &str) -> bool {
         let (clearance, root) = (self.clearance(user, filter), before_wildcards(filter));
         if clearance != Clearance::Some {
             return clearance == Clearance::All;
@@ -44,7 +44,9 @@ impl Broker {
     /// Rights have changed. A subscription whose user lacks some of its topics goes to a consumer who has them all, and consumers who
     /// may not share it any more are closed.
     pub(super) fn review_sharers(&mut self) {
+        self.review_network_consumers();
         let objects = self.storage.state.objects.values();
+        let objects = objects.filter(|object| network::register_of(&self.storage.state, object).is_none());
         let shared = objects.filter(|object| {
             object.settings.topics.is_some() && object.settings.object_type == ObjectType::Shared
         });
@@ -60,6 +62,21 @@ impl Broker {
                     self.throw_out(consumer, refusal);
                 }
             }
+        }
+    }
+
+    /// Closes the consumers of subscriptions of the network who may not have all of their topics any more.
+    fn review_network_consumers(&mut self) {
+        let state = &self.storage.state;
+        let queues = state.objects.values().filter_map(|it| Some((it.key, network::queue_of(state, it)?)));
+        let consumers = queues
+            .flat_map(|(key, queue)| state.stores[queue].expect_queue().rings.all().map(move |it| (key, it)));
+        let refused = consumers.filter_map(|(key, consumer)| {
+            let user = self.user_of(self.clients.consumers[consumer].conn);
+            Some((consumer, state.check_claim(key, user).err()?))
+        });
+        for (consumer, refusal) in refused.collect::<Vec<_>>() {
+            self.throw_out(consumer, refusal);
         }
     }
 

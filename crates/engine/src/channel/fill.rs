@@ -211,7 +211,8 @@ impl State {
 
     /// The queue of a shared object.
     pub(crate) fn backlog(&self, object: ObjectKey) -> Option<&Store> {
-        self.store(*self.backlogs.get(&object)?)
+        let of_network = || hooks::network_queue_of(self, self.objects.get(&object)?);
+        self.store(self.backlogs.get(&object).copied().or_else(of_network)?)
     }
 }
 

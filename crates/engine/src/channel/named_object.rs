@@ -205,7 +205,10 @@ fn encode(text: &str) -> String {
 impl Broker {
     /// Forgets a durable subscription or native object, and detaches its consumer.
     pub(crate) fn delete_object_now(&mut self, key: ObjectKey) {
-        let Some(object) = self.storage.state.objects.get(&key) else { return };
+        if !self.storage.state.objects.contains_key(&key) || hooks::end_everywhere(self, key) {
+            return;
+        }
+        let object = &self.storage.state.objects[&key];
         let durable = object.settings.persistent;
         let name = object.name.clone();
         self.storage.abandon_jobs(&name, |job| job.object() == Some(key));
@@ -247,6 +250,11 @@ impl Broker {
                 None => self.storage.state.check_claim(key, self.user_of(conn)).map(|()| key),
             });
         match found {
+            Ok(key) if hooks::is_consumed_elsewhere(&mut self.storage.state, key) => {
+                let text =
+                    format!("subscription '{name}' is in use at another broker: end its consumers first");
+                self.storage.work.refuse_link(conn, link, Refusal::new(Code::ObjectInUse, name, text));
+            }
             Ok(key) => {
                 self.delete_object_now(key);
                 self.storage
@@ -357,7 +365,12 @@ impl Broker {
             oldest_ms: oldest.map(|(_, arrived)| self.storage.state.now.wall.saturating_sub(arrived)),
             last_read_time: queue.queue().map(|queue| queue.last_read).filter(|time| *time != 0),
             last_write_time: channel.channel().map(|channel| channel.last_offer).filter(|time| *time != 0),
-            consumers: queue.consumers.iter().filter_map(|consumer| self.consumer_view(*consumer)).collect(),
+            consumers: queue
+                .consumers
+                .iter()
+                .filter(|it| self.clients.consumers[**it].flow.is_none())
+                .filter_map(|consumer| self.consumer_view(*consumer))
+                .collect(),
             jobs: self.storage.state.job_views(|job| job.store() == Some(queue.key)),
         }
     }
@@ -615,7 +628,8 @@ impl State {
     /// The attached consumer of an object.
     pub(crate) fn consumer_of(&self, key: ObjectKey) -> Option<ConsumerKey> {
         if let Some(queue) = self.backlog(key) {
-            return queue.consumers.first().copied();
+            // The routes to other brokers are consumers of the queue, too.
+            return queue.expect_queue().rings.all().next();
         }
         self.readers.get(self.objects.get(&key)?.reader)?.consumer
     }

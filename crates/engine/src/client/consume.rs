@@ -39,6 +39,8 @@ enum Place {
     Browser,
     Volatile,
     Object(ObjectKey),
+    /// The queue of a subscription of the network.
+    Network(StoreKey),
 }
 
 impl Broker {
@@ -96,15 +98,30 @@ impl Broker {
             }
         };
         self.storage.state.check_temporary_owner(store, conn, self.user_of(conn))?;
-        let place = match topics {
-            Some(filter) => Place::Object(topic::subscribe::subscription_to(
+        let is_plain = address.as_ref().is_some_and(|address| address.object.is_none());
+        let is_browser = spec.browse
+            && spec.durable.is_none()
+            && address.as_ref().and_then(|it| it.kind) != Some(Kind::Topic);
+        let of_network = match is_plain && !is_browser {
+            true => topic::network::attach::queue_for(
+                self,
+                conn,
+                (store, topics.as_deref()),
+                spec,
+                selector.as_ref(),
+            )?,
+            false => None,
+        };
+        let place = match (of_network, topics) {
+            (Some(queue), _) => Place::Network(queue),
+            (None, Some(filter)) => Place::Object(topic::subscribe::subscription_to(
                 self,
                 conn,
                 &filter,
                 spec,
                 selector.as_ref(),
             )?),
-            None => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
+            (None, None) => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
         };
         if let (Place::Queue, Some(topic)) = (&place, &spec.virtual_topic) {
             topic::virtual_topic::fill(self, conn, store, topic)?;
@@ -342,7 +359,7 @@ impl Broker {
     }
 
     /// Another topic, selector or no-local: the old object and its backlog go, unless it is in use or protected.
-    fn redefine(&mut self, key: ObjectKey) -> Result<(), Refusal> {
+    pub(crate) fn redefine(&mut self, key: ObjectKey) -> Result<(), Refusal> {
         let object = &self.storage.state.objects[&key];
         let name = object.name.clone();
         let protected = object.settings.on_definition_change == OnDefinitionChange::Refuse
@@ -374,6 +391,10 @@ impl Broker {
         let mut store = store;
         let source = match place {
             Place::Queue => Source::Queue,
+            Place::Network(queue) => {
+                store = *queue;
+                Source::Queue
+            }
             Place::Browser => {
                 let up_to = self.storage.state.store(store).map_or(0, Store::last_id);
                 let level =
@@ -397,7 +418,7 @@ impl Broker {
             Place::Queue | Place::Browser => selector,
             // Mostly the reader has it.
             Place::Object(object) if self.storage.state.has_own_filters(*object) => selector,
-            Place::Volatile | Place::Object(_) => None,
+            Place::Volatile | Place::Object(_) | Place::Network(_) => None,
         };
         let mut consumer = Consumer::new(conn, link, store, source);
         consumer.filter = own_filter;

@@ -12,7 +12,7 @@ use crate::topic::settings;
 use postroad_amqp_codec::Symbol;
 use postroad_amqp_codec::message::Header;
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{Definition, Noun, is_command_queue};
+use postroad_model::definition::{Definition, Noun, is_command_queue, topics_of_queue};
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
@@ -68,6 +68,13 @@ impl Storage {
 
     /// As [`Self::place`], for an address in parts.
     pub(crate) fn place_asked(&mut self, ask: &Ask<'_>) -> Result<Placed, Refusal> {
+        if ask.intent != Intent::Arrive
+            && ask.kind != Some(Kind::Topic)
+            && topics_of_queue(ask.queue).is_some()
+        {
+            let text = "this is the queue of a subscription: publish or subscribe to its topics";
+            return Err(Refusal::new(Code::BadName, postroad_model::name::shorten(ask.queue), text));
+        }
         let place = resolve(&self.state, ask, &mut ())?;
         let alias = if self.state.other_names == 0 { None } else { alias_used(&self.state, ask, &place) };
         let defaults = alias.map(|alias| AliasDefaults {

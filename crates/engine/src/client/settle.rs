@@ -10,6 +10,7 @@ use crate::link::routing::demand;
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use crate::store::temporary::Maker;
+use crate::topic::network;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Refusal;
 use postroad_record::{MadeBy, Owner};
@@ -139,8 +140,15 @@ impl Broker {
         if let Source::Reader(reader) = consumer.source {
             return Some(reader);
         }
-        let queue = state.store(consumer.store).filter(|queue| queue.consumers.len() == 1)?;
-        Some(state.objects.get(&queue.backlog_of?)?.reader)
+        let queue = state.store(consumer.store)?;
+        let object = queue
+            .backlog_of
+            .or_else(|| network::object_of(state, &queue.name).filter(|_| consumer.flow.is_none()))?;
+        state
+            .objects
+            .get(&object)
+            .filter(|_| queue.expect_queue().rings.all().nth(1).is_none())
+            .map(|object| object.reader)
     }
 
     /// A closed (not merely detached) consumer ends the durable subscription of its client (AM-6); never a native
@@ -148,7 +156,10 @@ impl Broker {
     fn end_subscription(&mut self, reader: ReaderKey) {
         let Some(Who::Object(object)) = self.storage.state.readers.get(reader).map(|r| r.who) else { return };
         let state = &self.storage.state.objects[&object];
-        if state.owner != Owner::Native && state.made_by == MadeBy::FirstUse {
+        if state.owner != Owner::Native
+            && state.made_by == MadeBy::FirstUse
+            && network::attach::ends_by_close(&mut self.storage.state, object)
+        {
             self.delete_object_now(object);
         }
     }

@@ -141,7 +141,10 @@ fn source_of(broker: &Broker, key: ConsumerKey) -> Option<(bool, Arc<str>)> {
     let consumer = consumer.filter(|it| it.flow.is_none() && !matches!(it.source, Source::Browser { .. }))?;
     let state = &broker.storage.state;
     let store = state.stores.peek(consumer.store)?;
-    let Some(object) = store.backlog_of else { return Some((!store.is_queue(), Arc::clone(&store.name))) };
+    let Some(object) = store.backlog_of.or_else(|| crate::topic::network::object_of(state, &store.name))
+    else {
+        return Some((!store.is_queue(), Arc::clone(&store.name)));
+    };
     let object = state.objects.get(&object)?;
     let name = match &object.settings.topics {
         Some(topics) => topics.filter.strip_prefix(DOTTED).unwrap_or(&topics.filter).into(),

@@ -440,6 +440,12 @@ impl State {
         let mut path = before.path;
         let is_addressed = path.is_empty();
         if let Some(store) = self.store(source) {
+            if !self.topics.network.is_empty() && !store.is_queue() {
+                let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
+                let marks = crate::topic::network::entry::marks_for(self, topic, event);
+                let marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
+                path.splice(..0, marks);
+            }
             path.push(store.uid);
             origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward_text(&store.name)));
         }

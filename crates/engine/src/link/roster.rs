@@ -10,6 +10,7 @@ use crate::storage::Storage;
 use crate::topic::kept::kept_queue;
 use crate::topic::{distant, kept};
 use postroad_model::id::BrokerId;
+pub(crate) use postroad_network::KEEPS;
 use postroad_network::{Key, MAX_BROKERS, MAX_TABLE, Value, Wanted};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,9 +18,6 @@ use std::sync::Arc;
 
 /// The level of the records of rosters.
 const LEVEL: u8 = 2;
-/// A broker that keeps publications and gives receipts awaits the broker of this name, which none can have. Brokers of earlier versions pass
-/// such an entry on, and would drop one of a new kind.
-pub(crate) const KEEPS: &str = "$keeps";
 /// Brokers that are remembered, retired ones too.
 const MAX_ROSTERS: usize = 4 * MAX_BROKERS;
 /// Former names that are remembered of one broker.

@@ -98,7 +98,7 @@ pub(super) fn browse_object(
     page: &Page,
 ) -> Result<Response, Refusal> {
     let key = objects::object_key(&broker.storage.state, channel, owner, name)?;
-    if let Some(&queue) = broker.storage.state.backlogs.get(&key) {
+    if let Some(queue) = broker.storage.state.backlog(key).map(|queue| queue.key) {
         return browse_events(broker, queue, name, selection, page);
     }
     let filter = parse_selector(selection.filter.as_deref())?;

@@ -128,7 +128,10 @@ pub(super) fn resend_one(
         );
         return Err(Refusal::new(Code::ObjectNotAllowedHere, address.name, text));
     }
-    let placed = broker.storage.place(&address, Intent::Put)?;
+    // The queue of a subscription takes its dead letters back, and nothing that is sent to it.
+    let is_subscription = postroad_model::definition::topics_of_queue(&address.name).is_some();
+    let placed =
+        broker.storage.place(&address, if is_subscription { Intent::Arrive } else { Intent::Put })?;
     if placed.store == key {
         let text = format!("'{address}' is the queue where the message lies");
         return Err(Refusal::new(Code::IllegalState, address.name, text));

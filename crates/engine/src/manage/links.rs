@@ -256,7 +256,7 @@ pub(super) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
 
 /// The features that a neighbour lacks, if it is of release 115e5c04 or older.
 fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
-    const FEATURES: [&str; 7] = [
+    const FEATURES: [&str; 8] = [
         "receipts for publications",
         "delivery counts and message-ids of moved messages",
         "one owner for exclusive queues and groups",
@@ -264,6 +264,7 @@ fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
         "more than 16 selectors",
         "waiting aside for a full queue",
         "removal of outdated retained publications",
+        "subscriptions and retained publications of the network",
     ];
     let is_known = state.links.network.as_ref().is_some_and(|network| network.is_complete(neighbour));
     let is_old = is_known && roster::has_rosters(state) && !state.links.rosters.keepers.contains(&neighbour);

@@ -11,9 +11,10 @@ use crate::manage::{configure, objects};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
+use crate::topic::network;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
-use postroad_model::id::{EventId, ObjectKey, StoreKey, WallMs};
+use postroad_model::id::{EventId, ObjectKey, WallMs};
 use postroad_model::name::check_object_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, ObjectType};
@@ -37,6 +38,14 @@ pub(super) fn change_object(
         }
         ObjectChange::Settings(_) | ObjectChange::Name(_) => {
             configure::check_changeable(&broker.storage.state, Noun::NamedObject, &in_file)?;
+        }
+        ObjectChange::Enabled(_)
+            if network::register_of(&broker.storage.state, &broker.storage.state.objects[&key]).is_some() =>
+        {
+            let text = format!(
+                "'{name}' is a subscription of the network, which one broker can't pause: detach its consumers"
+            );
+            return Err(Refusal::new(Code::NotSupported, name, text));
         }
         ObjectChange::Enabled(_) if is_native => {
             configure::check_switchable(&broker.storage.state, Noun::NamedObject, &in_file)?;
@@ -189,7 +198,7 @@ fn enable_object(broker: &mut Broker, key: ObjectKey, enabled: bool) {
     let (reader, settings) = (object.reader, NamedObjectSettings { enabled, ..(*object.settings).clone() });
     let durable = settings.persistent;
     broker.storage.record(Record::ObjectAltered { object: key, settings }, durable);
-    let queue = broker.storage.state.backlogs.get(&key).copied();
+    let queue = broker.storage.state.backlog(key).map(|queue| queue.key);
     broker.storage.work.schedule(queue.map_or(Task::Feed(reader), Task::Dispatch));
 }
 
@@ -197,8 +206,8 @@ fn detach_consumers(broker: &mut Broker, key: ObjectKey) {
     let Some(object) = broker.storage.state.objects.get(&key) else { return };
     let (name, reader) = (object.name.clone(), broker.storage.state.readers.get(object.reader));
     let alone = reader.and_then(|reader| reader.consumer);
-    let backlog: Option<StoreKey> = broker.storage.state.backlogs.get(&key).copied();
-    let sharing = backlog.map_or_else(Vec::new, |queue| broker.storage.state.consumers_of(queue));
+    let sharing =
+        broker.storage.state.backlog(key).into_iter().flat_map(|queue| queue.expect_queue().rings.all());
     let consumers: Vec<ConsumerKey> = alone.into_iter().chain(sharing).collect();
     for consumer in consumers {
         let text = format!("an operator detached the consumers of named object '{name}'");

@@ -115,6 +115,8 @@ pub(crate) fn file_topic_object(
         abroad::tell_all_topics(&mut storage.state);
         abroad::tell_topics_soon(storage);
     }
+    topic::network::retained::note_topic_object(&mut storage.state, name, definition);
+    topic::network::note_definitions(storage);
     storage.state.topics.objects.retain(|_, object| object != name);
     file_topic_string(storage, name, definition);
     abroad::renew_streams(storage);

@@ -3,7 +3,7 @@
 use crate::channel::reader::ReaderKey;
 use crate::scheduler::Task;
 use crate::session;
-use crate::session::{Filter, Session, Sessions, groups, memory_of};
+use crate::session::{Filter, Session, Sessions, groups, memory_of, network};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::abroad;
@@ -28,6 +28,10 @@ pub(crate) fn apply_session(storage: &mut Storage, key: SessionKey, change: Sess
                 sessions.bytes -= session.bytes();
                 sessions.no_local -= session.filters.values().filter(|held| held.options.no_local).count();
                 sessions.bytes -= session.filters.keys().map(|filter| memory_of(filter)).sum::<u64>();
+                session
+                    .filters
+                    .keys()
+                    .for_each(|filter| network::note_filter(storage, &session.client, filter));
             }
         }
         SessionChange::Subscribed { filter, options } => add_filter(storage, key, &filter, options),
@@ -67,6 +71,10 @@ fn drop_filter(storage: &mut Storage, key: SessionKey, filter: &str) {
 /// Publications look for the reader of a session by this filter, or do so no more.
 fn file_session_filter(storage: &mut Storage, key: SessionKey, filter: &str, begins: bool) {
     let Some(session) = storage.state.sessions.all.get(&key) else { return };
+    if super::is_elsewhere(filter) {
+        let client = session.client.clone();
+        return network::note_filter(storage, &client, filter);
+    }
     let Some(object) =
         session::session_object(&storage.state, session).and_then(|key| storage.state.objects.get(&key))
     else {

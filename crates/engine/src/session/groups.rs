@@ -16,7 +16,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::{MadeBy, Owner, Record, SessionKey};
 
-const PREFIX: &str = "$share/";
+pub(super) const PREFIX: &str = "$share/";
 /// Stands for the groups among the sessions that are due.
 pub(super) const GROUPS: SessionKey = SessionKey(u64::MAX);
 /// Milliseconds between two looks at the groups that sessions have left.
@@ -62,6 +62,7 @@ pub(crate) fn group_of(broker: &Broker, conn: ConnId, spec: &ConsumerSpec) -> Re
 /// Replaces the volatile group of a consumer by a durable one, with the same backlog and members.
 pub(crate) fn make_lasting(broker: &mut Broker, member: ConsumerKey, name: &str) {
     let (state, from) = (&broker.storage.state, broker.clients.consumers[member].store);
+    // A group of the network has no object behind its queue, and lasts by itself.
     let Some((old, channel)) = state.object_behind(&state.stores[from]) else { return };
     let next = state.readers[old.reader].next_unread(channel.expect_channel().offered);
     let backlog: Vec<_> = state.stores[from].log.from(0).map(|it| (it.event.clone(), it.after)).collect();
@@ -114,13 +115,18 @@ fn is_group(object: &Object) -> bool {
 }
 
 impl Session {
-    fn keeps(&self, filter: &str) -> bool {
+    pub(super) fn keeps(&self, filter: &str) -> bool {
         self.expiry > 0 && self.filters.contains_key(filter)
     }
 }
 
 fn find_group(state: &State, filter: &str) -> Option<ObjectKey> {
     state.find_durable(&Owner::Global, filter).filter(|key| is_group(&state.objects[key]))
+}
+
+/// Whether this broker has a lasting group of its own with this name.
+pub(crate) fn has_group(state: &State, name: &str) -> bool {
+    find_group(state, &format!("{PREFIX}{name}")).is_some()
 }
 
 /// After a start any group may be one that its sessions have left. Whether there are any.

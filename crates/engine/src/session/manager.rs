@@ -109,6 +109,7 @@ impl<'a> SessionManager<'a> {
             conn.session = Some(session);
             conn.stops_when_full = open.stops_when_full;
         }
+        let present = self.follow_network(session, open.clean).unwrap_or(present);
         let Some(state) = self.session(session) else { return };
         let filters = state.filters.iter().map(|(filter, held)| (filter.clone(), held.options)).collect();
         let owed = state.owed.iter().copied().collect();

@@ -10,12 +10,14 @@
 //! - `subscribe`: filters, and what goes into the queue;
 //! - `exchange`: messages of QoS 2, in both directions;
 //! - `groups`: shared subscriptions that last as long as a session of theirs;
+//! - `network`: filters that follow their client to other brokers;
 //! - `apply`: records.
 
 pub(crate) mod apply;
 mod exchange;
 pub(crate) mod groups;
 pub(crate) mod manager;
+pub(crate) mod network;
 pub(crate) mod subscribe;
 
 pub(crate) use crate::session::manager::SessionManager;

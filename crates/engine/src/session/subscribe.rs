@@ -8,6 +8,7 @@ use crate::session::{Filter, Granted, OBJECT, SESSION_LINK, Session, SessionEven
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
 use crate::topic::{retained, settings};
+use postroad_engine_api::NETWORK;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
@@ -38,6 +39,7 @@ impl SessionManager<'_> {
                 retained = Some((retained.map_or(first, |(first, _)| first), last));
             }
             let Subscription { filter, options, .. } = subscription;
+            let filter = self.network_filter(key, &filter).unwrap_or(filter);
             granted.push(Granted { filter, options, refusal: added.err() });
             self.broker.storage.work.end_long_step();
         }
@@ -51,8 +53,9 @@ impl SessionManager<'_> {
         wanted: &Subscription,
     ) -> Result<Option<(EventId, EventId)>, Refusal> {
         let Subscription { filter, options, retained, only_if_new } = wanted;
+        let is_of_network = self.network_filter(key, filter).is_some();
         let Some(session) = self.session(key) else { return Ok(None) };
-        let is_new = !session.filters.contains_key(filter);
+        let is_new = !is_of_network && !session.filters.contains_key(filter);
         if is_new && session.filters.len() >= FILTERS {
             let text = format!("a session has {FILTERS} topic filters at most: use wildcards");
             return Err(Refusal::new(Code::LimitReached, filter.clone(), text));
@@ -78,6 +81,18 @@ impl SessionManager<'_> {
             retained::charge_retained(self.broker, conn, filter)?;
         }
         self.make_queue((conn, key), filter)?;
+        if self.subscribe_in_network((conn, key), wanted)? {
+            self.change(
+                key,
+                SessionChange::Subscribed { filter: format!("{NETWORK}{filter}"), options: *options },
+            );
+            let queue = self.queue_of(key).filter(|_| wants_retained);
+            return Ok(queue.and_then(|queue| self.add_retained(key, queue, filter)));
+        }
+        if let Some(filter) = self.network_filter(key, filter) {
+            // That subscription was deleted.
+            self.change(key, SessionChange::Unsubscribed { filter });
+        }
         self.change(key, change);
         if is_new && let Some(event) = self.behind_stored(key) {
             let change = SessionChange::Since { filter: filter.clone(), event };
@@ -99,7 +114,10 @@ impl SessionManager<'_> {
 
     pub(super) fn unsubscribe(&mut self, (conn, key): (ConnId, SessionKey), id: u16, filters: Vec<String>) {
         let mut ended = Vec::with_capacity(filters.len());
-        for filter in filters {
+        for mut filter in filters {
+            if let Some(of_network) = self.network_filter(key, &filter) {
+                self.unsubscribe_in_network(key, &std::mem::replace(&mut filter, of_network));
+            }
             let existed = self.session(key).is_some_and(|session| session.filters.contains_key(&filter));
             if existed {
                 self.change(key, SessionChange::Unsubscribed { filter: filter.clone() });

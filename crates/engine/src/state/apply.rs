@@ -150,6 +150,12 @@ impl Storage {
             Record::CompanyUser { user, groups, at, issued } => {
                 self.state.apply_company_user(user, groups, at, issued);
             }
+            Record::SubscriptionKnown { id, text } => {
+                self.state.topics.network.apply_known(&id, text.as_deref());
+            }
+            Record::RetainedRemoved { topic, stamp } => {
+                self.state.topics.network.retained.apply_removed(&topic, stamp);
+            }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::SendsTaken { producer, first, last } => {
                 self.state.send_numbers.apply(&producer, first, last);

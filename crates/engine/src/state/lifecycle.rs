@@ -18,7 +18,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::virtual_topic;
-use crate::{report, session};
+use crate::{report, session, topic};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{BrokerSettings, QueueSettings};
@@ -53,6 +53,7 @@ impl Engine {
         self.storage().record(Record::Begun { incarnation }, true);
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
+        topic::network::note_definitions(self.storage());
         parked::find_parked(self.storage());
         self.storage().dead_letter_queue();
         if std::mem::take(&mut self.broker.storage.state.crashed) {
@@ -95,6 +96,7 @@ impl Broker {
         let has_objects = store.channel().is_some_and(|channel| channel.readers.objects > 0);
         routing::interest::note_channel(&mut self.storage, key);
         demand::withdraw_demand(&mut self.storage, key);
+        topic::network::note_queue(&mut self.storage, key);
         self.storage.abandon_jobs(&name, |job| job.store() == Some(key));
         joins.into_iter().for_each(|join| self.end_join(join));
         if has_objects {

@@ -115,7 +115,7 @@ impl State {
         for join in self.joins.values() {
             self.visit_join(join, visit);
         }
-        self.topics.distant.visit(visit);
+        self.topics.visit(visit);
         self.links.rosters.visit(visit);
         self.access.visit(visit);
         self.send_numbers.visit(visit);

@@ -32,6 +32,7 @@ mod links;
 mod meaning;
 mod memory;
 mod network;
+mod network_topics;
 mod networks;
 mod objects;
 mod owners;
@@ -55,7 +56,9 @@ mod timers;
 mod topics;
 mod transaction_histories;
 mod transactions;
+mod transit;
 mod turns;
+mod twin_topics;
 mod twins;
 mod users;
 mod wild;
@@ -142,7 +145,7 @@ pub(crate) fn notes(message: &Message) -> Vec<String> {
         let key = entry
             .key
             .as_str()
-            .filter(|key| !key.starts_with("x-opt-delivery-") && *key != "x-opt-postroad-retain")?;
+            .filter(|key| !key.starts_with("x-opt-delivery-") && !key.starts_with("x-opt-postroad-retain"))?;
         Some(format!("{key}={}", entry.value_ref().unwrap().as_str().unwrap_or_default()))
     });
     notes.collect()

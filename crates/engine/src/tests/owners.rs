@@ -7,7 +7,7 @@ use postroad_model::definition::{Direction, LinkSettings};
 use postroad_testkit::proves;
 
 /// Brokers `a`, `c` and `d` around the hub `b`. At most three messages wait behind each link.
-fn star() -> Network {
+pub(super) fn star() -> Network {
     let mut net = Network::new(&["a", "b", "c", "d"]);
     for (spoke, name) in [(0, "a"), (2, "c"), (3, "d")] {
         net.link(spoke, "b", 1, LinkSettings { prefetch: 3, ..LinkSettings::default() });
@@ -17,7 +17,7 @@ fn star() -> Network {
     net
 }
 
-fn part(net: &mut Network, is_apart: bool) {
+pub(super) fn part(net: &mut Network, is_apart: bool) {
     net.apart = is_apart;
     if is_apart {
         net.cut();
@@ -67,6 +67,22 @@ fn messages_on_the_way_to_a_consumer_that_leaves_keep_their_order_for_the_next_o
         }
     }
     proves("NET-1303");
+}
+
+#[test]
+fn a_broker_in_between_that_has_restarted_does_not_serve_its_later_messages_first() {
+    let mut net = star();
+    play(
+        &mut net,
+        "abcd: queue jobs exclusive=true
+         c: consume C jobs credit=0
+         a: publish jobs 1..6
+         c: close C; stored jobs = 1..3
+         pass 1",
+    );
+    net.crash(1);
+    net.cut();
+    play(&mut net, "pass 8\nb: consume B jobs\npass 2\nb: got B = 1..6");
 }
 
 #[test]

@@ -22,6 +22,7 @@
 //! topic NAME topic_string=a/b publish=disabled      stream NAME topic_string=xyz      subscription NAME topic=a/# to=q
 //! command q Publish Topic=a RegOpt=Local data=1 reply=r v1     a message that a queued program puts on the queue of a stream
 //! purge c [1..3] [filter="..."]           purge c::d ...             delete c [cascade] [force], c::d, a->b [drain]
+//! clear a/#                               removes retained publications
 //! retry [STUCK]                           all dead letters go back; so many can't
 //! pause a->b       resume a->b            alter a->b filter="..."
 //! sync off|on|N    crash    restart [checkpoint]       wait MS     disk full|free
@@ -32,7 +33,7 @@
 
 use super::broker::{Broker, Fate};
 use super::{Draft, body_text};
-use crate::admin::{Request, Resend, Response, Selection, StoreKind};
+use crate::admin::{Request, Resend, Response, Selection, StoreKind, TopicRequest};
 use crate::command::{CloseMode, ConsumerSource, ConsumerSpec, IfOther, Leftover, Settlement, TxnEnd};
 use crate::{Command, ConnId, LinkNo, ProducerTarget};
 use postroad_amqp_codec::Value;
@@ -138,6 +139,7 @@ fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
         }
         "stored" | "owed" => expect_listed(broker, verb, &rest, at),
         "view" => expect_view(broker, &rest, at),
+        "clear" => broker.ask(Request::Topic(TopicRequest::Clear { topic: rest[0].to_owned() })).map(drop),
         "retry" => retry(broker, &rest, at),
         "purge" => purge(broker, &rest),
         "delete" => delete(broker, &rest),

@@ -44,14 +44,14 @@ fn deed() -> impl Strategy<Value = Deed> {
 }
 
 /// For each broker but the first: the earlier one that it is linked with, perhaps a second one, and the links' `prefetch`.
-type Shape = Vec<(usize, Option<usize>, u32)>;
+pub(super) type Shape = Vec<(usize, Option<usize>, u32)>;
 
-fn shape() -> impl Strategy<Value = Shape> {
+pub(super) fn shape() -> impl Strategy<Value = Shape> {
     let links = (0..6usize, prop::option::weighted(0.3, 0..6usize), prop::sample::select(vec![1, 2, 1_000]));
     prop::collection::vec(links, 1..6)
 }
 
-fn network(shape: &Shape) -> Network {
+pub(super) fn network(shape: &Shape) -> Network {
     let names = &["a", "b", "c", "d", "e", "f"][..=shape.len()];
     let mut net = Network::new(names);
     net.brokers.iter_mut().for_each(|broker| broker.rests = false);

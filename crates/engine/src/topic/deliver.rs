@@ -12,10 +12,10 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
-use crate::topic::retained;
+use crate::topic::{network, retained};
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::Form;
+use postroad_model::definition::{Form, topics_of_queue};
 use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -40,8 +40,9 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
     let (object, topics) = subscription_of(state, key);
     // An earlier reader may have removed the event.
     let Some(entry) = state.stores[object.store].log.get(id) else { return true };
+    let is_left_out = network::entry::leaves_out(state, object, &entry.event);
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
-    if !deliver_or_wait(broker, key, object, &topics.clone(), &entry.event.clone()) {
+    if !is_left_out && !deliver_or_wait(broker, key, object, &topics.clone(), &entry.event.clone()) {
         return false;
     }
     if broker.storage.state.objects.contains_key(&object) {
@@ -269,6 +270,9 @@ fn no_plain_queue(to: &str) -> Refusal {
 
 /// The queue that a subscription names.
 pub(super) fn queue_to_fill(storage: &mut Storage, to: &str) -> Result<Placed, Refusal> {
+    if let Some(&queue) = topics_of_queue(to).and_then(|_| storage.state.queues.get(to)) {
+        return Ok(Placed::here(queue));
+    }
     let placed = storage.place(&Address::parse(to, Some(Kind::Queue))?, Intent::Put)?;
     let queue = storage.state.store(placed.store).and_then(|store| store.queue());
     if queue.is_none_or(|queue| queue.settings.stream) { Err(no_plain_queue(to)) } else { Ok(placed) }
@@ -282,13 +286,16 @@ fn subscription_of(state: &State, key: ReaderKey) -> (&Object, &TopicReader) {
 }
 
 /// The next publication that a subscription has to look at.
-fn next_to_put(state: &State, object: ObjectKey) -> EventId {
+pub(super) fn next_to_put(state: &State, object: ObjectKey) -> EventId {
     let object = &state.objects[&object];
     state.readers[object.reader].next_unread(state.stores[object.store].expect_channel().offered)
 }
 
 /// Refuses a subscription into a topic. Its queue need not exist yet.
 pub(crate) fn check_no_topic(state: &State, to: &str) -> Result<(), Refusal> {
+    if topics_of_queue(to).is_some() {
+        return Err(Refusal::new(Code::BadName, to, "names that begin with $ are the broker's own"));
+    }
     match state.subject_of(&Address::parse(to, Some(Kind::Queue))?, Intent::Put) {
         Some(Subject::Topic(_)) => Err(no_plain_queue(to)),
         _ => Ok(()),

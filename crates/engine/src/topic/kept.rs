@@ -123,7 +123,7 @@ pub(crate) fn event_in(state: &State, queue: StoreKey, id: EventId) -> Option<St
 }
 
 /// A transmission queue of the broker's own, made now if it is not there.
-fn own_queue(storage: &mut Storage, name: &str) -> StoreKey {
+pub(super) fn own_queue(storage: &mut Storage, name: &str) -> StoreKey {
     storage.state.queues.get(name).copied().unwrap_or_else(|| {
         let settings = QueueSettings { transmission: true, max_priority: 0, ..QueueSettings::default() };
         storage.create_store(name, StoreDefinition::Queue(settings), MadeBy::Broker, true)

@@ -10,6 +10,7 @@ pub(crate) mod kept;
 pub(crate) mod look;
 pub(crate) mod mark;
 pub(crate) mod mq;
+pub(crate) mod network;
 pub(crate) mod publish;
 pub(crate) mod receipts;
 pub(crate) mod retained;
@@ -51,10 +52,20 @@ pub(crate) struct Topics {
     pub(crate) distant: distant::Distant,
     /// How far the publications that are kept for other brokers are settled.
     pub(crate) receipts: receipts::Receipts,
+    /// Subscriptions and retained publications of the network.
+    pub(crate) network: network::Shared,
     /// Topics below those of streams to which programs published that do not use the stream.
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.
     unheard: BTreeSet<Arc<str>>,
     /// Defined channels whose subscribers get nothing from linked brokers, as the log told.
     closed: BTreeSet<StoreKey>,
+}
+
+impl Topics {
+    /// The durable part that no store holds, for a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(postroad_record::Record)) {
+        self.distant.visit(visit);
+        self.network.visit(visit);
+    }
 }

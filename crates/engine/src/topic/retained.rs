@@ -8,11 +8,11 @@ use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{RETAINED_COST, Topics, settings};
+use crate::topic::{RETAINED_COST, Topics, network, settings};
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{ValueRef, find_in_map, write_message_annotations};
 use postroad_model::definition::Right;
-use postroad_model::id::{BodyId, EventId, StoreKey};
+use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
 use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -52,18 +52,34 @@ pub(super) fn charge_command(broker: &mut Broker, user: &str, filter: &str) -> R
 
 /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
 pub(crate) fn retain(broker: &mut Broker, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
+    let stamp = network::retained::next_stamp(&broker.storage.state, topic);
+    keep(broker, topic, (body, facts), of, stamp);
+}
+
+/// The same with the stamp that a retained publication of the network has.
+pub(super) fn keep(
+    broker: &mut Broker,
+    topic: &Arc<str>,
+    (body, facts): (BodyId, &Facts),
+    of: Option<&Extra>,
+    stamp: Option<StoreUid>,
+) {
     let key = retained_log(&mut broker.storage);
     let before = broker.storage.state.topics.kept.get(topic).copied();
     broker.storage.prove_identity(key);
     let publisher = Extra::publisher_of(of.and_then(Extra::sender), None);
     let report = of.map_or_else(ReportOptions::default, |of| of.report.only_marks());
-    let extra = Extra { topic: Some(topic.clone()), publisher, report, ..Extra::default() };
+    let (path, is_local) = (Vec::from_iter(stamp), stamp.is_some() && of.is_some_and(|of| of.is_local));
+    let extra = Extra { topic: Some(topic.clone()), publisher, report, path, is_local, ..Extra::default() };
     // A retained state outlives a restart, whatever its QoS.
     let facts =
         Facts { stays_on_disk: facts.stays_on_disk || !broker.storage.state.disk_full, ..facts.clone() };
     broker.store_event(key, body, &facts, Some(Arc::new(extra)));
     if let Some(before) = before {
         broker.take_out(key, &[before], Removal::Replaced);
+    }
+    if stamp.is_some() {
+        network::retained::note_change(&mut broker.storage, topic, None);
     }
 }
 
@@ -77,6 +93,8 @@ pub(crate) fn stamped(state: &State, event: &StoredEvent, message: &Message) -> 
         None if find_in_map(message.annotations()?, RETAIN)? == ValueRef::Bool(true) => event.arrived,
         None => return None,
     };
+    // Its copy here is younger than the publication, and must not seem younger than the next one.
+    let at = network::retained::time_of(state, topic).unwrap_or(at);
     let mut section = Vec::new();
     write_message_annotations(&mut section, None, [(RETAINED_AT, Value::Timestamp(at.try_into().ok()?))])
         .ok()?;
@@ -86,24 +104,52 @@ pub(crate) fn stamped(state: &State, event: &StoredEvent, message: &Message) -> 
 /// A publication has come from another broker. If it was retained there, an older one here is out of date (RP-7).
 pub(crate) fn forget_older(broker: &mut Broker, event: &StoredEvent) {
     let state = &broker.storage.state;
-    let outdated = || {
+    let retained = || {
         let topic = event.extra.as_ref()?.topic.as_ref()?;
         let (own, message) = (retained_at(state, topic)?, state.bodies.get(event.body)?);
         let ValueRef::Timestamp(at) = find_in_map(message.annotations()?, RETAINED_AT)? else { return None };
-        let is_newer = u64::try_from(at).ok()? > own && settings::goes_abroad(state, topic);
-        state.fanout.retained.zip(state.topics.kept.get(topic).copied()).filter(|_| is_newer)
+        Some((topic, own, u64::try_from(at).ok()?))
     };
-    if let Some((log, id)) = outdated() {
-        broker.take_out(log, &[id], Removal::Replaced);
+    let Some((topic, own, at)) = retained() else { return };
+    if network::is_of_network(state, topic) {
+        network::retained::remove_before(broker, topic, at);
+    } else if let Some(log) =
+        state.fanout.retained.filter(|_| at > own && settings::goes_abroad(state, topic))
+    {
+        broker.take_out(log, &[state.topics.kept[topic]], Removal::Replaced);
     }
 }
 
 /// Forgets the retained publications that a filter matches; how many there were.
 pub(crate) fn forget_retained(broker: &mut Broker, filter: &str) -> usize {
-    let Some(key) = broker.storage.state.fanout.retained else { return 0 };
     let ids: Vec<EventId> = retained(&broker.storage.state, filter).collect();
-    broker.take_out(key, &ids, Removal::Purged);
+    if ids.is_empty() && !postroad_topics::has_wildcards(filter) {
+        // Another broker may have one that has yet to come.
+        note_removal(&mut broker.storage, filter);
+    }
+    purge(broker, &ids);
     ids.len()
+}
+
+fn purge(broker: &mut Broker, ids: &[EventId]) {
+    let Some(log) = broker.storage.state.fanout.retained else { return };
+    for id in ids {
+        let entry = broker.storage.state.stores[log].log.get(*id);
+        let topic = entry.and_then(|entry| entry.event.extra.as_ref()?.topic.clone());
+        if topic.is_some_and(|topic| note_removal(&mut broker.storage, &topic)) {
+            broker.take_out(log, &[*id], Removal::Purged);
+            broker.storage.work.end_long_step();
+        }
+    }
+    let left = ids.iter().copied().filter(|id| broker.storage.state.stores[log].log.get(*id).is_some());
+    let left: Vec<EventId> = left.collect();
+    broker.take_out(log, &left, Removal::Purged);
+}
+
+/// Notes a removal for other brokers; false unless the topic belongs to the network.
+fn note_removal(storage: &mut Storage, topic: &str) -> bool {
+    let stamp = network::retained::next_stamp(&storage.state, topic);
+    stamp.inspect(|_| network::retained::note_change(storage, topic, stamp)).is_some()
 }
 
 /// The same for those on topics to which a user may send.
@@ -115,8 +161,8 @@ pub(super) fn forget_retained_of(broker: &mut Broker, user: &str, filter: &str) 
         topic
             .is_some_and(|topic| state.verdict(user, Right::Send, &Subject::Topic(topic.to_string())).allowed)
     };
-    let (key, ids): (_, Vec<EventId>) = (log.key, retained(state, filter).filter(may_send).collect());
-    broker.take_out(key, &ids, Removal::Purged);
+    let ids: Vec<EventId> = retained(state, filter).filter(may_send).collect();
+    purge(broker, &ids);
 }
 
 fn retained_log(storage: &mut Storage) -> StoreKey {

@@ -5,7 +5,7 @@ use crate::command::{ConnId, ConsumerSpec};
 use crate::link::routing::stays;
 use crate::session;
 use crate::storage::Storage;
-use crate::topic::{abroad, deliver, filter_cost, retained};
+use crate::topic::{abroad, deliver, filter_cost, network, retained};
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -166,9 +166,13 @@ pub(crate) fn file_filter(storage: &mut Storage, object: ObjectKey, begins: bool
     }
     if !topics.is_local {
         let (filter, to, durable) = (topics.filter.clone(), topics.to.clone(), object.settings.persistent);
+        let is_native = object.owner == Owner::Native;
         abroad::note_topics(storage, &filter, begins, durable);
         if !to.is_empty() {
             stays::note_filled(storage, &to);
+        }
+        if is_native {
+            network::note_definitions(storage);
         }
     }
 }

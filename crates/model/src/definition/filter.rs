@@ -8,6 +8,15 @@ use serde::{Deserialize, Serialize};
 /// Patterns of one link at most (NET-E12).
 pub const MAX_PATTERNS: usize = 256;
 
+/// Prefix of the queue of a subscription of the network. An id follows, and behind the next `/` the subscription's filter.
+pub const SUBSCRIPTION_QUEUE: &str = "$subscription/";
+
+/// The filter of the subscription whose queue has this name. Such a queue crosses a link if all of these topics do.
+#[must_use]
+pub fn topics_of_queue(name: &str) -> Option<&str> {
+    Some(name.strip_prefix(SUBSCRIPTION_QUEUE)?.split_once('/')?.1)
+}
+
 /// Whether a name or a pattern is one of queues, or one of channels and topics.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
@@ -97,6 +106,9 @@ impl LinkLimits {
     /// Whether messages of this destination cross. A topic of a stream counts by the stream's name and the rest.
     #[must_use]
     pub fn crossing(&self, kind: DestinationKind, name: &str) -> Crossing {
+        if let Some(filter) = topics_of_queue(name).filter(|_| kind == DestinationKind::Queue) {
+            return if self.lets_all_cross(filter) { Crossing::OnDemand } else { Crossing::Never };
+        }
         let name = if kind == DestinationKind::Topic { without_stream(name) } else { name };
         let matches = |list: &[DestinationPattern]| list.iter().any(|pattern| pattern.matches(kind, name));
         if matches(&self.exclude) {
@@ -108,6 +120,18 @@ impl LinkLimits {
         } else {
             Crossing::Never
         }
+    }
+
+    /// Whether all publications cross that a filter matches. In doubt they don't.
+    fn lets_all_cross(&self, filter: &str) -> bool {
+        let filter = without_stream(filter);
+        let of_topics = |list: &'_ [DestinationPattern], fits: fn(&str, &str) -> bool| {
+            list.iter().any(|entry| entry.kind == DestinationKind::Topic && fits(&entry.pattern, filter))
+        };
+        let is_wanted = (self.include.is_empty() && !filter.starts_with('$'))
+            || of_topics(&self.include, covers)
+            || of_topics(&self.r#static, covers);
+        is_wanted && !of_topics(&self.exclude, may_meet)
     }
 
     /// Whether publications may cross that a subscriber's filter matches. In doubt they may: each is looked at by its own topic.
@@ -147,8 +171,15 @@ impl Rules {
     /// Whether messages of a queue pass.
     #[must_use]
     pub fn pass_queue(&self, name: &str) -> bool {
-        let rule = self.0.iter().find(|rule| rule.pattern.matches(DestinationKind::Queue, name));
-        rule.is_none_or(|rule| rule.passes)
+        let topics = topics_of_queue(name).map(without_stream);
+        let decides = |Rule { pattern, passes }: &&Rule| match topics {
+            None => pattern.matches(DestinationKind::Queue, name),
+            Some(filter) => {
+                let fits = if *passes { covers } else { may_meet };
+                pattern.kind == DestinationKind::Topic && fits(&pattern.pattern, filter)
+            }
+        };
+        self.0.iter().find(decides).is_none_or(|rule| rule.passes)
     }
 
     /// Whether some publications may pass that a subscriber's filter matches. In doubt they may.

@@ -19,6 +19,7 @@ pub use authority::{AuthoritySettings, Right, names_people};
 pub use endpoint::{Endpoint, Transport};
 pub use filter::{
     Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules,
+    SUBSCRIPTION_QUEUE, topics_of_queue,
 };
 pub use link::{
     Backoff, Balance, CreditMode, Direction, Initiate, LinkAuth, LinkRights, LinkSettings, OnRegress,
@@ -26,7 +27,7 @@ pub use link::{
 };
 pub use topics::{
     BASE_TOPIC, CONTROL_QUEUE, DEFAULT_STREAM, DEFAULT_SUBPOINT, Form, Reach, SYSTEM_PREFIX, StreamSettings,
-    SubscriptionSettings, Switch, TopicSettings, is_command_queue,
+    SubscriptionSettings, Subscriptions, Switch, TopicSettings, is_command_queue,
 };
 pub use user::UserSettings;
 

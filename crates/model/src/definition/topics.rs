@@ -44,6 +44,16 @@ pub enum Reach {
     Broker,
 }
 
+/// The place where durable and shared subscriptions and retained publications are one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Subscriptions {
+    /// Each broker has its own.
+    Broker,
+    /// All linked brokers with this setting have the same.
+    Network,
+}
+
 /// Settings of a topic object. What is left out comes from the nearest object above that sets it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -62,6 +72,10 @@ pub struct TopicSettings {
     pub max_expiry: Option<u64>,
     /// The content type of publications there and below that are bytes and name none, as all of MQTT 3.1.1.
     pub content_type: Option<String>,
+    /// Whether durable and shared subscriptions and retained publications there and below belong to one broker or to the network.
+    // Cluster members of level 1 refuse a definition with this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subscriptions: Option<Subscriptions>,
 }
 
 impl TopicSettings {

@@ -119,6 +119,8 @@ pub struct BrokerSettings {
     pub arrival_rename: ArrivalRename,
     /// Links that a message may cross at most, whatever the links themselves allow (ARR-6).
     pub max_hops: u8,
+    /// Queues that the broker makes at most for messages which only pass through it. Messages for further ones wait at the neighbour.
+    pub max_transit_queues: u32,
     /// Whether operators may change what the configuration file defines.
     pub changes: Changes,
     /// The kind of an unknown address, if the client does not say queue or topic.
@@ -182,6 +184,7 @@ impl BrokerSettings {
         followed.routing = new.routing;
         followed.arrival_rename = new.arrival_rename;
         followed.max_hops = new.max_hops;
+        followed.max_transit_queues = new.max_transit_queues;
         followed.zone.clone_from(&new.zone);
         followed.interest_rules.clone_from(&new.interest_rules);
         (followed.interest_linger, followed.interest_grace) = (new.interest_linger, new.interest_grace);
@@ -201,6 +204,7 @@ impl Default for BrokerSettings {
             routing: Routing::default(),
             arrival_rename: ArrivalRename::default(),
             max_hops: 16,
+            max_transit_queues: 10_000,
             changes: Changes::default(),
             unknown_kind: UnknownKind::default(),
             max_message_size: 100 * 1024 * 1024,

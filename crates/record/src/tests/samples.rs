@@ -107,6 +107,8 @@ names! {
     Prepared,
     Resolved,
     Repeats,
+    SubscriptionKnown,
+    RetainedRemoved,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -227,6 +229,8 @@ pub(super) fn samples() -> Vec<Record> {
         ttl: 5,
     };
     records.push(Record::Repeats { store: STORE, number: 6, repeat: Box::new(repeat) });
+    records.push(Record::SubscriptionKnown { id: "i".into(), text: Some("{}".into()) });
+    records.push(Record::RetainedRemoved { topic: "t".into(), stamp: None });
     records
 }
 

@@ -28,7 +28,7 @@ use crate::store::origins::MAX_STORES;
 use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
 use crate::topic::mark::Mark;
-use crate::topic::{copy, heir, kept, publish, retained};
+use crate::topic::{copy, heir, kept, network, publish, retained};
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{EventId, InflowKey, Origin, StoreKey, StoreUid};
@@ -127,6 +127,10 @@ impl Intake<'_> {
                 Ok(())
             }
             Ok(way) => self.take_into(way, message, carried),
+            // It has a queue here as soon as there is room for one.
+            Err(refusal) if refusal.code == Code::LimitReached && home::is_returning(&carried.path) => {
+                Err(refusal)
+            }
             Err(refusal) => self.take_dead(message, carried, &refusal),
         };
         taken.map_err(Stop::Refused)?;
@@ -235,6 +239,11 @@ impl Intake<'_> {
             return taken;
         }
         if self.state().fanout.log == Some(store) {
+            if self.state().links.inflows[&self.inflow].name.starts_with(network::retained::RETAIN_QUEUE) {
+                let taken = network::retained::take(self.broker, &event);
+                self.broker.storage.state.bodies.release(event.body, false);
+                return taken;
+            }
             retained::forget_older(self.broker, &event);
         }
         if self.drops_second_name(store, &event) {

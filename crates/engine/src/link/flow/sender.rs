@@ -445,7 +445,9 @@ pub(crate) fn may_carry(state: &State, link: LinkKey, flow: FlowKey) -> bool {
             && !state.bars_join(link, join);
     }
     let Some(store) = state.store(flow.queue) else { return false };
-    if store.name.starts_with(crate::topic::kept::REPEAT_QUEUE) {
+    if store.name.starts_with(crate::topic::kept::REPEAT_QUEUE)
+        || store.name.starts_with(crate::topic::network::retained::RETAIN_QUEUE)
+    {
         return true;
     }
     if !store.is_transmission() {

@@ -5,7 +5,8 @@ use crate::access::Subject;
 use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
-use postroad_model::definition::DestinationKind;
+use crate::topic::network;
+use postroad_model::definition::{DestinationKind, topics_of_queue};
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
@@ -55,7 +56,9 @@ pub(crate) fn passes_through(state: &State, name: &str) -> bool {
         Some(queue) => made_by(queue) == MadeBy::Transit,
         None => {
             let is_free = state.channels.get(name).is_none_or(|channel| made_by(channel) == MadeBy::FirstUse);
-            is_free && !state.has_definition(name) && !name.starts_with('$')
+            is_free
+                && !state.has_definition(name)
+                && (!name.starts_with('$') || topics_of_queue(name).is_some())
         }
     }
 }
@@ -95,14 +98,32 @@ pub(crate) fn make_expiry_queue(storage: &mut Storage, key: StoreKey) {
 
 /// Makes such a queue. It goes when nothing uses it any more.
 fn make(storage: &mut Storage, name: &str, settings: QueueSettings) -> Result<StoreKey, Refusal> {
-    check_queue_name(name)?;
+    match topics_of_queue(name) {
+        Some(_) => network::register::check_queue(name)?,
+        None => check_queue_name(name)?,
+    }
     if *name == *storage.state.settings.name || storage.state.links.named_brokers.contains_key(name) {
         let text = format!("'{name}' is the name of a broker, whose messages wait in a queue of that name");
         return Err(Refusal::new(Code::NameTaken, name, text));
     }
     storage.state.check_disk(name)?;
+    check_room(&storage.state, name)?;
     let queue = storage.create_store(name, StoreDefinition::Queue(settings), MadeBy::Transit, true);
     let now = storage.state.now.mono;
     storage.state.links.demand.note_in_transit(queue, now);
+    network::note_queue(storage, queue);
     Ok(queue)
+}
+
+/// Refuses one more such queue than the limit. Its messages wait at the neighbour, which asks again.
+fn check_room(state: &State, name: &str) -> Result<(), Refusal> {
+    let (limit, broker) = (state.settings.max_transit_queues, &state.settings.name);
+    if state.links.demand.transit_queues() < limit as usize {
+        return Ok(());
+    }
+    let text = format!(
+        "broker '{broker}' has {limit} queues for messages in transit, which is its limit: create the queue there, or raise \
+         [broker] max_transit_queues"
+    );
+    Err(Refusal::new(Code::LimitReached, name, text))
 }

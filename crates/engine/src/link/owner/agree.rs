@@ -285,6 +285,10 @@ impl Contest {
         let whole = Keys::of(WHOLE_QUEUE);
         self.own.rank = here.rank;
         if !std::mem::replace(&mut self.is_open, true) {
+            if here.has_leftovers {
+                // A start or a cut has made it forget for which owner they came.
+                self.foreign = (0..=WHOLE_QUEUE).collect();
+            }
             // Its consumers were served while it was alone.
             self.own.owns = (here.groups | whole) - self.of_others(|_, it| it.owns);
         }

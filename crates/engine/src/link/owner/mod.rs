@@ -19,6 +19,7 @@ use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_network::Key;
 use postroad_record::StoredEvent;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The broker whose consumers may have a message.
@@ -35,6 +36,12 @@ pub(crate) enum Owner {
 
 fn owners_of(store: &Store) -> Option<&Owners> {
     store.expect_queue().routes.owners.as_deref()
+}
+
+/// The brokers that share a queue with this one, this one included.
+pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
+    let (own, network) = (BrokerId(state.broker_id), state.links.network.as_mut());
+    network.map(|network| statement::circle(network, own, &queue.into())).unwrap_or_default()
 }
 
 /// The owner of a message of a queue. One that is not in memory counts as having no group.

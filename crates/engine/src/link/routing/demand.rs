@@ -14,6 +14,8 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::stores::Peek;
+use crate::topic::network;
+use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, FlowKey, StoreKey};
 use postroad_network::{Key, Value, Wanted};
 use postroad_record::MadeBy;
@@ -111,6 +113,11 @@ impl Demand {
         self.in_transit.insert(queue, now);
     }
 
+    /// The number of those queues.
+    pub(crate) fn transit_queues(&self) -> usize {
+        self.in_transit.len()
+    }
+
     /// A queue is gone, and its number may mean another one soon.
     fn forget(&mut self, queue: StoreKey) {
         self.changed.remove(&queue);
@@ -174,6 +181,7 @@ pub(super) fn follow_demand(here: &mut Broker) -> bool {
             Key::Awaited(broker) => {
                 here.storage.state.topics.distant.look_at_broker(broker);
                 links.contests.learn(broker);
+                here.storage.state.topics.network.learn(broker);
             }
             Key::Link(_) => {}
         }
@@ -182,6 +190,7 @@ pub(super) fn follow_demand(here: &mut Broker) -> bool {
     if has_moved || changed.contains(&Key::Awaited(KEEPS.into())) {
         links.demand.plan_all();
         agree::review_all_soon(&mut here.storage.state);
+        network::follow::review_all_soon(&mut here.storage.state);
     }
     if has_moved {
         here.storage.state.links.interest.look_at_all();
@@ -258,6 +267,7 @@ pub(super) fn tidy_routes(broker: &mut Broker) {
 
 /// Consumers of a queue came or went.
 pub(crate) fn note_demand(storage: &mut Storage, queue: StoreKey) {
+    network::note_queue(storage, queue);
     let demand = &mut storage.state.links.demand;
     if demand.is_told && demand.changed.insert(queue) {
         storage.work.schedule(Task::Talk);
@@ -307,7 +317,7 @@ pub(crate) fn is_public_queue(store: &Store) -> bool {
         && store.backlog_of.is_none()
         && store.owner.is_none()
         && !store.is_transmission()
-        && !store.name.starts_with('$')
+        && (!store.name.starts_with('$') || topics_of_queue(&store.name).is_some())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::link::routing::{demand, hearsay, idle, interest, replay, stranded};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::topic::network::follow;
 use crate::topic::{abroad, distant, receipts};
 use bytes::Bytes;
 use postroad_model::id::BrokerId;
@@ -64,7 +65,10 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     if engine.state().links.table.is_empty() {
         agree::end_all(&mut engine.broker);
         engine.broker.storage.state.topics.receipts.note_no_links();
-        return distant::follow_topics(engine) | interest::follow_interest(&mut engine.broker) | more_parked;
+        return follow::review_due(&mut engine.broker, true)
+            | distant::follow_topics(engine)
+            | interest::follow_interest(&mut engine.broker)
+            | more_parked;
     }
     let is_tick = now >= engine.state().links.next_tick;
     if is_tick {
@@ -95,6 +99,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     abroad::tell_topics(&mut engine.broker);
     let unplanned = demand::follow_demand(&mut engine.broker);
     let unplanned = agree::review_due(&mut engine.broker, is_tick) || unplanned;
+    let unplanned = follow::review_due(&mut engine.broker, is_tick) || unplanned;
     let more_topics = distant::follow_topics(engine);
     let more_channels = interest::follow_interest(&mut engine.broker);
     if is_tick {

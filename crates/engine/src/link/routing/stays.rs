@@ -9,7 +9,7 @@ use crate::store::Store;
 use crate::store::dead_letter::has_expired_before;
 use crate::topic::kept::kept_queue;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{kept, settings};
+use crate::topic::{kept, network, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Definition, Noun, SubscriptionSettings};
 use postroad_model::id::StoreKey;
@@ -83,7 +83,8 @@ pub(super) fn copies_into(state: &State, queue: StoreKey) -> Vec<Arc<str>> {
     let joins = state.joins.values().filter(|join| join.settings.destination.contains(name));
     let joins = joins.filter(|join| fills(state, join, queue)).map(|join| copy_name(&join.settings));
     let subscriptions = subscriptions_into(state, queue)
-        .filter(|it| settings::goes_abroad(state, before_wildcards(&it.topic)));
+        .filter(|it| settings::goes_abroad(state, before_wildcards(&it.topic)))
+        .filter(|it| !network::is_of_network(state, before_wildcards(&it.topic)));
     joins.chain(subscriptions.map(|it| subscription_name(state, it))).map(Arc::from).collect()
 }
 

@@ -54,6 +54,9 @@ pub(crate) struct BenchArgs {
     /// Messages that may be lost when the broker stops.
     #[arg(long, overrides_with = "persistent")]
     non_persistent: bool,
+    /// Spread the messages over so many message groups.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    groups: u16,
     /// Send and receive settled: no confirms, no acknowledgements.
     #[arg(long)]
     presettled: bool,

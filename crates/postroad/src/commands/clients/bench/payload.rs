@@ -13,23 +13,28 @@ const STAMPS: usize = 1024;
 /// A message without its stamp.
 #[derive(Debug)]
 pub(super) struct Template {
-    head: Bytes,
+    /// One for each group. They take turns.
+    heads: Vec<Bytes>,
+    next: usize,
     run: u64,
     stamps: BytesMut,
 }
 
 impl Template {
-    /// A message with a body of `size` bytes, stamp included; at least [`STAMP_LEN`].
-    pub(super) fn new(run: u64, size: usize, durable: bool, to: Option<String>) -> Self {
-        let message = Message {
-            header: Some(Header { durable, ..Header::default() }),
-            properties: to.map(|to| Properties { to: Some(to), ..Properties::default() }),
-            body: Body::Data(vec![vec![b'x'; size.max(STAMP_LEN)].into()]),
-            ..Message::default()
+    /// A message with a body of `size` bytes, stamp included; at least [`STAMP_LEN`]. It has one of so many groups, if there are any.
+    pub(super) fn new(run: u64, size: usize, durable: bool, groups: u16) -> Self {
+        let head = |group: u16| {
+            let message = Message {
+                header: Some(Header { durable, ..Header::default() }),
+                properties: (groups > 0)
+                    .then(|| Properties { group_id: Some(format!("g{group}")), ..Properties::default() }),
+                body: Body::Data(vec![vec![b'x'; size.max(STAMP_LEN)].into()]),
+                ..Message::default()
+            };
+            let whole = message.to_bytes();
+            whole.slice(..whole.len().saturating_sub(STAMP_LEN))
         };
-        let whole = message.to_bytes();
-        let head = whole.slice(..whole.len().saturating_sub(STAMP_LEN));
-        Self { head, run, stamps: BytesMut::new() }
+        Self { heads: (0..groups.max(1)).map(head).collect(), next: 0, run, stamps: BytesMut::new() }
     }
 
     /// The message that was due at `time`.
@@ -39,13 +44,14 @@ impl Template {
         }
         self.stamps.put_u64(self.run);
         self.stamps.put_u64(time);
-        [self.head.clone(), self.stamps.split().freeze()]
+        self.next = (self.next + 1) % self.heads.len();
+        [self.heads[self.next].clone(), self.stamps.split().freeze()]
     }
 }
 
 /// Bytes of a message with a body of `size` bytes, as it is sent.
 pub(super) fn encoded_len(size: usize) -> usize {
-    Template::new(0, size, true, None).head.len() + STAMP_LEN
+    Template::new(0, size, true, 0).heads[0].len() + STAMP_LEN
 }
 
 /// When a message of this run was due; `None` for any other message.
@@ -63,13 +69,14 @@ mod tests {
 
     #[test]
     fn stamps_survive_the_way() {
-        let mut template = Template::new(7, 100, true, None);
+        let mut template = Template::new(7, 100, true, 3);
         for time in 0..3000 {
             let payload = template.stamped(time).concat();
             assert_eq!(due(7, &payload), Some(time));
             assert_eq!(due(8, &payload), None);
             let message = Message::decode_all(&payload).unwrap();
             assert!(matches!(message.body, Body::Data(parts) if parts[0].len() == 100));
+            assert_eq!(message.properties.unwrap().group_id, Some(format!("g{}", (time + 1) % 3)));
         }
         assert_eq!(due(7, b"short"), None);
     }

@@ -119,7 +119,7 @@ impl Producer {
     async fn produce(&self, plan: &Arc<Plan>) -> Result<Tally, Failure> {
         let args = &self.args;
         let mut work = Work {
-            template: Template::new(plan.run, args.size, !args.non_persistent, None),
+            template: Template::new(plan.run, args.size, !args.non_persistent, args.groups),
             plan: Arc::clone(plan),
             unconfirmed: Unconfirmed::default(),
             tally: Tally::default(),

@@ -1,0 +1,340 @@
+//! Subscriptions and retained publications of topics with `subscriptions = "network"`.
+
+use super::broker::Fate;
+use super::meaning::{linked, play};
+use super::network::Network;
+use super::owners::part;
+use super::script::drafts;
+use super::transit::{entry, secure};
+use crate::{Command, ProducerTarget};
+use postroad_model::address::Address;
+use postroad_model::definition::{DestinationPattern, LinkSettings};
+use postroad_testkit::proves;
+
+/// Brokers `a`, `b` and `c` in a line, of which these have the setting.
+fn line(with_setting: &str) -> Network {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    play(&mut net, &format!("{with_setting}: topic news subscriptions=network\npass 1"));
+    net
+}
+
+/// The number of queues of subscriptions at each broker.
+fn queues(net: &Network) -> Vec<usize> {
+    let states = net.brokers.iter().map(|broker| &broker.engine.broker.storage.state);
+    states
+        .map(|state| state.queues.keys().filter(|name| name.starts_with("$subscription/")).count())
+        .collect()
+}
+
+#[test]
+fn a_durable_subscriber_gets_each_publication_once_at_any_broker() {
+    for (brokers, filter) in [("abc", "news"), ("ac", "news"), ("abc", "news/#")] {
+        let mut net = line(brokers);
+        let subscribe = format!("topic://{filter} durable=s conn=app");
+        play(
+            &mut net,
+            &format!(
+                "a: consume A {subscribe} credit=2; publish topic://news 1..4; got A = 1 2; ack A 1; fail A 2; detach A
+                 c: consume C {subscribe}; consume X {subscribe} => OBJECT_IN_USE
+                 c: got C = 2*1 3 4; ack C 2 3
+                 b: publish topic://news 5
+                 a: publish topic://news 6
+                 c: publish topic://news 7; got C = 5 6 7; ack C 5 6 7; detach C
+                 a: consume A2 {subscribe}
+                 pass 3
+                 a: got A2 = 4"
+            ),
+        );
+    }
+    proves("NS-1");
+}
+
+#[test]
+fn a_subscription_goes_on_while_its_first_broker_is_away_and_survives_restarts() {
+    for restart in ["crash", "restart checkpoint"] {
+        let mut net = line("abc");
+        play(&mut net, "a: consume A topic://news durable=s conn=app; detach A; publish topic://news 1");
+        part(&mut net, true);
+        play(
+            &mut net,
+            &format!(
+                "abc: {restart}
+                 c: publish topic://news 2; consume C topic://news durable=s conn=app; got C = 2; ack C 2
+                 b: publish topic://news 3"
+            ),
+        );
+        part(&mut net, false);
+        play(&mut net, "pass 10");
+        let mut got: Vec<&str> = net.brokers[2].consumers["C"].got.iter().map(|got| &*got.text).collect();
+        got.sort_unstable();
+        assert_eq!(got, ["1", "2", "3"]);
+    }
+    proves("NS-7");
+}
+
+#[test]
+fn a_shared_subscription_gives_each_publication_to_one_member_at_any_site() {
+    for durable in ["durable=g", ""] {
+        let mut net = line("abc");
+        // Neither broker has heard of the other's when it makes its own.
+        play(
+            &mut net,
+            &format!(
+                "ac: consume M topic://news global=g {durable}
+                 a: publish topic://news 1 2; got M = 1 2; ack M 1 2
+                 c: publish topic://news 3; got M = 3; ack M 3; close M
+                 pass 1
+                 c: publish topic://news 4
+                 b: publish topic://news 5
+                 pass 2
+                 a: got M = 4 5; close M
+                 pass 1"
+            ),
+        );
+        assert_eq!(queues(&net), [0, 0, 0]);
+    }
+    proves("NS-2");
+}
+
+#[test]
+fn an_end_or_another_definition_holds_at_all_brokers_also_after_a_cut() {
+    let mut net = line("abc");
+    play(
+        &mut net,
+        "a: consume A topic://news durable=s conn=app; detach A; publish topic://news 1{k=1}
+         c: consume C topic://news durable=s conn=app selector=\"k = 1\"
+         a: publish topic://news 2{k=1} 3{k=2}; consume X topic://news durable=s conn=app => OBJECT_KIND_CONFLICT
+         c: got C = 2",
+    );
+    part(&mut net, true);
+    play(&mut net, "a: publish topic://news 4{k=1}\nc: close C; restart checkpoint");
+    assert_eq!(queues(&net), [1, 1, 0]);
+    part(&mut net, false);
+    play(&mut net, "pass 10\nabc: stored DLQ =");
+    assert_eq!(queues(&net), [0, 0, 0]);
+    play(&mut net, "b: consume B topic://news durable=s conn=app selector=\"k = 1\"\npass 2\nb: got B =");
+    proves("NS-3");
+}
+
+#[test]
+fn of_two_definitions_in_two_parts_the_later_one_wins_and_the_other_backlog_is_dead() {
+    let mut net = line("abc");
+    part(&mut net, true);
+    play(
+        &mut net,
+        "a: consume A topic://news/old durable=s conn=app credit=0; publish topic://news/old 1
+         pass 1
+         c: consume C topic://news/new durable=s conn=app",
+    );
+    part(&mut net, false);
+    play(&mut net, "pass 10\na: ended A = DELETED; stored DLQ = 1; publish topic://news/new 2\nc: got C = 2");
+    assert_eq!(queues(&net), [1, 1, 1]);
+    proves("NS-8");
+}
+
+#[test]
+fn a_part_that_has_never_heard_of_a_subscription_does_not_cost_its_backlog() {
+    let mut net = line("abc");
+    part(&mut net, true);
+    play(
+        &mut net,
+        "a: consume A topic://news durable=s conn=app; close A
+         a: consume A2 topic://news durable=s conn=app; detach A2; publish topic://news 1
+         pass 1
+         c: consume C topic://news durable=s conn=app",
+    );
+    part(&mut net, false);
+    play(&mut net, "pass 10\nc: got C = 1\nabc: stored DLQ =");
+}
+
+#[test]
+fn a_broker_without_the_setting_stores_nothing_new_and_its_publications_arrive_once() {
+    let mut net = line("ac");
+    play(
+        &mut net,
+        "a: consume A topic://news durable=s conn=app; detach A
+         c: consume C topic://news durable=s conn=app; consume L topic://news
+         b: publish topic://news 1 2{retain}; consume B topic://news durable=s conn=app; got B = 2
+         a: publish topic://news 3
+         pass 3
+         c: got C = 1..3; got L = 1..3
+         b: got B = 3",
+    );
+    let mut records = 0;
+    net.brokers[1].engine.broker.storage.state.topics.network.visit(&mut |_| records += 1);
+    assert_eq!(records, 0);
+    proves("NS-5");
+}
+
+#[test]
+fn publications_that_wait_when_their_broker_gets_the_setting_are_not_lost() {
+    let mut net = line("a");
+    play(&mut net, "a: consume A topic://news durable=s conn=app\npass 1");
+    part(&mut net, true);
+    play(&mut net, "c: publish topic://news 1; topic news subscriptions=network");
+    part(&mut net, false);
+    play(&mut net, "pass 10\nc: publish topic://news 2\npass 3\na: got A = 1 2");
+}
+
+#[test]
+fn a_subscription_from_before_the_setting_stays_at_its_broker() {
+    let mut net = linked(&[(0, 1)]);
+    play(
+        &mut net,
+        "a: consume A topic://news durable=s conn=app; detach A; publish topic://news 1
+         ab: topic news subscriptions=network
+         a: consume A2 topic://news durable=s conn=app; got A2 = 1",
+    );
+    assert_eq!(queues(&net), [0, 0]);
+    play(&mut net, "a: detach A2; consume A3 topic://news/# durable=s conn=app");
+    assert_eq!(queues(&net), [1, 1]);
+}
+
+#[test]
+fn subscriptions_of_one_name_that_a_link_keeps_apart_each_get_all_that_crosses() {
+    let mut net = Network::new(&["a", "b"]);
+    let exclude = vec![DestinationPattern::topic("news/secret")];
+    net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
+    play(
+        &mut net,
+        "ab: topic news subscriptions=network; consume M topic://news/# durable=g global=g
+         pass 3
+         a: publish topic://news/open 1
+         b: publish topic://news/open 2
+         ab: got M = 1 2",
+    );
+}
+
+#[test]
+fn a_replaced_retained_publication_that_arrives_late_does_not_remove_the_next_one() {
+    let mut net = line("abc");
+    play(&mut net, "c: consume C topic://news durable=s conn=app\npass 1");
+    let entry = &mut net.brokers[0];
+    let producer = entry
+        .producer("pub", ProducerTarget::Address(Address::parse("topic://news", None).unwrap()))
+        .unwrap();
+    let producer = entry.producers[&producer].key.unwrap();
+    for (tag, draft) in (0..).zip(drafts("1..3{retain}")) {
+        entry.producers.values_mut().for_each(|it| it.fates.push(Fate::Waiting));
+        entry.handle(Command::Publish {
+            producer,
+            tag,
+            message: Box::new(draft.incoming()),
+            settled: false,
+            txn: None,
+        });
+    }
+    // The copies for the neighbour are made later.
+    entry.now.wall += 50;
+    play(&mut net, "pass 3\nabc: consume N topic://news; got N = 3");
+}
+
+#[test]
+fn a_link_that_stops_some_topics_carries_no_subscription_to_them() {
+    for by_rights in [false, true] {
+        let mut net = Network::new(&["a", "b"]);
+        net.own_users = true;
+        let exclude = Vec::from_iter((!by_rights).then(|| DestinationPattern::topic("news/secret")));
+        if by_rights {
+            secure(&mut net.brokers[0]);
+            play(&mut net, "a: topic SECRET topic_string=news/secret");
+            entry(&mut net.brokers[0], r#"{"topic": "SECRET", "who": "user:b", "deny": ["receive"]}"#);
+        }
+        net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
+        play(
+            &mut net,
+            "ab: topic news subscriptions=network
+             pass 2
+             b: consume B topic://news/# durable=s conn=app
+             pass 1
+             a: publish topic://news/secret 1{retain}; publish topic://news/open 2{retain}
+             pass 2
+             b: got B = 2; consume N topic://news/#; got N = 2",
+        );
+        assert_eq!(queues(&net), [0, 1]);
+    }
+    proves("NS-6");
+}
+
+#[test]
+fn a_dead_letter_of_a_subscription_is_retried_into_that_subscription() {
+    play(
+        &mut line("abc"),
+        "c: consume C topic://news durable=s conn=app; consume L topic://news
+         a: publish topic://news 1
+         c: got C = 1; reject C 1; stored DLQ = 1; retry; got C = 1; got L = 1",
+    );
+}
+
+#[test]
+fn clients_can_not_name_the_queue_of_a_subscription() {
+    let mut net = line("a");
+    play(&mut net, "a: consume A topic://news durable=s conn=app");
+    let state = &net.brokers[0].engine.broker.storage.state;
+    let queue = state.queues.keys().find(|name| name.starts_with("$subscription/")).unwrap().clone();
+    let long = "x".repeat(251);
+    play(
+        &mut net,
+        &format!(
+            "a: consume X {queue} => BAD_NAME; publish {queue} 1 => BAD_NAME
+             a: consume Y topic://news/{long}/# durable=t conn=app => LIMIT_REACHED"
+        ),
+    );
+}
+
+#[test]
+fn a_subscription_into_a_queue_fills_it_once_however_many_brokers_define_it() {
+    for brokers in ["abc", "ac"] {
+        let mut net = line(brokers);
+        play(
+            &mut net,
+            "ac: queue work; subscription s topic=news/# to=work
+             c: consume C work
+             a: publish topic://news/x 1
+             b: publish topic://news/x 2
+             pass 1
+             c: publish topic://news/x 3; got C = 1..3; ack C 1 2 3; close C
+             a: consume A work
+             pass 3
+             a: got A =; subscription s delete; publish topic://news/x 4
+             pass 1
+             a: got A = 4",
+        );
+    }
+    proves("NS-4");
+}
+
+#[test]
+fn retained_publications_and_their_removal_are_the_same_at_all_brokers() {
+    let mut net = line("ab");
+    play(
+        &mut net,
+        "b: consume L topic://news/#
+         a: publish topic://news/door open{retain}; publish topic://news/gate up{retain}; publish topic://other x{retain}
+         c: topic news subscriptions=network
+         c: consume C topic://#; got C = open up; close C
+         b: got L = open up; close L",
+    );
+    part(&mut net, true);
+    play(
+        &mut net,
+        "a: publish topic://news/door ajar{retain}
+         pass 1
+         c: publish topic://news/door shut{retain}; clear news/gate; restart checkpoint",
+    );
+    part(&mut net, false);
+    play(&mut net, "pass 10\nabc: consume N topic://news/#; got N = shut");
+    proves("NS-9");
+}
+
+#[test]
+fn a_later_retained_publication_wins_though_its_clock_is_behind() {
+    let mut net = line("abc");
+    net.brokers[0].set_clock(|now| now + 60_000);
+    play(
+        &mut net,
+        "a: publish topic://news first{retain}
+         c: publish topic://news second{retain}
+         abc: consume N topic://news; got N = second",
+    );
+}

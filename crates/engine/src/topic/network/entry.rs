@@ -1,0 +1,155 @@
+//! Which broker puts a publication into the queue of a subscription: the one where it enters the network.
+//!
+//! An *outsider* has no part in the subscription: it lacks the setting, is of an earlier release, or lies behind a link that stops some
+//! of the topics. Its publications come as ever to the subscription's home, which alone asks for them. Publications of the other brokers
+//! come there too, so these have a mark in front of the stores that they have passed.
+
+use crate::broker::Broker;
+use crate::channel::named_object::{Object, ObjectName};
+use crate::state::State;
+use crate::topic::network;
+use crate::topic::network::follow::{self, Heard};
+use crate::topic::network::register::{self, Life, Register};
+use crate::topic::settings::before_wildcards;
+use postroad_model::id::{BrokerId, ObjectKey, StoreUid};
+use postroad_record::{FilterOptions, Owner, StoredEvent};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Marks that one publication takes along. A path has room for 32 stores.
+const MAX_MARKS: usize = 16;
+
+/// The mark of a subscription into a queue, by its id; with a blank id that of all subscriptions of clients.
+fn mark(state: &State, topic: &str, id: &str) -> StoreUid {
+    register::hash_of(&["filled", &state.topics.abroad.outward(topic), id])
+}
+
+fn entry_broker(event: &StoredEvent) -> Option<BrokerId> {
+    event.extra.as_ref()?.transit.as_ref()?.path.first().copied()
+}
+
+/// The marks for a publication that leaves its entry broker.
+pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<StoreUid> {
+    if entry_broker(event).is_some() && event.destination().is_none() {
+        return Vec::new();
+    }
+    let mut readers = Vec::new();
+    state.fanout.filters.matches(topic, &mut readers);
+    let objects = readers.iter().filter_map(|key| state.objects.get(&state.readers[*key].who.object()?));
+    let id_of = |object: &Object| match object.owner {
+        Owner::Native => filling_id(state, object),
+        _ => network::register_of(state, object).map(|_| String::new()),
+    };
+    let ids: BTreeSet<String> = objects.map(AsRef::as_ref).filter_map(id_of).collect();
+    ids.iter().take(MAX_MARKS).map(|id| mark(state, topic, id)).collect()
+}
+
+/// Whether an object leaves a publication out: another broker puts it into the queue, or nobody waits for it.
+pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) -> bool {
+    let extra = event.extra.as_deref().filter(|_| !state.topics.network.is_empty());
+    let Some((extra, topic)) = extra.and_then(|extra| Some((extra, extra.topic.as_deref()?))) else {
+        return false;
+    };
+    let has_mark = |id: &str| extra.path.contains(&mark(state, topic, id));
+    let Some(register) = network::register_of(state, object) else {
+        let id = entry_broker(event).and_then(|_| filling_id(state, object));
+        return id.is_some_and(|id| has_mark(&id) || state.topics.network.yielded.contains(id.as_str()));
+    };
+    // MQTT keeps nothing of QoS 0 for a client that is away. Routes to other brokers count as consumers.
+    let is_away = || network::queue_of(state, object).is_none_or(|it| state.stores[it].consumers.is_empty());
+    if register.is_of_session() && !event.durable && is_away() {
+        return true;
+    }
+    entry_broker(event).is_some_and(|entry| {
+        register.home != BrokerId(state.broker_id) || (has_mark("") && !is_outsider(state, entry, register))
+    })
+}
+
+/// Whether a broker is known to have no part in a subscription.
+fn is_outsider(state: &State, broker: BrokerId, register: &Register) -> bool {
+    let id = register.id();
+    state.topics.network.apart.get(id.as_str()).is_some_and(|apart| apart.contains(&broker))
+        || state.links.network.as_ref().is_some_and(|network| {
+            let holders = network.wanting(&register::key_for(&id));
+            network.is_complete(broker) && holders.iter().all(|holder| holder.broker != broker)
+        })
+}
+
+/// Notes the brokers that links connect with this one, and that have a subscription of their own under the same name.
+pub(super) fn note_apart(state: &mut State, id: &Arc<str>, heard: &Heard) {
+    let (shared, Some(network)) = (&mut state.topics.network, state.links.network.as_mut()) else { return };
+    let apart: Vec<BrokerId> = heard.apart.iter().copied().filter(|it| network.is_joined(*it)).collect();
+    if apart.is_empty() || !shared.registers.contains_key(id) {
+        shared.apart.remove(id);
+        return;
+    }
+    let (own, brokers) = (BrokerId(state.broker_id), Vec::from_iter(network.brokers()));
+    if brokers.into_iter().all(|it| it == own || !network.is_joined(it) || network.is_complete(it)) {
+        shared.apart.insert(Arc::clone(id), apart);
+    } else {
+        // A way may seem closed only because a broker on it has yet to say all.
+        shared.undecided.insert(Arc::clone(id));
+    }
+}
+
+/// The name that equal subscriptions into a queue have at all brokers, whatever their operators call them.
+fn filling_name(state: &State, object: &Object) -> Option<String> {
+    let topics = object.settings.topics.as_ref().filter(|_| object.owner == Owner::Native)?;
+    // Queued programs have their subscriptions at one broker.
+    let is_plain = !topics.is_local && topics.until == 0 && topics.correlation_id.is_empty();
+    let (filter, selector) = (state.topics.abroad.outward(&topics.filter), &object.settings.selector);
+    let name = || format!("{}\n{filter}\n{}", topics.to, selector.as_deref().unwrap_or_default().trim());
+    (is_plain && !topics.to.is_empty()).then(name)
+}
+
+fn filling_id(state: &State, object: &Object) -> Option<String> {
+    let id = register::id_of(&Owner::Native, &filling_name(state, object)?);
+    state.topics.network.registers.contains_key(id.as_str()).then_some(id)
+}
+
+/// Gives each subscription into a queue a definition that says since when it belongs to the network.
+pub(super) fn review_fillings(broker: &mut Broker) {
+    let state = &broker.storage.state;
+    let first = state.fanout.log.map(|log| ObjectName::new(log, &Owner::Native, ""));
+    let natives = first.iter().flat_map(|first| {
+        state.object_names.range(first..).take_while(|(name, _)| name.store == first.store)
+    });
+    let register_for = |key: &ObjectKey| {
+        let object = &state.objects[key];
+        let (name, filter) = (filling_name(state, object)?, &object.settings.topics.as_ref()?.filter);
+        let register = Register {
+            stamp: state.now.wall,
+            life: Life::Filling,
+            after: 0,
+            home: BrokerId(state.broker_id),
+            owner: Owner::Native,
+            name,
+            filter: state.topics.abroad.outward_text(filter),
+            selector: None,
+            is_shared: true,
+            user: String::new(),
+            options: FilterOptions::default(),
+        };
+        network::is_of_network(state, before_wildcards(filter)).then(|| (register.id(), register))
+    };
+    let mut wanted: BTreeMap<String, Register> = natives.filter_map(|(_, key)| register_for(key)).collect();
+    let held = state.topics.network.registers.iter().filter(|(_, held)| held.life == Life::Filling);
+    let over: Vec<Arc<str>> =
+        held.map(|(id, _)| id).filter(|id| wanted.remove(&***id).is_none()).cloned().collect();
+    for id in over {
+        broker.storage.state.topics.network.yielded.remove(&id);
+        follow::set(broker, &id, None);
+    }
+    for (id, register) in wanted {
+        follow::set(broker, &id, Some(&register));
+        broker.storage.work.end_long_step();
+    }
+}
+
+/// The oldest of equal subscriptions into a queue takes the publications of outsiders: these have kept them for it the longest.
+pub(super) fn note_holders(state: &mut State, id: &Arc<str>, held: &Register, heard: &Heard) {
+    match heard.registers.iter().any(|other| other < held) {
+        true => state.topics.network.yielded.insert(Arc::clone(id)),
+        false => state.topics.network.yielded.remove(id),
+    };
+}

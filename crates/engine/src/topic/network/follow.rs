@@ -1,0 +1,345 @@
+//! A broker follows what the others say of a subscription: it takes over the latest definition, ends a subscription that nobody needs,
+//! and removes the queues of earlier definitions.
+
+use crate::broker::Broker;
+use crate::link::owner;
+use crate::link::routing::replay;
+use crate::session;
+use crate::state::State;
+use crate::store::event_log::Hold;
+use crate::topic::network::register::{self, Life, Register};
+use crate::topic::network::{self, attach, entry, retained};
+use crate::topic::settings::before_wildcards;
+use crate::topic::{deliver, kept, settings};
+use postroad_model::definition::SUBSCRIPTION_QUEUE;
+use postroad_model::id::{BrokerId, EventId, StoreKey};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_network::{Value, Wanted};
+use postroad_record::{Extra, MadeBy, Record, StoreDefinition};
+use postroad_selector::Selector;
+use std::sync::Arc;
+
+/// Subscriptions that one turn reviews, and messages that it takes out of a queue that is left over.
+const AT_ONCE: usize = 256;
+/// Ended subscriptions that are remembered for brokers that are away.
+const MAX_ENDED: usize = 1_000;
+/// Milliseconds for which all brokers must be there without a need for a subscription. One that has just started may not have said all.
+const DOUBT_MS: u64 = 10_000;
+
+/// The words of other brokers about a subscription.
+#[derive(Default)]
+pub(super) struct Heard {
+    /// The definitions of those that share it with this broker, by the filters and rights of the links.
+    pub(super) registers: Vec<Register>,
+    /// One of those has a consumer.
+    pub(super) is_consumed: bool,
+    /// Any broker has a consumer or a session for it.
+    is_needed: bool,
+    /// Any broker has an entry for it.
+    is_told: bool,
+    /// The brokers that have one, and don't share it with this broker.
+    pub(super) apart: Vec<BrokerId>,
+}
+
+pub(super) fn hear(state: &mut State, id: &str) -> Heard {
+    let entries = state.links.network.iter().flat_map(|network| network.wanting(&register::key_for(id)));
+    let entries: Vec<(BrokerId, Wanted)> = entries.map(|it| (it.broker, it.wanted.clone())).collect();
+    let mut heard = Heard { is_told: !entries.is_empty(), ..Heard::default() };
+    let held = state.topics.network.registers.get(id).map(Register::queue);
+    // The definitions are mostly equal, so one circle serves all.
+    let mut circles = std::collections::BTreeMap::new();
+    for (broker, wanted) in entries {
+        heard.is_needed |= wanted.consumers > 0 || wanted.durable;
+        let said = wanted.selectors().first().and_then(|text| serde_json::from_str::<Register>(text).ok());
+        let Some(said) = said.filter(|said| said.id() == id) else { continue };
+        let mut shares = |queue: String| {
+            let circle = circles.entry(queue).or_insert_with_key(|queue| owner::circle_of(state, queue));
+            circle.contains(&broker)
+        };
+        // A broker that may not have the present topics does not replace them by others.
+        if shares(said.queue()) && held.clone().is_none_or(shares) {
+            heard.is_consumed |= wanted.consumers > 0;
+            heard.registers.push(said);
+        } else {
+            heard.apart.push(broker);
+        }
+    }
+    heard
+}
+
+/// Links or settings have changed.
+pub(crate) fn review_all_soon(state: &mut State) {
+    let queues = kept::queues_behind(state, SUBSCRIPTION_QUEUE);
+    let of_queues = queues.iter().filter_map(|(name, _)| Some(Arc::from(name.split_once('.')?.0)));
+    let shared = &mut state.topics.network;
+    shared.due.extend(shared.registers.keys().chain(&shared.told).cloned().chain(of_queues));
+}
+
+/// Reviews the subscriptions that are due, and gives neighbours the retained publications; whether there is more to do.
+pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
+    if std::mem::take(&mut broker.storage.state.topics.network.are_definitions_due) {
+        entry::review_fillings(broker);
+        retained::tell_setting(&mut broker.storage.state);
+        review_all_soon(&mut broker.storage.state);
+    }
+    let more = retained::exchange(broker);
+    let shared = &mut broker.storage.state.topics.network;
+    if is_tick {
+        shared.due.append(&mut shared.undecided);
+    }
+    for _ in 0..AT_ONCE {
+        let Some(id) = broker.storage.state.topics.network.due.pop_first() else { return more };
+        review(broker, &id);
+        broker.storage.work.end_long_step();
+    }
+    true
+}
+
+/// Brings one subscription up to date, and gives the words of the others.
+pub(super) fn review(broker: &mut Broker, id: &Arc<str>) -> Heard {
+    let state = &mut broker.storage.state;
+    let heard = hear(state, id);
+    match heard.is_told {
+        true => state.topics.network.told.insert(Arc::clone(id)),
+        false => state.topics.network.told.remove(id),
+    };
+    let held = state.topics.network.registers.get(id).cloned();
+    if state.disk_full {
+        state.topics.network.undecided.insert(Arc::clone(id));
+    } else if let Some(held) = held.as_ref().filter(|held| held.life == Life::Filling) {
+        entry::note_holders(state, id, held, &heard);
+    } else {
+        let latest = heard.registers.iter().max().filter(|latest| Some(*latest) > held.as_ref());
+        let taken = latest.filter(|latest| takes_over(state, latest, held.as_ref(), &heard));
+        if let Some(register) = taken.cloned().or(held) {
+            keep_or_forget(broker, id, register, &heard);
+        }
+        remove_leftovers(broker, id, &heard);
+        entry::note_apart(&mut broker.storage.state, id, &heard);
+    }
+    tell(&mut broker.storage.state, id);
+    heard
+}
+
+/// Whether this broker takes part in a definition of another one.
+fn takes_over(state: &mut State, latest: &Register, held: Option<&Register>, heard: &Heard) -> bool {
+    let is_held = held.is_some_and(|held| held.life != Life::Ended);
+    if matches!(latest.life, Life::Ended | Life::Filling) {
+        return is_held && latest.life == Life::Ended;
+    }
+    let filter = state.topics.abroad.inward(&latest.filter);
+    let is_sound = latest.selector.as_deref().is_none_or(|text| Selector::parse(text).is_ok())
+        && latest.owner != postroad_record::Owner::Native
+        && attach::check_size(latest).is_ok();
+    let may_begin = |state: &State| {
+        network::is_of_network(state, before_wildcards(&filter))
+            && state.find_durable(&latest.owner, &latest.name).is_none()
+            && state.check_first_use().is_ok()
+            && settings::topics_to_subscribe(state, &filter).is_ok()
+    };
+    is_sound && (is_held || (may_begin(state) && !is_unneeded(state, latest, heard)))
+}
+
+fn keep_or_forget(broker: &mut Broker, id: &Arc<str>, mut register: Register, heard: &Heard) {
+    let state = &mut broker.storage.state;
+    let is_unneeded = is_unneeded(state, &register, heard);
+    if (is_unneeded && register.life == Life::Volatile) || is_beyond_doubt(state, id, is_unneeded) {
+        return set(broker, id, None);
+    }
+    let own = BrokerId(state.broker_id);
+    let is_retired = state.links.rosters.all.get(&register.home).is_some_and(|roster| roster.is_retired());
+    let is_missed = register.life == Life::Volatile && !state.links.is_there(register.home);
+    if register.home != own && register.life != Life::Ended && (is_retired || is_missed) {
+        // Not the time: an end of which this broker has yet to hear must still count.
+        (register.home, register.stamp) = (own, register.stamp.saturating_add(1));
+    }
+    set(broker, id, Some(&register));
+}
+
+/// Whether a subscription that ends by itself has neither consumers nor sessions.
+pub(super) fn is_unneeded(state: &mut State, register: &Register, heard: &Heard) -> bool {
+    match register.life {
+        Life::Volatile => !heard.is_consumed && consumers(state, register) == 0,
+        Life::Sessions => {
+            !heard.is_needed
+                && consumers(state, register) == 0
+                && !session::network::is_kept(state, register)
+                && are_all_there(state)
+        }
+        Life::Durable | Life::Filling | Life::Ended => false,
+    }
+}
+
+/// Whether something has been so for long enough.
+fn is_beyond_doubt(state: &mut State, id: &Arc<str>, is_so: bool) -> bool {
+    let (shared, now) = (&mut state.topics.network, state.now.mono);
+    if is_so
+        && !state.links.table.is_empty()
+        && now < *shared.unneeded.entry(Arc::clone(id)).or_insert(now) + DOUBT_MS
+    {
+        shared.undecided.insert(Arc::clone(id));
+        return false;
+    }
+    shared.unneeded.remove(id);
+    is_so
+}
+
+/// Whether every broker that is remembered and not retired has said all that it has to say.
+fn are_all_there(state: &mut State) -> bool {
+    let (own, links) = (BrokerId(state.broker_id), &mut state.links);
+    let mut others = links.rosters.all.iter().filter(|(id, roster)| **id != own && !roster.is_retired());
+    others.all(|(&id, _)| links.network.as_mut().is_some_and(|it| it.is_joined(id) && it.is_complete(id)))
+}
+
+/// The clients here that consume from a subscription.
+pub(super) fn consumers(state: &State, register: &Register) -> usize {
+    let queue = state.queues.get(register.queue().as_str());
+    queue.map_or(0, |queue| state.stores[*queue].expect_queue().rings.all().count())
+}
+
+/// Repeats this broker's definition in the network's table, with its use here.
+fn tell(state: &mut State, id: &str) {
+    let value = state.topics.network.registers.get(id).map(|register| {
+        let is_live = register.life != Life::Ended;
+        let is_consumed = is_live && consumers(state, register) > 0;
+        let mut wanted = Wanted::of_queue(u32::from(is_consumed), [register.text().into()]);
+        wanted.durable = register.life == Life::Sessions && session::network::is_kept(state, register);
+        Value::Wanted(wanted)
+    });
+    if let Some(network) = state.links.network.as_mut() {
+        network.set(register::key_for(id), value, state.now.mono);
+    }
+}
+
+/// Stores a definition, or forgets a subscription. Its object and its queue follow.
+pub(super) fn set(broker: &mut Broker, id: &str, register: Option<&Register>) {
+    let before = broker.storage.state.topics.network.registers.get(id).cloned();
+    if before.as_ref() != register {
+        let text = register.map(Register::text);
+        broker.storage.record(Record::SubscriptionKnown { id: id.to_owned(), text }, true);
+        network::review_soon(&mut broker.storage, id);
+    }
+    let has_queue = |register: &&Register| !matches!(register.life, Life::Ended | Life::Filling);
+    let live = register.filter(has_queue);
+    if let Some(before) = before.as_ref().filter(has_queue)
+        && live.is_none_or(|live| live.queue() != before.queue())
+    {
+        end_generation(broker, before, register);
+    }
+    if let Some(live) = live {
+        provide(broker, live);
+    }
+    let ended = &broker.storage.state.topics.network.ended;
+    if let Some((_, oldest)) = ended.first().filter(|_| ended.len() > MAX_ENDED).cloned() {
+        set(broker, &oldest, None);
+    }
+}
+
+/// Ends the object of a definition. Its backlog goes too, unless the successor was made without knowledge of it.
+fn end_generation(broker: &mut Broker, before: &Register, next: Option<&Register>) {
+    let (state, name) = (&broker.storage.state, before.queue());
+    let object = state.find_durable(&before.owner, &before.name);
+    let fills = |key: &_| state.objects[key].settings.topics.as_ref().is_some_and(|it| it.to == name);
+    let queue = state.queues.get(name.as_str()).copied();
+    let is_meant = before.life == Life::Volatile
+        || next.is_none_or(|next| next.after >= before.stamp || next.queue() == name);
+    if let Some(object) = object.filter(fills) {
+        match is_meant {
+            true => broker.delete_object_now(object),
+            false => deliver::end_filling(broker, object),
+        }
+    }
+    let Some(queue) = queue else { return };
+    for consumer in broker.storage.state.stores[queue].expect_queue().rings.all().collect::<Vec<_>>() {
+        let text = format!("the subscription '{}' was deleted, or defined anew", before.name);
+        broker.throw_out(consumer, Refusal::new(Code::Deleted, &before.name, text));
+    }
+    if is_meant {
+        broker.delete_store_now(queue);
+    } else {
+        tracing::warn!(subscription = %before.name, "a later definition from another part of the network replaces a subscription");
+    }
+}
+
+/// Makes the queue and the object of a subscription, or brings them up to date.
+fn provide(broker: &mut Broker, register: &Register) {
+    let (storage, name) = (&mut broker.storage, register.queue());
+    let (settings, made_by) = (register.queue_settings(), MadeBy::Broker);
+    match storage.state.queues.get(name.as_str()).copied() {
+        None => drop(storage.create_store(&name, StoreDefinition::Queue(settings), made_by, true)),
+        Some(store) if storage.state.stores[store].made_by == MadeBy::Transit => {
+            let definition = StoreDefinition::Queue(settings);
+            storage.record(Record::StoreAltered { store, definition, made_by }, true);
+        }
+        Some(_) => {}
+    }
+    let (log, wanted) = (storage.topic_log(), register.object_settings(&storage.state));
+    let mut low = storage.state.stores[log].next_id;
+    if let Some(object) = storage.state.find_durable(&register.owner, &register.name) {
+        let held = &storage.state.objects[&object].settings;
+        if (&held.topics, held.no_local) == (&wanted.topics, wanted.no_local) {
+            return;
+        }
+        low = deliver::next_to_put(&storage.state, object);
+        storage.record(Record::ObjectDeleted { object }, true);
+    }
+    storage.create_object_at((log, low), register.owner.clone(), &register.name, wanted, MadeBy::FirstUse);
+}
+
+/// Empties and deletes the queues of a subscription that belong to other definitions than its latest one.
+fn remove_leftovers(broker: &mut Broker, id: &Arc<str>, heard: &Heard) {
+    let state = &mut broker.storage.state;
+    let queues = kept::queues_behind(state, &format!("{SUBSCRIPTION_QUEUE}{id}."));
+    let held = state.topics.network.registers.get(id);
+    let own = held.filter(|held| held.life != Life::Ended).map(Register::queue);
+    let Some(latest) = heard.registers.iter().chain(held).max().cloned() else {
+        // Messages were on their way when the subscription ended by itself.
+        let is_gone = !queues.is_empty() && !heard.is_told && are_all_there(state);
+        if is_beyond_doubt(state, id, is_gone) {
+            queues.into_iter().for_each(|(_, queue)| broker.delete_store_now(queue));
+        }
+        return;
+    };
+    let present = latest.queue();
+    for (_, queue) in queues {
+        let store = &broker.storage.state.stores[queue];
+        let is_present = *store.name == *present;
+        if own.as_deref() == Some(&*store.name) || (is_present && latest.life != Life::Ended) {
+            continue;
+        }
+        let generations = register::generation_in(&store.name).zip(register::generation_in(&present));
+        let is_newer = generations.is_some_and(|(its, latest)| its.0 == latest.0 && its.1 > latest.1);
+        let is_older = generations.is_some_and(|(its, latest)| its.1 < latest.1);
+        let heir = broker.storage.state.queues.get(present.as_str()).copied();
+        let heir = heir.filter(|_| is_newer && latest.life != Life::Ended);
+        if is_present || (store.made_by == MadeBy::Transit && is_older) || empty(broker, id, queue, heir) {
+            broker.delete_store_now(queue);
+        }
+    }
+}
+
+/// Moves some messages of a queue to its heir, or makes dead letters of them; whether none is left.
+fn empty(broker: &mut Broker, id: &Arc<str>, queue: StoreKey, heir: Option<StoreKey>) -> bool {
+    let waiting = broker.storage.state.stores[queue].log.from(0).filter(|it| matches!(it.hold, Hold::Ready));
+    let waiting: Vec<EventId> = waiting.take(AT_ONCE).map(|entry| entry.event.id).collect();
+    for &event in &waiting {
+        if let Some(heir) = heir {
+            let before = broker.storage.state.stores[queue].log[event].event.extra.as_deref().cloned();
+            let Extra { topic, publisher, report, .. } = before.unwrap_or_default();
+            broker.storage.prove_identity(heir);
+            let extra = Extra { topic, publisher, report, ..Extra::default() };
+            replay::move_message(broker, (queue, event), heir, extra);
+        } else {
+            let text = "another part of the network has defined or deleted this subscription later";
+            broker.dead_letter_from_queue(queue, event, Code::ObjectKindConflict, text);
+            broker.storage.work.end_long_step();
+        }
+    }
+    let is_empty = broker.storage.state.stores[queue].taken() == 0;
+    if waiting.len() == AT_ONCE {
+        network::review_soon(&mut broker.storage, id);
+    } else if !is_empty {
+        broker.storage.state.topics.network.undecided.insert(Arc::clone(id));
+    }
+    is_empty
+}

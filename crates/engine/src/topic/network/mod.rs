@@ -1,0 +1,139 @@
+//! Subscriptions of the network: those below a topic object with `subscriptions = "network"` (docs/adr/0011).
+//!
+//! Such a subscription is a queue at every broker that has the setting, and a named object of `$topics` that fills it. Only the entry
+//! broker of a publication puts it there. From then on it is a message of a shared queue, and goes where the consumers are.
+//!
+//! - `register`: the definition of a subscription, as brokers store it and tell it;
+//! - `attach`: clients make, find and end subscriptions;
+//! - `follow`: a broker takes over the definitions of others, and removes the queues that are left over;
+//! - `entry`: which broker puts a publication into the queue;
+//! - `retained`: neighbours exchange their retained publications.
+
+pub(crate) mod attach;
+pub(crate) mod entry;
+pub(crate) mod follow;
+pub(crate) mod register;
+pub(crate) mod retained;
+
+use crate::channel::named_object::Object;
+use crate::link::roster;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::topic::network::register::{Life, Register};
+use crate::topic::settings;
+use postroad_model::definition::{SUBSCRIPTION_QUEUE, Subscriptions};
+use postroad_model::id::{BrokerId, ObjectKey, StoreKey, WallMs};
+use postroad_record::Record;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The subscriptions of the network that this broker takes part in.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    /// By their ids. Those that have ended stay for a while.
+    registers: BTreeMap<Arc<str>, Register>,
+    /// Those that have ended, the oldest first.
+    ended: BTreeSet<(WallMs, Arc<str>)>,
+    /// The ids of which other brokers say something.
+    told: BTreeSet<Arc<str>>,
+    /// The ids that are to be reviewed now, and with the next tick.
+    due: BTreeSet<Arc<str>>,
+    undecided: BTreeSet<Arc<str>>,
+    /// Since when no broker seems to need a subscription, in monotonic milliseconds.
+    unneeded: BTreeMap<Arc<str>, u64>,
+    /// Subscriptions into queues for which another broker takes the publications of outsiders.
+    yielded: BTreeSet<Arc<str>>,
+    /// Brokers that have a subscription of the same name, with which the links don't let this one share it.
+    apart: BTreeMap<Arc<str>, Vec<BrokerId>>,
+    /// Topic objects or subscriptions into queues have changed.
+    are_definitions_due: bool,
+    pub(crate) retained: retained::Exchange,
+}
+
+impl Shared {
+    /// Applies [`Record::SubscriptionKnown`].
+    pub(crate) fn apply_known(&mut self, id: &str, text: Option<&str>) {
+        let id: Arc<str> = id.into();
+        if let Some(before) = self.registers.remove(&id) {
+            self.ended.remove(&(before.stamp, Arc::clone(&id)));
+        }
+        match text.map(serde_json::from_str::<Register>) {
+            Some(Ok(register)) => {
+                self.ended.extend((register.life == Life::Ended).then(|| (register.stamp, Arc::clone(&id))));
+                self.registers.insert(id, register);
+            }
+            Some(Err(error)) => tracing::error!(%id, %error, "a subscription of the network can't be read"),
+            None => {}
+        }
+    }
+
+    /// For a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        for (id, register) in &self.registers {
+            visit(Record::SubscriptionKnown { id: id.to_string(), text: Some(register.text()) });
+        }
+        self.retained.visit(visit);
+    }
+
+    /// An entry of the network's table has changed.
+    pub(crate) fn learn(&mut self, name: &str) {
+        self.due.extend(name.strip_prefix(SUBSCRIPTION_QUEUE).map(Arc::from));
+    }
+
+    /// Whether this broker takes part in none.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.registers.is_empty()
+    }
+}
+
+/// Whether a topic, or the filter that has it before its first wildcard, belongs to the network.
+pub(crate) fn is_of_network(state: &State, topic: &str) -> bool {
+    state.topics.network.retained.is_on
+        && roster::has_rosters(state)
+        && matches!(
+            settings::topic_setting(state, topic, |settings| settings.subscriptions),
+            Some((Subscriptions::Network, _))
+        )
+        && settings::goes_abroad(state, topic)
+}
+
+/// The definition behind the named object of a client, if that is a subscription of the network.
+pub(crate) fn register_of<'a>(state: &'a State, object: &Object) -> Option<&'a Register> {
+    state.topics.network.registers.get(register::id_in(&object.settings.topics.as_ref()?.to)?)
+}
+
+/// The queue of such an object.
+pub(crate) fn queue_of(state: &State, object: &Object) -> Option<StoreKey> {
+    let to = &object.settings.topics.as_ref()?.to;
+    register::id_in(to).and_then(|_| state.queues.get(to.as_str()).copied())
+}
+
+/// The object that fills a queue, if that is the queue of a subscription of the network.
+pub(crate) fn object_of(state: &State, queue: &str) -> Option<ObjectKey> {
+    let register = state.topics.network.registers.get(register::id_in(queue)?)?;
+    let key = state.find_durable(&register.owner, &register.name)?;
+    state.objects[&key].settings.topics.as_ref().filter(|topics| topics.to == queue).map(|_| key)
+}
+
+fn review_soon(storage: &mut Storage, id: &str) {
+    if !storage.work.replaying {
+        storage.state.topics.network.due.insert(id.into());
+        storage.work.schedule(Task::Talk);
+    }
+}
+
+/// A queue was made or is deleted, or its consumers have changed.
+pub(crate) fn note_queue(storage: &mut Storage, queue: StoreKey) {
+    let id = storage.state.store(queue).and_then(|store| register::id_in(&store.name)).map(str::to_owned);
+    id.into_iter().for_each(|id| review_soon(storage, &id));
+}
+
+/// A topic object or a subscription into a queue has changed, or the broker has started.
+pub(crate) fn note_definitions(storage: &mut Storage) {
+    let shared = &mut storage.state.topics.network;
+    if !storage.work.replaying && (shared.retained.is_known() || !shared.is_empty()) {
+        shared.are_definitions_due = true;
+        storage.work.schedule(Task::Talk);
+    }
+}

@@ -1,0 +1,291 @@
+//! Retained publications of the network. Each has a *stamp*, and so has its removal. A broker gives all of them to each neighbour that has
+//! the setting, when the link comes up and after each change. The neighbour keeps the one with the later stamp, and gives that to its own.
+//!
+//! They cross as publications, so the filters and rights of links hold. Their flow is their own, and no subscriber gets them again.
+
+use crate::broker::Broker;
+use crate::channel::fanout::TOPICS;
+use crate::command::ConnId;
+use crate::ingest::event::Facts;
+use crate::link::flow::sender;
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::topic::network::is_of_network;
+use crate::topic::{abroad, kept, retained};
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::{Definition, Noun, Subscriptions};
+use postroad_model::id::{EventId, StoreKey, StoreUid, WallMs};
+use postroad_model::message::Message;
+use postroad_model::refusal::Refusal;
+use postroad_network::{Key, Value, Wanted};
+use postroad_record::{Extra, Record, Removal, StoredEvent};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Prefix of the transmission queue of retained publications. The name of a neighbour follows.
+pub(crate) const RETAIN_QUEUE: &str = "$retain/";
+/// A broker with the setting awaits the broker of this name, which none can have.
+const RETAINS: &str = "$retains";
+/// Follows the stamp in the path of a removal.
+const REMOVED: StoreUid = StoreUid([0xfe; 16]);
+/// A data section without bytes.
+const NO_DATA: &[u8] = &[0x00, 0x53, 0x75, 0xa0, 0x00];
+/// Removals that are remembered for brokers that are away.
+const MAX_REMOVED: usize = 10_000;
+/// Publications that one turn looks at for a neighbour, and that wait in its queue before it gets more.
+const AT_ONCE: usize = 1_024;
+/// Milliseconds until a neighbour whose queue is full is looked at again.
+const FULL_MS: u64 = 20;
+
+/// A time, and half of a broker's id against ties. It stands first in the path of a retained publication.
+type Stamp = StoreUid;
+
+/// The removals that are remembered, and how far each neighbour has been told.
+#[derive(Debug, Default)]
+pub(crate) struct Exchange {
+    /// Some topic object has the setting.
+    pub(super) is_on: bool,
+    /// Rises when topic objects change. It is 0 while none has had the setting.
+    revision: u32,
+    /// The stamp and the number of each removal, and the topics in the order of these numbers.
+    removed: BTreeMap<Arc<str>, (Stamp, u64)>,
+    order: BTreeMap<u64, Arc<str>>,
+    removals: u64,
+    told: BTreeMap<String, Told>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Told {
+    /// The connection, and the revisions at its two ends. With others the neighbour is told everything again.
+    round: (ConnId, u32, u32),
+    next_event: EventId,
+    next_removal: u64,
+}
+
+impl Exchange {
+    pub(super) const fn is_known(&self) -> bool {
+        self.revision > 0
+    }
+
+    /// Applies [`Record::RetainedRemoved`].
+    pub(crate) fn apply_removed(&mut self, topic: &str, stamp: Option<Stamp>) {
+        if let Some((_, number)) = self.removed.remove(topic) {
+            self.order.remove(&number);
+        }
+        let Some(stamp) = stamp else { return };
+        let topic: Arc<str> = topic.into();
+        self.removals += 1;
+        self.order.insert(self.removals, Arc::clone(&topic));
+        self.removed.insert(topic, (stamp, self.removals));
+        if self.order.len() > MAX_REMOVED {
+            self.order.pop_first().map(|(_, oldest)| self.removed.remove(&oldest));
+        }
+    }
+
+    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
+        for topic in self.order.values() {
+            visit(Record::RetainedRemoved { topic: topic.to_string(), stamp: Some(self.removed[topic].0) });
+        }
+    }
+}
+
+/// A topic object is about to get this definition, or to go.
+pub(crate) fn note_topic_object(state: &mut State, name: &str, definition: Option<&Definition>) {
+    let has_setting = |of: &Definition| matches!(of, Definition::Topic(it) if it.subscriptions == Some(Subscriptions::Network));
+    let objects = state.definitions.range((Noun::Topic, String::new())..);
+    let mut others =
+        objects.take_while(|((noun, _), _)| *noun == Noun::Topic).filter(|((_, it), _)| it != name);
+    let exchange = &mut state.topics.network.retained;
+    exchange.is_on = definition.is_some_and(has_setting)
+        || (exchange.is_on && others.any(|(_, other)| has_setting(&other.definition)));
+    if exchange.is_on || exchange.is_known() {
+        exchange.revision = exchange.revision.wrapping_add(1).max(1);
+    }
+}
+
+/// Tells the network whether this broker takes retained publications.
+pub(super) fn tell_setting(state: &mut State) {
+    let exchange = &state.topics.network.retained;
+    let value = exchange.is_on.then(|| Value::Wanted(Wanted::new(0, [exchange.revision.to_string().into()])));
+    if let Some(network) = state.links.network.as_mut() {
+        network.set(Key::Awaited(RETAINS.into()), value, state.now.mono);
+    }
+}
+
+fn stamp_at(time: WallMs, mut broker: [u8; 16]) -> Stamp {
+    broker[..8].copy_from_slice(&time.to_be_bytes());
+    StoreUid(broker)
+}
+
+/// A publication that was retained before the setting has no stamp of its own.
+fn stamp_of(state: &State, event: &StoredEvent) -> Stamp {
+    let own = event.extra.as_ref().and_then(|extra| extra.path.first().copied());
+    own.unwrap_or_else(|| stamp_at(event.arrived, state.broker_id))
+}
+
+/// The stamp of the last change of a topic.
+fn latest(state: &State, topic: &str) -> Option<Stamp> {
+    let kept = state.topics.kept.get(topic).and_then(|id| state.store(state.fanout.retained?)?.log.get(*id));
+    let removed = state.topics.network.retained.removed.get(topic).map(|(stamp, _)| *stamp);
+    kept.map(|kept| stamp_of(state, &kept.event)).max(removed)
+}
+
+/// The time of that change; `None` unless the topic belongs to the network.
+pub(crate) fn time_of(state: &State, topic: &str) -> Option<WallMs> {
+    let time = || {
+        latest(state, topic).and_then(|stamp| stamp.0.first_chunk().copied()).map_or(0, u64::from_be_bytes)
+    };
+    is_of_network(state, topic).then(time)
+}
+
+/// The stamp for a change at this broker; `None` unless the topic belongs to the network.
+pub(crate) fn next_stamp(state: &State, topic: &str) -> Option<Stamp> {
+    time_of(state, topic)
+        .map(|before| stamp_at(state.now.wall.max(before.saturating_add(1)), state.broker_id))
+}
+
+/// A topic of the network has got a retained publication (`None`), or has lost it.
+pub(crate) fn note_change(storage: &mut Storage, topic: &str, removal: Option<Stamp>) {
+    if removal.is_some() || storage.state.topics.network.retained.removed.contains_key(topic) {
+        storage.record(Record::RetainedRemoved { topic: topic.to_owned(), stamp: removal }, true);
+    }
+    abroad::tell_topics_soon(storage);
+}
+
+/// A publication has come that another broker retained at this time. An older one is out of date, also if that broker lacks the setting.
+pub(crate) fn remove_before(broker: &mut Broker, topic: &str, time: WallMs) {
+    let stamp = stamp_at(time, [0; 16]);
+    if latest(&broker.storage.state, topic) < Some(stamp) {
+        remove(broker, topic, stamp);
+    }
+}
+
+fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
+    let state = &broker.storage.state;
+    if let Some((log, id)) = state.fanout.retained.zip(state.topics.kept.get(topic).copied()) {
+        broker.take_out(log, &[id], Removal::Replaced);
+    }
+    note_change(&mut broker.storage, topic, Some(stamp));
+}
+
+/// Takes a retained publication or a removal of a neighbour, if it is later than what is here.
+///
+/// # Errors
+/// There is no room for it now.
+pub(crate) fn take(broker: &mut Broker, event: &StoredEvent) -> Result<(), Refusal> {
+    let state = &broker.storage.state;
+    let said =
+        event.extra.as_deref().and_then(|extra| Some((extra, extra.topic.as_ref()?, *extra.path.first()?)));
+    let Some((extra, topic, stamp)) = said else { return Ok(()) };
+    if !is_of_network(state, topic) || latest(state, topic) >= Some(stamp) {
+        return Ok(());
+    }
+    state.check_disk(topic)?;
+    if extra.path.get(1) == Some(&REMOVED) {
+        remove(broker, topic, stamp);
+    } else {
+        retained::check_retained(state, topic)?;
+        retained::keep(broker, topic, (event.body, &Facts::of(event)), Some(extra), Some(stamp));
+    }
+    Ok(())
+}
+
+/// The connected neighbours that take retained publications, by name.
+fn takers(state: &State) -> BTreeMap<String, (ConnId, u32, u32)> {
+    let exchange = &state.topics.network.retained;
+    let network = state.links.network.iter().filter(|_| exchange.is_on);
+    let entries: Vec<_> =
+        network.flat_map(|network| network.wanting(&Key::Awaited(RETAINS.into()))).collect();
+    let takers = state.links.table.values().filter(|link| link.sends()).filter_map(|link| {
+        let entry = entries.iter().find(|entry| Some(entry.broker) == link.peer())?;
+        let revision = entry.wanted.selectors().first()?.parse().ok()?;
+        Some((link.neighbour_name()?.to_owned(), (link.conn?, exchange.revision, revision)))
+    });
+    takers.collect()
+}
+
+/// Gives each neighbour what it has not been given; whether there is more to do.
+pub(super) fn exchange(broker: &mut Broker) -> bool {
+    if !broker.storage.state.topics.network.retained.is_known() {
+        return false;
+    }
+    let takers = takers(&broker.storage.state);
+    for (neighbour, queue) in kept::queues_behind(&broker.storage.state, RETAIN_QUEUE) {
+        // It gets everything again when it is back.
+        if !takers.contains_key(&neighbour) {
+            broker.delete_store_now(queue);
+        }
+    }
+    let (before, mut more) = (std::mem::take(&mut broker.storage.state.topics.network.retained.told), false);
+    for (neighbour, round) in takers {
+        let known = before.get(&neighbour).copied().filter(|told| told.round == round);
+        let mut told = known.unwrap_or(Told { round, next_event: 0, next_removal: 0 });
+        more |= give_some(broker, &neighbour, &mut told);
+        broker.storage.state.topics.network.retained.told.insert(neighbour, told);
+    }
+    more
+}
+
+fn give_some(broker: &mut Broker, neighbour: &str, told: &mut Told) -> bool {
+    let state = &broker.storage.state;
+    let queue = state.queues.get(format!("{RETAIN_QUEUE}{neighbour}").as_str());
+    if state.disk_full {
+        return false;
+    }
+    if queue.is_some_and(|queue| state.stores[*queue].taken() >= AT_ONCE as u64) {
+        broker.storage.work.wake_by(state.now.mono + FULL_MS, Task::Talk);
+        return false;
+    }
+    let exchange = &state.topics.network.retained;
+    let log = state.fanout.retained.and_then(|log| state.store(log));
+    let events = log.iter().flat_map(|log| log.log.from(told.next_event)).take(AT_ONCE);
+    let events: Vec<StoredEvent> = events.map(|entry| entry.event.clone()).collect();
+    let removals = exchange.order.range(told.next_removal..).take(AT_ONCE);
+    let removals: Vec<_> = removals.map(|(_, topic)| (Arc::clone(topic), exchange.removed[topic])).collect();
+    let more = events.len().max(removals.len()) == AT_ONCE;
+    for event in events {
+        told.next_event = event.id + 1;
+        let Some(extra) = event.extra.as_deref().filter(|extra| !extra.is_local) else { continue };
+        let path = vec![stamp_of(&broker.storage.state, &event)];
+        extra.topic.iter().for_each(|topic| give(broker, neighbour, topic, path.clone(), Some(&event)));
+    }
+    for (topic, (stamp, number)) in removals {
+        told.next_removal = number + 1;
+        give(broker, neighbour, &topic, vec![stamp, REMOVED], None);
+    }
+    more
+}
+
+fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, event: Option<&StoredEvent>) {
+    let state = &mut broker.storage.state;
+    if !is_of_network(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
+        return;
+    }
+    let extra = Extra { topic: Some(state.topics.abroad.outward(topic)), path, ..Extra::default() };
+    let (body, facts) = event.map_or_else(
+        || {
+            // Invariant: these bytes are a message.
+            let empty = Message::from_stored(bytes::Bytes::from_static(NO_DATA), 0)
+                .expect("a data section is a message");
+            let body = state.bodies.take_in(crate::ingest::client::Sent::New(empty));
+            (body, Facts { durable: false, priority: 4, expires: 0, stays_on_disk: false })
+        },
+        |event| (event.body, Facts::of(event)),
+    );
+    let queue = queue_to(&mut broker.storage, neighbour);
+    broker.storage.prove_identity(queue);
+    broker.store_event(queue, body, &facts, Some(Arc::new(extra)));
+    broker.storage.work.end_long_step();
+}
+
+/// The transmission queue for a neighbour, with its flow.
+fn queue_to(storage: &mut Storage, neighbour: &str) -> StoreKey {
+    let queue = kept::own_queue(storage, &format!("{RETAIN_QUEUE}{neighbour}"));
+    if storage.state.links.flow_of(queue, neighbour).is_none() {
+        let target = Address { name: TOPICS.to_owned(), kind: Some(Kind::Channel), ..Address::default() };
+        sender::flow_to(storage, queue, neighbour, Some(target.to_string()));
+        sender::wake_links(storage);
+    }
+    queue
+}
