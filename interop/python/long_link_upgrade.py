@@ -91,6 +91,10 @@ def await_progress(streams):
     eventually(lambda: [stream.address for stream, goal in zip(streams, goals, strict=True) if len(stream.got) < goal], [], within=120)
 
 
+def missing(streams):
+    return {stream.address: sorted(numbers)[:5] for stream in streams if (numbers := stream.confirmed - stream.got)}
+
+
 def lacks(broker, link):
     return (broker.show("links", link).get("neighbour") or {}).get("lacks", [])
 
@@ -121,7 +125,7 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
                 stream.enough.set()
             for producer in producers:
                 producer.result()
-            eventually(lambda: {stream.address: sorted(missing)[:5] for stream in streams if (missing := stream.confirmed - stream.got)}, {}, within=120)
+            eventually(lambda: missing(streams), {}, within=120)
         finally:
             for stream in streams:
                 stream.enough.set()

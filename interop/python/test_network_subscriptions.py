@@ -104,7 +104,9 @@ def test_the_filter_of_a_session_follows_its_device(line):
     await_subscriptions(line, "net/truck/#")
     publish(line["A"], "net/truck/route", "1", "2")
     at_c = device(line["C"], "truck", True)
-    assert [(got.topic, got.payload, got.qos) for got in (at_c.receive(), at_c.receive())] == [("net/truck/route", b"1", 1), ("net/truck/route", b"2", 1)]
+    for payload in (b"1", b"2"):
+        got = at_c.receive()
+        assert (got.topic, got.payload, got.qos) == ("net/truck/route", payload, 1)
     at_c.unsubscribe("net/truck/#")
     await_subscriptions(line, "net/truck/#", 0)
     at_c.leave()

@@ -89,6 +89,8 @@ pub(crate) struct Entries {
     pub(crate) changed: BTreeSet<Key>,
     /// Rises when a link or a broker appears, changes or disappears.
     pub(crate) topology: u64,
+    /// Rises when an entry [`KEEPS`] changes: the ways of subscriptions depend on these.
+    pub(crate) keepers: u64,
 }
 
 impl Entries {
@@ -206,7 +208,7 @@ impl Entries {
         if matches!(key, Key::Link(_)) {
             self.topology += 1;
         } else {
-            self.topology += u64::from(matches!(&key, Key::Awaited(name) if &**name == KEEPS));
+            self.keepers += u64::from(matches!(&key, Key::Awaited(name) if &**name == KEEPS));
             self.changed.insert(key);
         }
     }

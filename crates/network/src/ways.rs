@@ -71,7 +71,7 @@ impl Searches {
 #[derive(Debug, Default)]
 pub(crate) struct Ways {
     pub(crate) graph: Graph,
-    /// The topology number of the table when the graph was built.
+    /// The number of changes of links and keepers in the table when the graph was built.
     topology: Option<u64>,
     searches: Searches,
     groups: BTreeMap<Key, Group>,
@@ -82,12 +82,17 @@ pub(crate) struct Ways {
 impl Ways {
     /// Builds the graph anew, and drops all searches, if links have changed.
     pub(crate) fn refresh(&mut self, entries: &Entries, own: BrokerId) {
-        if self.topology == Some(entries.topology) {
+        if self.topology == Some(entries.topology + entries.keepers) {
             return;
         }
         let graph = Graph::new(entries, own);
         let all = vec![true; graph.limits.len()];
-        *self = Self { graph, topology: Some(entries.topology), admitted: vec![all], ..Self::default() };
+        *self = Self {
+            graph,
+            topology: Some(entries.topology + entries.keepers),
+            admitted: vec![all],
+            ..Self::default()
+        };
     }
 
     /// See [`Network::way`](crate::Network::way).

@@ -360,11 +360,13 @@ impl Broker {
 
     /// Another topic, selector or no-local: the old object and its backlog go, unless it is in use or protected.
     pub(crate) fn redefine(&mut self, key: ObjectKey) -> Result<(), Refusal> {
+        let is_consumed_elsewhere =
+            topic::network::attach::is_consumed_elsewhere(&mut self.storage.state, key);
         let object = &self.storage.state.objects[&key];
         let name = object.name.clone();
         let protected = object.settings.on_definition_change == OnDefinitionChange::Refuse
             || object.made_by == MadeBy::Configuration;
-        if self.storage.state.consumer_of(key).is_some() || protected {
+        if self.storage.state.consumer_of(key).is_some() || is_consumed_elsewhere || protected {
             let why = if protected { "it is protected from that" } else { "it has a consumer" };
             let text = format!(
                 "subscription '{name}' has another topic, selector or no-local, or is shared otherwise, and {why}"

@@ -104,7 +104,7 @@ pub(super) fn resend_one(
         return Ok(());
     }
     let joined = joined_from_link(event).filter(|_| matches!(to, Resend::Retry));
-    let (sent, address, facts, extra) = match to {
+    let (sent, address, facts, mut extra) = match to {
         Resend::Return => {
             let (report, address) = returned(broker, event)?;
             (Sent::New(report), address, Facts { expires: 0, ..Facts::of(event) }, Extra::default())
@@ -130,6 +130,9 @@ pub(super) fn resend_one(
     }
     // The queue of a subscription takes its dead letters back, and nothing that is sent to it.
     let is_subscription = postroad_model::definition::topics_of_queue(&address.name).is_some();
+    if is_subscription {
+        extra.topic = event.extra.as_ref().and_then(|extra| extra.topic.clone());
+    }
     let placed =
         broker.storage.place(&address, if is_subscription { Intent::Arrive } else { Intent::Put })?;
     if placed.store == key {

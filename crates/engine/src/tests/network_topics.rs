@@ -9,6 +9,8 @@ use super::transit::{entry, secure};
 use crate::{Command, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::definition::{DestinationPattern, LinkSettings};
+use postroad_model::settings::QueueSettings;
+use postroad_record::{MadeBy, StoreDefinition};
 use postroad_testkit::proves;
 
 /// Brokers `a`, `b` and `c` in a line, of which these have the setting.
@@ -191,7 +193,7 @@ fn a_subscription_from_before_the_setting_stays_at_its_broker() {
 }
 
 #[test]
-fn subscriptions_of_one_name_that_a_link_keeps_apart_each_get_all_that_crosses() {
+fn subscriptions_of_one_name_that_a_link_keeps_apart_get_each_publication_once() {
     let mut net = Network::new(&["a", "b"]);
     let exclude = vec![DestinationPattern::topic("news/secret")];
     net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
@@ -201,7 +203,8 @@ fn subscriptions_of_one_name_that_a_link_keeps_apart_each_get_all_that_crosses()
          pass 3
          a: publish topic://news/open 1
          b: publish topic://news/open 2
-         ab: got M = 1 2",
+         a: got M = 1
+         b: got M = 2",
     );
 }
 
@@ -337,4 +340,110 @@ fn a_later_retained_publication_wins_though_its_clock_is_behind() {
          c: publish topic://news second{retain}
          abc: consume N topic://news; got N = second",
     );
+}
+
+#[test]
+fn a_publication_that_may_not_leave_its_broker_waits_there_for_its_subscriber() {
+    play(
+        &mut line("abc"),
+        "a: topic P topic_string=news/private scope=broker
+         b: consume B topic://news/# durable=s conn=app
+         a: publish topic://news/private 1; publish topic://news/open 2
+         b: got B = 2; ack B 2; detach B
+         a: consume A topic://news/# durable=s conn=app
+         a: got A = 1",
+    );
+}
+
+#[test]
+fn a_subscription_with_a_consumer_is_not_defined_anew_at_another_broker() {
+    play(
+        &mut line("abc"),
+        "a: topic hr subscriptions=network; consume A topic://hr/# durable=s conn=app; consume A2 topic://news durable=t conn=app
+         c: consume X topic://news/# durable=s conn=app => OBJECT_KIND_CONFLICT
+         c: channel log; consume Y log durable=t conn=app => OBJECT_KIND_CONFLICT
+         a: publish topic://hr/x 1; got A = 1",
+    );
+}
+
+#[test]
+fn a_broker_takes_no_part_in_a_new_definition_that_its_own_settings_bar() {
+    let mut net = line("abc");
+    play(
+        &mut net,
+        "a: topic hr scope=broker
+         bc: topic hr subscriptions=network
+         b: consume B topic://news/# durable=s conn=app; detach B
+         b: consume B2 topic://hr/# durable=s conn=app
+         a: publish topic://hr/x 1
+         b: got B2 =",
+    );
+    assert_eq!(queues(&net), [0, 1, 1]);
+}
+
+#[test]
+fn a_publication_that_was_not_filled_for_one_subscription_reaches_it_through_its_home() {
+    let mut net = line("abc");
+    play(
+        &mut net,
+        "a: consume S topic://news/# durable=first conn=app\nc: topic x topic_string=news/x subscribe=disabled",
+    );
+    play(&mut net, "a: consume T topic://news/x durable=second conn=app\npass 1");
+    net.stalled = Some(2);
+    play(&mut net, "c: publish topic://news/x 1; topic x delete");
+    assert_eq!(queues(&net), [2, 2, 2]);
+    net.stalled = None;
+    play(&mut net, "pass 3\na: got S = 1; got T = 1");
+}
+
+#[test]
+fn a_broker_in_between_keeps_the_messages_of_a_definition_that_it_can_not_hear() {
+    let mut net = line("ac");
+    play(&mut net, "a: consume A topic://news/old durable=s conn=app; detach A");
+    let mut names = net.brokers[0].engine.broker.storage.state.queues.keys();
+    let name =
+        names.find(|name| name.starts_with("$subscription/")).unwrap().replace(".0/", ".99999999999999/");
+    let storage = &mut net.brokers[1].engine.broker.storage;
+    let later =
+        storage.create_store(&name, StoreDefinition::Queue(QueueSettings::default()), MadeBy::Transit, true);
+    crate::topic::network::note_queue(storage, later);
+    storage.work.commit();
+    play(&mut net, "pass 3");
+    assert!(net.brokers[1].engine.broker.storage.state.queues.contains_key(name.as_str()));
+}
+
+#[test]
+fn a_backlog_is_not_deleted_by_definitions_that_never_knew_of_it() {
+    let mut net = line("abc");
+    part(&mut net, true);
+    play(
+        &mut net,
+        "a: consume A topic://news/old durable=s conn=app; detach A; publish topic://news/old 1
+         pass 1
+         c: consume C topic://news/x durable=s conn=app; detach C; consume C2 topic://news/y durable=s conn=app",
+    );
+    part(&mut net, false);
+    play(&mut net, "pass 10\na: stored DLQ = 1");
+}
+
+#[test]
+fn a_replaced_retained_publication_does_not_come_back_when_its_successor_expires() {
+    let mut net = line("abc");
+    play(&mut net, "a: publish topic://news 1{retain}\npass 1");
+    part(&mut net, true);
+    play(&mut net, "c: publish topic://news 2{retain,ttl=1000}\npass 3\nc: restart checkpoint");
+    part(&mut net, false);
+    play(&mut net, "pass 10\nabc: consume N topic://news; got N =");
+}
+
+#[test]
+fn a_broker_without_room_for_new_retained_topics_still_follows_the_others() {
+    let mut net = line("abc");
+    play(&mut net, "a: publish topic://news/known 1{retain}");
+    let room = std::mem::take(&mut net.brokers[1].engine.broker.storage.state.settings.client_memory);
+    play(&mut net, "a: publish topic://news/new 2{retain}; publish topic://news/known 3{retain}");
+    net.brokers[1].engine.broker.storage.state.settings.client_memory = room;
+    play(&mut net, "b: consume N topic://news/#; got N = 3");
+    net.cut();
+    play(&mut net, "pass 8\nb: consume O topic://news/new; got O = 2");
 }

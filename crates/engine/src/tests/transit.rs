@@ -52,7 +52,7 @@ fn a_message_whose_home_has_no_room_for_its_queue_waits_on_its_way() {
     let mut net = star();
     play(
         &mut net,
-        "acd: queue jobs exclusive=true\nc: consume C jobs credit=0\na: publish jobs 1\na: delete jobs",
+        "acd: queue jobs exclusive=true\nc: consume C jobs credit=0\na: publish jobs 1\na: delete jobs force",
     );
     net.brokers[0].engine.broker.storage.state.settings.max_transit_queues = 0;
     play(&mut net, "d: consume D jobs\nc: close C\npass 20\nd: got D =\nabcd: stored DLQ =");

@@ -7,6 +7,7 @@ use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::ingest::arrive::Arrival;
 use crate::join::forward::PATH_LENGTH;
+use crate::link::routing::replay;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -217,6 +218,8 @@ fn end_queued(broker: &mut Broker, object: ObjectKey, reason: &str) -> bool {
 fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
     let placed = queue_to_fill(&mut broker.storage, &topics.to)?;
     let Extra { topic, dead, mut path, is_local, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+    // One of another broker has the flag only so that it goes to no further subscribers.
+    let is_local = is_local && (topics_of_queue(&topics.to).is_none() || replay::passed(event).is_none());
     // A message comes back as a dead letter on a channel, or from a channel of another broker.
     let log = broker.storage.topic_log();
     let log = &broker.storage.state.stores[log];

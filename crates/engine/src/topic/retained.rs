@@ -302,6 +302,7 @@ impl Topics {
             && self.kept.get(topic) == Some(&event.id)
         {
             self.kept.remove(topic);
+            self.network.retained.note_gone(topic, event);
             self.remembered -= RETAINED_COST + topic.len() as u64;
         }
     }

@@ -11,7 +11,7 @@ use crate::topic::kept::kept_queue;
 use crate::topic::settings::before_wildcards;
 use crate::topic::{kept, network, settings};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{Definition, Noun, SubscriptionSettings};
+use postroad_model::definition::{Definition, Noun, SubscriptionSettings, topics_of_queue};
 use postroad_model::id::StoreKey;
 use postroad_model::settings::JoinSettings;
 use postroad_record::StoredEvent;
@@ -31,6 +31,8 @@ pub(crate) enum Stays {
     OwnCopy,
     /// Each broker keeps its dead letters.
     DeadLetter,
+    /// A publication for a subscription of the network is not to leave its broker.
+    Local,
 }
 
 impl Stays {
@@ -42,6 +44,7 @@ impl Stays {
                 "a join or a subscription brought them, and the brokers with consumers have copies of their own"
             }
             Self::DeadLetter => "they are dead letters, and each broker keeps its own",
+            Self::Local => "they are publications that may not leave this broker",
         }
     }
 }
@@ -147,6 +150,9 @@ pub(crate) fn stays(
         return Some(Stays::Addressed);
     }
     if let Some(topic) = extra.topic.as_ref().filter(|_| extra.origin.is_none()) {
+        if topics_of_queue(&queue.name).is_some() {
+            return (extra.is_local || !settings::goes_abroad(state, topic)).then_some(Stays::Local);
+        }
         let has_copy = !extra.is_local && is_subscribed_there(state, queue.key, topic, from);
         return has_copy.then_some(Stays::OwnCopy);
     }

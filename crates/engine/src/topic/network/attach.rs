@@ -29,6 +29,7 @@ pub(crate) fn draft(broker: &Broker, conn: ConnId, (owner, name): (Owner, String
         stamp: state.now.wall,
         life: Life::Durable,
         after: 0,
+        line: state.now.wall,
         home: BrokerId(state.broker_id),
         owner,
         name,
@@ -152,6 +153,15 @@ pub(crate) fn find_or_make(
         return Err(Refusal::new(Code::LimitReached, shorten(&filter), text));
     }
     if let Some(before) = heard.registers.iter().chain(known).max() {
+        if known != Some(before) && before.life != Life::Ended {
+            check_user(state, before, user)?;
+            if !is_same(before, &wanted, IfOther::Redefine)
+                && (heard.is_consumed || if_other != IfOther::Redefine)
+            {
+                return Err(conflict(before, heard.is_consumed));
+            }
+        }
+        wanted.line = before.line;
         // One that this broker could not take over goes on.
         let goes_on =
             found.is_none() && before.life != Life::Ended && is_same(before, &wanted, IfOther::Redefine);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// Marks that one publication takes along. A path has room for 32 stores.
 const MAX_MARKS: usize = 16;
 
-/// The mark of a subscription into a queue, by its id; with a blank id that of all subscriptions of clients.
+/// The mark of a subscription. A blank id stands for all subscriptions of clients, where these are too many.
 fn mark(state: &State, topic: &str, id: &str) -> StoreUid {
     register::hash_of(&["filled", &state.topics.abroad.outward(topic), id])
 }
@@ -36,12 +36,16 @@ pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<
     let mut readers = Vec::new();
     state.fanout.filters.matches(topic, &mut readers);
     let objects = readers.iter().filter_map(|key| state.objects.get(&state.readers[*key].who.object()?));
-    let id_of = |object: &Object| match object.owner {
-        Owner::Native => filling_id(state, object),
-        _ => network::register_of(state, object).map(|_| String::new()),
-    };
-    let ids: BTreeSet<String> = objects.map(AsRef::as_ref).filter_map(id_of).collect();
-    ids.iter().take(MAX_MARKS).map(|id| mark(state, topic, id)).collect()
+    let objects: Vec<&Object> = objects.map(AsRef::as_ref).collect();
+    let fillings: BTreeSet<String> = objects.iter().filter_map(|object| filling_id(state, object)).collect();
+    let mut ids: Vec<&str> = fillings.iter().map(String::as_str).take(MAX_MARKS - 1).collect();
+    let of_clients: Vec<&str> =
+        objects.iter().filter_map(|object| client_id(object)).take(MAX_MARKS + 1).collect();
+    match ids.len() + of_clients.len() <= MAX_MARKS {
+        true => ids.extend(of_clients),
+        false => ids.push(""),
+    }
+    ids.into_iter().map(|id| mark(state, topic, id)).collect()
 }
 
 /// Whether an object leaves a publication out: another broker puts it into the queue, or nobody waits for it.
@@ -60,36 +64,24 @@ pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) ->
     if register.is_of_session() && !event.durable && is_away() {
         return true;
     }
-    entry_broker(event).is_some_and(|entry| {
-        register.home != BrokerId(state.broker_id) || (has_mark("") && !is_outsider(state, entry, register))
+    entry_broker(event).zip(client_id(object)).is_some_and(|(entry, id)| {
+        register.home != BrokerId(state.broker_id)
+            || has_mark(id)
+            || (has_mark("") && !is_outsider(state, entry, id))
     })
 }
 
-/// Whether a broker is known to have no part in a subscription.
-fn is_outsider(state: &State, broker: BrokerId, register: &Register) -> bool {
-    let id = register.id();
-    state.topics.network.apart.get(id.as_str()).is_some_and(|apart| apart.contains(&broker))
-        || state.links.network.as_ref().is_some_and(|network| {
-            let holders = network.wanting(&register::key_for(&id));
-            network.is_complete(broker) && holders.iter().all(|holder| holder.broker != broker)
-        })
+/// The id of a client's subscription of the network.
+fn client_id(object: &Object) -> Option<&str> {
+    register::id_in(&object.settings.topics.as_ref()?.to)
 }
 
-/// Notes the brokers that links connect with this one, and that have a subscription of their own under the same name.
-pub(super) fn note_apart(state: &mut State, id: &Arc<str>, heard: &Heard) {
-    let (shared, Some(network)) = (&mut state.topics.network, state.links.network.as_mut()) else { return };
-    let apart: Vec<BrokerId> = heard.apart.iter().copied().filter(|it| network.is_joined(*it)).collect();
-    if apart.is_empty() || !shared.registers.contains_key(id) {
-        shared.apart.remove(id);
-        return;
-    }
-    let (own, brokers) = (BrokerId(state.broker_id), Vec::from_iter(network.brokers()));
-    if brokers.into_iter().all(|it| it == own || !network.is_joined(it) || network.is_complete(it)) {
-        shared.apart.insert(Arc::clone(id), apart);
-    } else {
-        // A way may seem closed only because a broker on it has yet to say all.
-        shared.undecided.insert(Arc::clone(id));
-    }
+/// Whether a broker is known to have no part in a subscription.
+fn is_outsider(state: &State, broker: BrokerId, id: &str) -> bool {
+    state.links.network.as_ref().is_some_and(|network| {
+        let holders = network.wanting(&register::key_for(id));
+        network.is_complete(broker) && holders.iter().all(|holder| holder.broker != broker)
+    })
 }
 
 /// The name that equal subscriptions into a queue have at all brokers, whatever their operators call them.
@@ -121,6 +113,7 @@ pub(super) fn review_fillings(broker: &mut Broker) {
             stamp: state.now.wall,
             life: Life::Filling,
             after: 0,
+            line: 0,
             home: BrokerId(state.broker_id),
             owner: Owner::Native,
             name,

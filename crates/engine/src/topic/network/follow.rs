@@ -37,8 +37,6 @@ pub(super) struct Heard {
     is_needed: bool,
     /// Any broker has an entry for it.
     is_told: bool,
-    /// The brokers that have one, and don't share it with this broker.
-    pub(super) apart: Vec<BrokerId>,
 }
 
 pub(super) fn hear(state: &mut State, id: &str) -> Heard {
@@ -60,8 +58,6 @@ pub(super) fn hear(state: &mut State, id: &str) -> Heard {
         if shares(said.queue()) && held.clone().is_none_or(shares) {
             heard.is_consumed |= wanted.consumers > 0;
             heard.registers.push(said);
-        } else {
-            heard.apart.push(broker);
         }
     }
     heard
@@ -111,11 +107,18 @@ pub(super) fn review(broker: &mut Broker, id: &Arc<str>) -> Heard {
     } else {
         let latest = heard.registers.iter().max().filter(|latest| Some(*latest) > held.as_ref());
         let taken = latest.filter(|latest| takes_over(state, latest, held.as_ref(), &heard));
-        if let Some(register) = taken.cloned().or(held) {
+        let is_live = |register: &&Register| register.life != Life::Ended;
+        let lost = latest
+            .filter(|it| taken.is_none() && it.life != Life::Filling)
+            .zip(held.as_ref().filter(is_live));
+        if let Some((latest, held)) = lost {
+            // This broker has no part in the new definition, and is an outsider from now on.
+            broker.storage.record(Record::SubscriptionKnown { id: id.to_string(), text: None }, true);
+            end_generation(broker, held, Some(latest));
+        } else if let Some(register) = taken.cloned().or(held) {
             keep_or_forget(broker, id, register, &heard);
         }
         remove_leftovers(broker, id, &heard);
-        entry::note_apart(&mut broker.storage.state, id, &heard);
     }
     tell(&mut broker.storage.state, id);
     heard
@@ -131,13 +134,18 @@ fn takes_over(state: &mut State, latest: &Register, held: Option<&Register>, hea
     let is_sound = latest.selector.as_deref().is_none_or(|text| Selector::parse(text).is_ok())
         && latest.owner != postroad_record::Owner::Native
         && attach::check_size(latest).is_ok();
-    let may_begin = |state: &State| {
+    let is_allowed = || {
         network::is_of_network(state, before_wildcards(&filter))
-            && state.find_durable(&latest.owner, &latest.name).is_none()
-            && state.check_first_use().is_ok()
             && settings::topics_to_subscribe(state, &filter).is_ok()
     };
-    is_sound && (is_held || (may_begin(state) && !is_unneeded(state, latest, heard)))
+    if is_held {
+        return is_sound && (held.is_some_and(|held| held.queue() == latest.queue()) || is_allowed());
+    }
+    is_sound
+        && is_allowed()
+        && state.find_durable(&latest.owner, &latest.name).is_none()
+        && state.check_first_use().is_ok()
+        && !is_unneeded(state, latest, heard)
 }
 
 fn keep_or_forget(broker: &mut Broker, id: &Arc<str>, mut register: Register, heard: &Heard) {
@@ -242,7 +250,9 @@ fn end_generation(broker: &mut Broker, before: &Register, next: Option<&Register
     let fills = |key: &_| state.objects[key].settings.topics.as_ref().is_some_and(|it| it.to == name);
     let queue = state.queues.get(name.as_str()).copied();
     let is_meant = before.life == Life::Volatile
-        || next.is_none_or(|next| next.after >= before.stamp || next.queue() == name);
+        || next.is_none_or(|next| {
+            (next.line == before.line && next.after >= before.stamp) || next.queue() == name
+        });
     if let Some(object) = object.filter(fills) {
         match is_meant {
             true => broker.delete_object_now(object),
@@ -308,6 +318,10 @@ fn remove_leftovers(broker: &mut Broker, id: &Arc<str>, heard: &Heard) {
             continue;
         }
         let generations = register::generation_in(&store.name).zip(register::generation_in(&present));
+        if !is_present && generations.is_some_and(|(its, _)| its.1 >= latest.stamp) {
+            // Its maker knew the latest definition here, and can't be heard now.
+            continue;
+        }
         let is_newer = generations.is_some_and(|(its, latest)| its.0 == latest.0 && its.1 > latest.1);
         let is_older = generations.is_some_and(|(its, latest)| its.1 < latest.1);
         let heir = broker.storage.state.queues.get(present.as_str()).copied();

@@ -23,7 +23,7 @@ use crate::storage::Storage;
 use crate::topic::network::register::{Life, Register};
 use crate::topic::settings;
 use postroad_model::definition::{SUBSCRIPTION_QUEUE, Subscriptions};
-use postroad_model::id::{BrokerId, ObjectKey, StoreKey, WallMs};
+use postroad_model::id::{ObjectKey, StoreKey, WallMs};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,8 +44,6 @@ pub(crate) struct Shared {
     unneeded: BTreeMap<Arc<str>, u64>,
     /// Subscriptions into queues for which another broker takes the publications of outsiders.
     yielded: BTreeSet<Arc<str>>,
-    /// Brokers that have a subscription of the same name, with which the links don't let this one share it.
-    apart: BTreeMap<Arc<str>, Vec<BrokerId>>,
     /// Topic objects or subscriptions into queues have changed.
     are_definitions_due: bool,
     pub(crate) retained: retained::Exchange,

@@ -36,6 +36,8 @@ pub(crate) struct Register {
     pub(crate) life: Life,
     /// The stamp of the definition that this generation has replaced; 0 for none.
     pub(crate) after: WallMs,
+    /// The time of the first of the definitions that led to this one. Parts of the network that know nothing of each other differ in it.
+    pub(crate) line: WallMs,
     /// The broker that takes the publications of brokers which have no part in it.
     pub(crate) home: BrokerId,
     pub(crate) owner: Owner,

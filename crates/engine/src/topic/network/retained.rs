@@ -53,6 +53,8 @@ pub(crate) struct Exchange {
     order: BTreeMap<u64, Arc<str>>,
     removals: u64,
     told: BTreeMap<String, Told>,
+    /// The log has told that there was no room for a retained publication.
+    has_left_out: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +82,14 @@ impl Exchange {
         self.removed.insert(topic, (stamp, self.removals));
         if self.order.len() > MAX_REMOVED {
             self.order.pop_first().map(|(_, oldest)| self.removed.remove(&oldest));
+        }
+    }
+
+    /// A retained publication has left without a successor. If it has expired, an older one must not come back.
+    pub(crate) fn note_gone(&mut self, topic: &str, event: &StoredEvent) {
+        let stamp = event.extra.as_ref().and_then(|extra| extra.path.first().copied());
+        if stamp > self.removed.get(topic).map(|(stamp, _)| *stamp) {
+            self.apply_removed(topic, stamp);
         }
     }
 
@@ -172,7 +182,7 @@ fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
 /// Takes a retained publication or a removal of a neighbour, if it is later than what is here.
 ///
 /// # Errors
-/// There is no room for it now.
+/// `DISK_FULL`
 pub(crate) fn take(broker: &mut Broker, event: &StoredEvent) -> Result<(), Refusal> {
     let state = &broker.storage.state;
     let said =
@@ -184,8 +194,12 @@ pub(crate) fn take(broker: &mut Broker, event: &StoredEvent) -> Result<(), Refus
     state.check_disk(topic)?;
     if extra.path.get(1) == Some(&REMOVED) {
         remove(broker, topic, stamp);
+    } else if let Err(refusal) = retained::check_retained(state, topic) {
+        // The changes of other topics wait behind it, and the removals that would make room.
+        if !std::mem::replace(&mut broker.storage.state.topics.network.retained.has_left_out, true) {
+            tracing::warn!(%topic, %refusal, "retained publications of new topics are left out until their link comes up again");
+        }
     } else {
-        retained::check_retained(state, topic)?;
         retained::keep(broker, topic, (event.body, &Facts::of(event)), Some(extra), Some(stamp));
     }
     Ok(())
