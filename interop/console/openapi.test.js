@@ -15,6 +15,7 @@ const THINGS = {
   users: ['shop', { groups: ['shops'] }],
   authorities: ['shops', { who: 'group:shops', queue: 'jobs', allow: ['send'] }],
   links: ['far', { enabled: false, address: ['amqp://127.0.0.1:1'] }],
+  bridges: ['erp', { enabled: false, address: ['amqp://127.0.0.1:1'], fetch: [{ from: 'jobs' }] }],
   subscriptions: ['daily', { topic: 'news', to: 'jobs' }],
 };
 

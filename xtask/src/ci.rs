@@ -65,6 +65,7 @@ const LONG: Lane = &[
     stage("instructions", |workspace, report| instructions::run(workspace, &[], report)),
     stage("releases", releases::run),
     stage("imports", interop::imports),
+    stage("bridges", interop::bridges),
     stage("many queues", interop::many_queues),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),
     stage("long soaks", soak::long),

@@ -56,6 +56,13 @@ pub(crate) fn imports(workspace: &Workspace, report: &mut Report) -> Result<(), 
     report.suite("imports", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("import")?)
 }
 
+/// Runs bridges to the real Artemis and RabbitMQ.
+pub(crate) fn bridges(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    let mut pytest = Suites::prepare(workspace, false)?.pytest("bridges")?;
+    bench::name_servers(workspace, &mut pytest)?;
+    report.suite("bridges", Runner::Pytest, &mut pytest)
+}
+
 /// The tests of the JMS specification against Artemis, to compare. Where it fails is said in docs/jms.md.
 fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let data = workspace.output().join("interop").join(format!("artemis-{}", std::process::id()));

@@ -31,6 +31,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("golang-go", "command -v go"),
     ("default-jdk-headless", "command -v javac"),
     ("maven", "command -v mvn"),
+    ("mosquitto", "command -v mosquitto || test -x /usr/sbin/mosquitto"),
     ("mosquitto-clients", "command -v mosquitto_pub"),
     ("haproxy", "command -v haproxy || test -x /usr/sbin/haproxy"),
     ("slapd", "command -v slapd || test -x /usr/sbin/slapd"),
@@ -77,6 +78,11 @@ pub(crate) fn run() -> Result<(), String> {
     // One source that can't be reached fails the update, though the others may have the packages.
     apt(&["update"])?;
     apt(&[&["install", "--yes", "--no-install-recommends"], &packages[..]].concat())?;
+    if packages.contains(&"mosquitto") && std::path::Path::new("/run/systemd/system").exists() {
+        // The package has started a service on MQTT's port. The tests start their own.
+        let words = [as_root, &["systemctl", "disable", "--now", "mosquitto"]].concat();
+        run::status(Command::new(words[0]).args(&words[1..]))?;
+    }
     match missing(NEEDS).join(" ") {
         names if names.is_empty() => Ok(()),
         names => Err(format!("these packages could not be installed: {names}")),

@@ -6,6 +6,8 @@ use std::sync::Arc;
 /// The settings of an MQTT protocol adapter; shared by its connections.
 #[derive(Clone, Debug)]
 pub struct AdapterConfig {
+    /// The broker's name.
+    pub broker: String,
     /// Clients may come without a user.
     pub anonymous: bool,
     /// Within how many milliseconds a client must have sent its CONNECT; `None`: no limit.
@@ -25,6 +27,7 @@ pub struct AdapterConfig {
 impl Default for AdapterConfig {
     fn default() -> Self {
         Self {
+            broker: String::from("postroad"),
             anonymous: true,
             open_timeout_ms: Some(10_000),
             max_packet: 4 << 20,

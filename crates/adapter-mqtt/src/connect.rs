@@ -5,12 +5,12 @@ use crate::message::{QUEUES, draft};
 use crate::publish::{Publishing, RECEIVE_MAXIMUM};
 use crate::refusal::reason_of;
 use bytes::Bytes;
-use postroad_adapter::Draft;
+use postroad_adapter::{Draft, trail};
 use postroad_engine_api::{Client, Command, FilterOptions, OpenSession, SessionRequest, Will};
 use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{
-    AckKind, ConnAck, Connect, DecodeError, Disconnect, Packet, Properties, Version, reason,
+    AckKind, ConnAck, Connect, DecodeError, Disconnect, Packet, Properties, Publish, Version, reason,
 };
 
 /// Bytes of a client id.
@@ -175,6 +175,11 @@ impl Adapter {
             properties: properties.boxed(),
         };
         self.send(&Packet::ConnAck(answer));
+        // The bridge of another Postroad broker needs the name, so that it sends nothing back that came from here.
+        if trail::broker_of(&self.client).is_some() {
+            let (topic, payload) = (trail::NAME_TOPIC.to_owned(), self.config.broker.clone().into());
+            self.send(&Packet::Publish(Publish { topic, payload, ..Publish::default() }));
+        }
         for id in crate::deliver::in_order(owed) {
             self.delivering.owe(id);
             self.send_ack(AckKind::PubRel, id, reason::SUCCESS);

@@ -25,7 +25,7 @@ mod adapter;
 mod config;
 mod connect;
 mod deliver;
-mod message;
+pub mod message;
 mod outbox;
 mod publish;
 mod refusal;

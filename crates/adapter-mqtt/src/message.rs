@@ -21,7 +21,7 @@ const USER: &str = "x-opt-mqtt-user-properties";
 /// The message came with a response topic and without correlation data, and goes out so.
 const UNCORRELATED: &str = "x-opt-mqtt-uncorrelated";
 /// The user property that becomes the message-id, by which queues recognise repeated messages.
-const MESSAGE_ID: &str = "message-id";
+pub const MESSAGE_ID: &str = "message-id";
 const TEXT: &str = "text/plain";
 
 /// Binary correlation ids that a connection remembers, and their greatest length.
@@ -67,7 +67,7 @@ pub(crate) fn destination(topic: &str) -> Destination {
 }
 
 /// Converts a message from a client. `fallback_id` is the message-id of a message that brings none.
-pub(crate) fn draft(
+pub fn draft(
     topic: &str,
     payload: Bytes,
     (qos, retain): (QoS, bool),
@@ -132,7 +132,7 @@ pub(crate) fn published_qos(message: &Message, durable: bool) -> QoS {
 }
 
 /// Converts a message for a client: the payload, and the properties of version 5.
-pub(crate) fn packet_parts(message: &Message) -> (Bytes, Properties) {
+pub fn packet_parts(message: &Message) -> (Bytes, Properties) {
     let draft = Draft::of(message);
     let format = match Draft::note(message, FORMAT) {
         Some(Note::Number(format)) => Some(format),
@@ -176,7 +176,7 @@ pub(crate) fn checksum(topic: &str, payload: &[u8]) -> u32 {
 }
 
 /// Whether a name can be a topic in a packet.
-pub(crate) fn is_topic(name: &str) -> bool {
+pub fn is_topic(name: &str) -> bool {
     !name.is_empty() && fits(name) && !name.bytes().any(|byte| matches!(byte, b'+' | b'#'))
 }
 

@@ -4,6 +4,7 @@ use crate::adapter::Adapter;
 use crate::connect::ALIASES;
 use crate::message::{checksum, draft, is_topic};
 use crate::refusal::reason_for_message;
+use postroad_adapter::trail;
 use postroad_engine_api::{
     Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionRequest,
 };
@@ -164,6 +165,13 @@ impl Adapter {
         match draft.into_incoming() {
             Ok(mut message) => {
                 message.retain &= forgets.is_none();
+                let broker = trail::broker_of(&self.client);
+                if self.version == Version::V3 && (self.dialect.is_bridge || broker.is_some()) {
+                    trail::mark(
+                        &mut message.message,
+                        &trail::place(trail::ANYWHERE, broker.unwrap_or(&self.client)),
+                    );
+                }
                 self.publishing.waiting_bytes += message.message.len();
                 let aliased = topic.len() - written;
                 self.publishing.aliased += aliased;

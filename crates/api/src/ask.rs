@@ -138,6 +138,7 @@ table! {
         put_definition(name: String, definition: Definition) => PutDefinition { name, definition };
         show_definition(noun: Noun, name: String) => ShowDefinition { noun, name };
         order_link(name: String, order: LinkOrder) => Link { name, order };
+        enable_bridge(name: String, enabled: bool) => EnableBridge { name, enabled };
     }
     S = Response::Definition(view) => S::unwrap(&view.definition)?.clone(), {
         settings<S>(name: String) => ShowDefinition { noun: S::NOUN, name };
@@ -203,7 +204,7 @@ table! {
     Paged<Difference, (Noun, String)> = Response::Differences { items, next } => (items, next), {
         list_differences(after: Option<(Noun, String)>) => ListDifferences { after };
     }
-    (Vec<String>, Vec<String>) = Response::Separated { links, joins } => (links, joins), {
+    [Vec<String>; 3] = Response::Separated { links, joins, bridges } => [links, joins, bridges], {
         separate() => Separate;
     }
     StatusView = Response::Status(view) => *view, {

@@ -4,6 +4,7 @@
 //! together (`written`). It must never know how a request is carried out, HTTP, or the command line.
 
 pub mod ask;
+mod bridges;
 mod count;
 mod interest;
 mod network;
@@ -18,6 +19,7 @@ mod transactions;
 mod view;
 mod written;
 
+pub use bridges::{BridgeCounters, BridgeFlowView, BridgeView};
 pub use count::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, StoreCount};
 pub use interest::{ConditionView, ExplainedInterest, InterestRequest, InterestView, InterestedView};
 pub use network::{

@@ -374,6 +374,13 @@ pub enum Request {
         /// At most so many.
         limit: usize,
     },
+    /// Starts or stops a bridge.
+    EnableBridge {
+        /// Its name.
+        name: String,
+        /// False stops it.
+        enabled: bool,
+    },
     /// Starts or stops a link, or settles what it has under way.
     Link {
         /// Its name.

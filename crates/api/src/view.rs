@@ -180,6 +180,8 @@ pub enum Response {
     },
     /// A copy is a broker of its own.
     Separated {
+        /// The bridges that were stopped.
+        bridges: Vec<String>,
         /// The links that were stopped.
         links: Vec<String>,
         /// The joins to other brokers that were paused.
@@ -475,6 +477,9 @@ pub struct DefinitionView<S = Definition> {
     #[serde(flatten, deserialize_with = "link")]
     #[schemars(skip)]
     pub link: Option<Box<LinkView>>,
+    /// For a bridge: its state.
+    #[serde(skip)]
+    pub bridge: Option<Box<crate::BridgeView>>,
     /// Why it leads nowhere now; only in answers about it alone (RES-6).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

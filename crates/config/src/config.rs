@@ -145,7 +145,7 @@ impl Config {
                 *path = folder.join(&*path);
             }
         }
-        // Links have the only definitions that name files.
+        // Links and bridges have the only definitions that name files.
         for defined in &mut self.definitions {
             if let Some(Value::String(path)) = defined.written.settings.get_mut("ca")
                 && !path.is_empty()

@@ -78,6 +78,7 @@ impl<'f> Names<'f> {
             Noun::BrokerAlias => typed(written).map(Named::BrokerAlias),
             Noun::Template => Some(Named::Template),
             Noun::Link
+            | Noun::Bridge
             | Noun::NamedObject
             | Noun::Join
             | Noun::Topic

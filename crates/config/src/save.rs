@@ -68,6 +68,7 @@ impl Place {
             Noun::Remote => "remote",
             Noun::BrokerAlias => "broker_alias",
             Noun::Link => "link",
+            Noun::Bridge => "bridge",
             Noun::Template => "template",
             Noun::Channel => "channel",
             Noun::Queue => "queue",

@@ -5,9 +5,9 @@ import { Fault, Field, line, Mark, useAction } from './parts.js';
 import { html, useState } from './preact.js';
 
 /**
- * @typedef {{type: string[], description: string, enum?: (string | null)[], items?: {type: string},
+ * @typedef {{type: string[], description: string, enum?: (string | null)[], items?: {type: string, properties?: Record<string, Setting>},
  *   'x-kind'?: string, 'x-default': unknown, 'x-once'?: boolean}} Setting
- * @typedef {(text: string, write: (text: string) => void) => unknown} Editor
+ * @typedef {(text: string, write: (text: string) => void, setting?: Setting) => unknown} Editor
  * @typedef {object} Kind
  * @property {string} noun
  * @property {string} schema Its name in `openapi.json`.
@@ -75,7 +75,7 @@ const labelled = (name) =>
 function Input({ name, setting, text, write, editor }) {
   const usual = written(setting, setting['x-default']);
   const help = html`<small>${setting.description} ${EXAMPLES[setting['x-kind'] ?? '']}</small>`;
-  if (editor) return html`<fieldset><legend>${labelled(name)}</legend>${editor(text, write)}${help}</fieldset>`;
+  if (editor) return html`<fieldset><legend>${labelled(name)}</legend>${editor(text, write, setting)}${help}</fieldset>`;
   const choices = setting.type[0] === 'boolean' ? [null, 'true', 'false'] : setting.enum;
   /** @param {string?} word */
   const option = (word) =>
@@ -99,6 +99,30 @@ export const ticks = (known) => (text, write) => {
     (word) => html`<label class="check">
       <input type="checkbox" checked=${chosen.includes(word)} onChange=${() => turn(word)}/>${word}</label>`,
   )}</div>`;
+};
+
+/**
+ * An editor for a list of tables, with a field for each of these settings.
+ * @param {string} noun @param {string[]} keys @returns {Editor}
+ */
+export const rows = (noun, keys) => (text, write, setting) => {
+  /** @type {Record<string, unknown>[]} */
+  const all = JSON.parse(text || '[]');
+  /** @param {Record<string, unknown>[]} next */
+  const keep = (next) => write(JSON.stringify(next));
+  /** @param {number} at @returns {(key: string) => unknown} */
+  const input = (at) => (key) => {
+    const own = setting?.items?.properties?.[key];
+    if (!own) return null;
+    /** @param {string} typed */
+    const value = (typed) => (own.type[0] === 'integer' && /^\d+$/.test(typed) ? Number(typed) : typed || undefined);
+    return html`<${Input} key=${key} name=${key} setting=${own} text=${written(own, all[at][key])}
+      write=${(/** @type {string} */ typed) => keep(all.map((row, i) => (i === at ? { ...row, [key]: value(typed) } : row)))}/>`;
+  };
+  return html`${all.map(
+    (_, at) => html`<div class="sheet settings lined" role="group" aria-label="${noun} ${at + 1}">${keys.map(input(at))}
+      <div><button type="button" class="btn" onClick=${() => keep(all.filter((_, i) => i !== at))}>Remove</button></div></div>`,
+  )}<div class="buttons"><button type="button" class="btn" onClick=${() => keep([...all, {}])}>Add a ${noun}</button></div>`;
 };
 
 /** @param {{warnings?: string[]}} props */

@@ -35,7 +35,7 @@ export function Activity({ brokers }) {
       <td>${n.severity === 'info' ? line(n.text) : html`<${State} state=${n.severity}>${line(n.text)}</${State}>`}</td></tr>`)}</tbody></table>${data && !notices.length && html`<${Nothing}>Nothing has happened yet.</${Nothing}>`}</section>`;
 }
 
-const PLURALS = { queue: 'queues', channel: 'channels', join: 'joins', link: 'links', alias: 'aliases', remote: 'remotes', 'broker-alias': 'broker-aliases' };
+const PLURALS = { queue: 'queues', channel: 'channels', join: 'joins', link: 'links', bridge: 'bridges', alias: 'aliases', remote: 'remotes', 'broker-alias': 'broker-aliases' };
 const written = value => value == null || value === '' ? 'not set' : typeof value === 'string' ? value : JSON.stringify(value);
 
 /** What differs from the file? */

@@ -2,7 +2,7 @@
 import { ask, post, query, segment, session, useRights } from './api.js';
 import { BrokerChoice, Plain, Sheet, Table, typing, usePages } from './controls.js';
 import { SettingsForm, ticks, Warnings, words } from './form.js';
-import { Command, clock, count, Fault, Field, Head, line, Nothing, Panel, State, Sure, useAction } from './parts.js';
+import { Command, clock, count, Fault, Field, Head, line, Nothing, Panel, plural, State, Sure, useAction } from './parts.js';
 import { html, useState } from './preact.js';
 
 /**
@@ -14,9 +14,10 @@ import { html, useState } from './preact.js';
 
 /**
  * @param {{kind: Kind, at: string, title: string, empty: string, columns: Column[], given?: Record<string, string>,
- *   actions?: (thing: any, run: Run) => unknown}} props `given` opens the form with these texts.
+ *   actions?: (thing: any, run: Run) => unknown, loses?: (thing: any) => number}} props `given` opens the form with these
+ *   texts. `loses` counts the messages that are deleted with a thing.
  */
-function Things({ kind, at, title, empty, columns, given, actions }) {
+export function Things({ kind, at, title, empty, columns, given, actions, loses }) {
   const { manage } = useRights(at);
   const look = (/** @type {string} */ after) => ask(query(kind.path, { limit: 100, after }), { at });
   const { data, error, again, pager } = usePages(look, `${at} ${kind.path}`);
@@ -31,10 +32,12 @@ function Things({ kind, at, title, empty, columns, given, actions }) {
   };
   /** @param {any} thing */
   const tools = (thing) => {
-    const remove = () => ask(`${kind.path}/${segment(thing.name)}`, { at, method: 'DELETE' });
+    const lost = loses?.(thing) ?? 0;
+    const remove = () => ask(`${kind.path}/${segment(thing.name)}${lost ? '?discard=true' : ''}`, { at, method: 'DELETE' });
+    const also = lost ? ` and ${plural(lost, 'waiting message')}` : '';
     return html`<span class="tools">${actions?.(thing, action.run)}
       <${Plain} label="Settings" onClick=${() => setOpen({ thing })}/>
-      <${Sure} quiet label="Delete" question="Delete ${line(thing.name)}?" yes="Delete"
+      <${Sure} quiet label="Delete" question="Delete ${line(thing.name)}${also}?" yes="Delete"
         onYes=${() => action.run(remove, `${line(thing.name)} is deleted.`)}/></span>`;
   };
   const all = [['Name', (/** @type {any} */ thing) => html`<b>${line(thing.name)}</b>`], ...columns];
@@ -54,10 +57,21 @@ function Things({ kind, at, title, empty, columns, given, actions }) {
 }
 
 /** @param {unknown} value */
-const shown = (value) => line(Array.isArray(value) ? value.join(', ') : String(value ?? '')) || '–';
+export const shown = (value) => line(Array.isArray(value) ? value.join(', ') : String(value ?? '')) || '–';
 
 /** @param {string} heading @param {string} member @returns {Column} */
-const column = (heading, member) => [heading, (thing) => shown(thing[member])];
+export const column = (heading, member) => [heading, (thing) => shown(thing[member])];
+
+/**
+ * The button that starts or stops a link or a bridge.
+ * @param {Kind} kind @param {string} at @returns {(thing: any, run: Run) => unknown}
+ */
+export const switches = (kind, at) => (thing, run) => {
+  const turn = (/** @type {string} */ verb) => () => post(`${kind.path}/${segment(thing.name)}/${verb}`, {}, at);
+  return thing.state === 'stopped'
+    ? html`<${Plain} label="Start" onClick=${() => run(turn('start'), 'It is started.')}/>`
+    : html`<${Sure} quiet label="Stop" question="Stop it?" yes="Stop" onYes=${() => run(turn('stop'), 'It is stopped. Messages wait.')}/>`;
+};
 
 /** @type {Kind} */
 const LINK = {
@@ -119,13 +133,6 @@ export function Links({ at, brokers }) {
     ['Forwarded', (link) => count(link.forwarded_total), 'num'],
     ['Reason', (link) => shown(link.reason || link.warning)],
   ];
-  /** @param {any} link @param {Run} run */
-  const actions = (link, run) => {
-    const turn = (/** @type {string} */ verb) => () => post(`/links/${segment(link.name)}/${verb}`, {}, at);
-    return link.state === 'stopped'
-      ? html`<${Plain} label="Start" onClick=${() => run(turn('start'), 'It is started.')}/>`
-      : html`<${Sure} quiet label="Stop" question="Stop it?" yes="Stop" onYes=${() => run(turn('stop'), 'It is stopped. Messages wait.')}/>`;
-  };
   return html`<${Head} title="Links of ${at}" sub="One broker invites, the other accepts: that makes the link and its login.">
       <${BrokerChoice} page="links" at=${at} brokers=${brokers}/>
       ${
@@ -134,7 +141,7 @@ export function Links({ at, brokers }) {
           <button type="button" class="btn" onClick=${() => setForm(() => Accept)}>Accept an invitation</button>`
       }</${Head}>
     ${Form && html`<${Form} at=${at} onClose=${() => setForm(undefined)}/>`}
-    <${Things} kind=${LINK} at=${at} title="Links" empty="There is none yet." columns=${columns} actions=${actions}/>`;
+    <${Things} kind=${LINK} at=${at} title="Links" empty="There is none yet." columns=${columns} actions=${switches(LINK, at)}/>`;
 }
 
 /** @type {Kind} */

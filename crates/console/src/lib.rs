@@ -34,6 +34,7 @@ files! {
     "controls.js": "text/javascript; charset=utf-8",
     "form.js": "text/javascript; charset=utf-8",
     "things.js": "text/javascript; charset=utf-8",
+    "bridges.js": "text/javascript; charset=utf-8",
     "stores.js": "text/javascript; charset=utf-8",
     "subscribers.js": "text/javascript; charset=utf-8",
     "day.js": "text/javascript; charset=utf-8",

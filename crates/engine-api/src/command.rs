@@ -7,6 +7,7 @@ use crate::xa::XaOrder;
 use bytes::Bytes;
 use postroad_api as admin;
 use postroad_model::address::Address;
+use postroad_model::definition::Outlet;
 use postroad_model::id::BodyId;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
@@ -44,6 +45,26 @@ pub struct ConsumerKey {
 /// A transaction, numbered by the engine in [`crate::Effect::Declared`]; never given twice while the broker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnNo(pub u64);
+
+/// The [`Client::protocol`] of a bridge of this broker. Its first refused message ends a producer, so that none overtakes it.
+pub const BRIDGE_PROTOCOL: &str = "bridge";
+
+/// A request that only a bridge of this broker may make.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BridgeRequest {
+    /// Attaches a consumer to a place that the bridge's definition names. Answer: `ConsumerOpened` or `LinkRefused`.
+    Consume {
+        /// Under which number.
+        link: LinkNo,
+        /// The place.
+        outlet: Outlet,
+    },
+    /// The retained publication of a topic is to go. Not answered.
+    ForgetRetained {
+        /// The topic.
+        topic: String,
+    },
+}
 
 /// The client of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -675,6 +696,13 @@ pub enum Command {
         conn: ConnId,
         /// The request.
         ask: Box<SessionRequest>,
+    },
+    /// A bridge asks something.
+    Bridge {
+        /// On which connection.
+        conn: ConnId,
+        /// The request.
+        ask: Box<BridgeRequest>,
     },
     /// An operator's request. Answer: `AdminReply`.
     Admin {

@@ -158,6 +158,8 @@ codes! {
     TemplateNotFound = "TEMPLATE_NOT_FOUND", "amqp:not-found", 404, None;
     /// No link of that name.
     LinkNotFound = "LINK_NOT_FOUND", "amqp:not-found", 404, None;
+    /// No bridge of that name.
+    BridgeNotFound = "BRIDGE_NOT_FOUND", "amqp:not-found", 404, None;
     /// A link without an address, or with one that does not parse (NET-E01).
     LinkBadAddress = "LINK_BAD_ADDRESS", "amqp:invalid-field", 400, None;
     /// The broker at the other end has another name, or speaks no common version (LNK-1).

@@ -158,7 +158,7 @@ const GROUPS: [(&str, &str); 7] = [
         "queue channel topic join named-object subscription stream template dlq undelete",
     ),
     ("Clients and rights", "client transaction user authority certificate"),
-    ("Networks of brokers", "link net broker interest alias remote broker-alias explain"),
+    ("Networks of brokers", "link bridge net broker interest alias remote broker-alias explain"),
     ("Data", "backup restore recover upgrade journal import"),
     ("This program", "context manual completions"),
 ];

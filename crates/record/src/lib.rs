@@ -828,7 +828,9 @@ impl Record {
             | Self::Met { .. }
             | Self::LoggedIn { .. }
             | Self::Session { change: SessionChange::Since { .. }, .. } => 1,
-            Self::BrokerKnown { .. }
+            Self::Defined { definition: Definition::Bridge(_), .. }
+            | Self::Undefined { noun: Noun::Bridge, .. }
+            | Self::BrokerKnown { .. }
             | Self::FilterKept { .. }
             | Self::CompanyUser { .. }
             | Self::MayAnswer { .. }

@@ -40,6 +40,11 @@ impl Artemis {
         Ok(Self { settings, version, home, libraries })
     }
 
+    /// The unpacked distribution.
+    pub(crate) fn home(&self) -> &Path {
+        &self.home
+    }
+
     fn command(&self, program: PathBuf) -> Command {
         let mut command = Command::new(program);
         command.env("LD_LIBRARY_PATH", &self.libraries).env_remove("JAVA_ARGS");

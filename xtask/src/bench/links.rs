@@ -43,8 +43,8 @@ const CHOICES: u32 = 2_000_000;
 
 /// How messages came to their queue.
 #[derive(Clone, Copy, Debug)]
-struct Way {
-    per_second: f64,
+pub(super) struct Way {
+    pub(super) per_second: f64,
     /// CPU time of all brokers for each message.
     cpu_us: f64,
 }
@@ -69,7 +69,7 @@ pub(crate) fn measure(bench: &Bench) -> Result<Vec<Row>, String> {
     cost.of_limit = Some(ratio);
     cost.goal(format!("at most {MOST_CPU} times one broker"), Some(ratio <= MOST_CPU));
     for peer in bench.peers.iter().filter(|peer| peer.name() == "Artemis") {
-        let bridge = bridge(bench, peer.as_ref())?;
+        let bridge = bridged(bench, peer.as_ref(), peer.as_ref())?;
         println!("  bridge     {}", shown(bridge));
         cost.cells.insert(peer.name(), shown(bridge));
         let part = linked.cpu_us / bridge.cpu_us;
@@ -85,7 +85,7 @@ pub(crate) fn measure(bench: &Bench) -> Result<Vec<Row>, String> {
     Ok(rows)
 }
 
-fn shown(way: Way) -> String {
+pub(super) fn shown(way: Way) -> String {
     format!("{}/s, {:.1} us", count(way.per_second), way.cpu_us)
 }
 
@@ -123,14 +123,14 @@ fn choice(bench: &Bench) -> Result<Row, String> {
     Ok(row)
 }
 
-/// What two brokers of a peer spend on each message that goes from the one to the other.
-fn bridge(bench: &Bench, peer: &dyn Server) -> Result<Way, String> {
+/// The rate of a bridge from a broker to a peer, and what both spend on each message.
+pub(super) fn bridged(bench: &Bench, from: &dyn Server, peer: &dyn Server) -> Result<Way, String> {
     let folders = [bench.data.join("bridge-far"), bench.data.join("bridge-near")];
     for folder in &folders {
         std::fs::create_dir_all(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     }
     let far = peer.start(&folders[0])?;
-    let near = peer.start_forwarding(&folders[1], far.port)?;
+    let near = from.start_forwarding(&folders[1], far.port)?;
     // It compiles while it runs.
     let messages = bench.linked_messages() / 2;
     forward(bench, &near, &far, messages)?;

@@ -6,6 +6,7 @@
 
 mod activemq;
 mod artemis;
+mod bridge;
 mod cluster;
 mod disk;
 mod joins;
@@ -44,7 +45,7 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: [&str; 8] = ["cluster", "joins", "links", "mqtt", "nats", "store", "topics", "watching"];
+const OTHER_LINES: &[&str] = &["bridge", "cluster", "joins", "links", "mqtt", "nats", "store", "topics", "watching"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -86,6 +87,12 @@ pub(crate) struct Bench {
 /// Starts an Artemis with what it keeps in `data`.
 pub(crate) fn start_artemis(workspace: &Workspace, data: &Path) -> Result<Running, String> {
     peers::artemis(workspace)?.start(data)
+}
+
+/// Fetches Artemis and RabbitMQ, and tells a command in its environment where they are.
+pub(crate) fn name_servers(workspace: &Workspace, command: &mut Command) -> Result<(), String> {
+    command.env("ARTEMIS_HOME", peers::artemis(workspace)?.home());
+    peers::rabbitmq(workspace)?.name_in(command)
 }
 
 /// `bench [compare] …`: measures, prints the table, and writes it to `target/bench`.
@@ -207,7 +214,7 @@ impl Options {
             .iter()
             .map(|line| line.id)
             .chain(pairs::PAIRS.iter().map(|pair| pair.id))
-            .chain(OTHER_LINES)
+            .chain(OTHER_LINES.iter().copied())
             .collect();
         match options.only.iter().find(|id| !known.contains(&id.as_str())) {
             Some(unknown) => Err(format!("there is no line `{unknown}`; there are {}", known.join(", "))),
@@ -256,6 +263,9 @@ impl Bench {
         }
         if options.wants("links") {
             rows.extend(links::measure(self)?);
+        }
+        if options.wants("bridge") {
+            rows.extend(bridge::measure(self)?);
         }
         if options.wants("cluster") {
             rows.extend(cluster::measure(self, options.compare)?);

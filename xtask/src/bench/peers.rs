@@ -38,7 +38,7 @@ pub(crate) fn install(workspace: &Workspace, only_artemis: bool) -> Result<Vec<B
     if only_artemis {
         return Ok(peers);
     }
-    match RabbitMq::install(settings(workspace, "rabbitmq.toml")?, &folder(workspace)?) {
+    match rabbitmq(workspace) {
         Ok(rabbitmq) => peers.push(Box::new(rabbitmq)),
         Err(error) => println!("RabbitMQ is left out: {error}"),
     }
@@ -48,6 +48,11 @@ pub(crate) fn install(workspace: &Workspace, only_artemis: bool) -> Result<Vec<B
 /// Artemis, fetched unless it is there.
 pub(crate) fn artemis(workspace: &Workspace) -> Result<Artemis, String> {
     Artemis::install(settings(workspace, "artemis.toml")?, &folder(workspace)?)
+}
+
+/// RabbitMQ, likewise.
+pub(crate) fn rabbitmq(workspace: &Workspace) -> Result<RabbitMq, String> {
+    RabbitMq::install(settings(workspace, "rabbitmq.toml")?, &folder(workspace)?)
 }
 
 fn settings(workspace: &Workspace, name: &str) -> Result<Table, String> {

@@ -43,6 +43,14 @@ impl RabbitMq {
         Ok(Self { settings, home, programs, erlang })
     }
 
+    /// Tells a command in its environment where RabbitMQ and the programs of Erlang are.
+    pub(crate) fn name_in(&self, command: &mut Command) -> Result<(), String> {
+        let paths = std::env::join_paths([&self.programs, &self.erlang]);
+        command.env("ERLANG_PATH", paths.map_err(|e| format!("a folder's name can't be used: {e}"))?);
+        command.env("RABBITMQ_HOME", &self.home);
+        Ok(())
+    }
+
     /// Writes the settings for a start.
     fn configure(&self, data: &Path, port: u16) -> Result<(), String> {
         let config = self.settings.text("config")?;

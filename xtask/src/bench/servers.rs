@@ -23,7 +23,7 @@ pub(crate) trait Server {
     /// Starts it with what it keeps in `data`, which is there: empty, or as an earlier start left it.
     fn start(&self, data: &Path) -> Result<Running, String>;
 
-    /// Starts it with an empty folder, and forwards its queue to the queue of a server of the same kind at this port.
+    /// Starts it with an empty folder, and forwards its queue over a bridge to the queue of the Artemis at this port.
     fn start_forwarding(&self, _data: &Path, _to: u16) -> Result<Running, String> {
         Err(format!("{} is not set up to forward", self.name()))
     }
@@ -175,5 +175,10 @@ impl Server for Postroad {
 
     fn start(&self, data: &Path) -> Result<Running, String> {
         self.start_named(data, "bench")
+    }
+
+    fn start_forwarding(&self, data: &Path, to: u16) -> Result<Running, String> {
+        let bridge = format!("name = 'far'\naddress = 'amqp://127.0.0.1:{to}'\nsend = [{{ from = 'bench' }}]");
+        self.start_with(data, "bench", &format!("\n[[bridge]]\n{bridge}\n"), &[])
     }
 }

@@ -11,8 +11,8 @@ use crate::diagnostic::Sink;
 use crate::source::Span;
 use crate::table::{Base, Places, Table};
 use postroad_model::definition::{
-    AliasSettings, BrokerAliasSettings, LinkSettings, RemoteSettings, StreamSettings, SubscriptionSettings,
-    TemplateSettings, TopicSettings,
+    AliasSettings, BridgeSettings, BrokerAliasSettings, LinkSettings, RemoteSettings, StreamSettings,
+    SubscriptionSettings, TemplateSettings, TopicSettings,
 };
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Code;
@@ -157,6 +157,7 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
         others::<StreamSettings>(&mut root, "stream", "[[stream]]"),
         others::<SubscriptionSettings>(&mut root, "subscription", "[[subscription]]"),
         others::<TemplateSettings>(&mut root, "template", "[[template]]"),
+        others::<BridgeSettings>(&mut root, "bridge", "[[bridge]]"),
     ];
     let authorities = root.tables("authority", "[[authority]]").into_iter().filter_map(things::authority);
     let authorities: Vec<_> = authorities.collect();

@@ -103,7 +103,7 @@ const fn example(noun: Noun) -> &'static str {
         Noun::Channel => "orders",
         Noun::NamedObject => "billing",
         Noun::BrokerAlias => "bank",
-        Noun::Link => "munich",
+        Noun::Link | Noun::Bridge => "munich",
         Noun::Topic | Noun::Stream => "Sport",
         Noun::Subscription => "results",
         Noun::Authority => "shop",

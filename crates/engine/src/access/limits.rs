@@ -94,6 +94,7 @@ impl State {
     /// Whether a user may take what is kept for administrators.
     pub(crate) fn may_take_last(&self, user: &str) -> bool {
         self.person(user).is_none()
+            && !(self.knows_users() && user.starts_with(postroad_model::definition::BRIDGE_CLIENT))
     }
 
     /// Whether some of the disk or of the memory for messages may be left to administrators only.

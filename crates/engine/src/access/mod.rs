@@ -26,7 +26,7 @@ use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
 use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{BASE_TOPIC, Right, UserSettings};
+use postroad_model::definition::{BASE_TOPIC, BRIDGE_CLIENT, Right, UserSettings};
 use postroad_model::id::ObjectKey;
 use postroad_model::message::Message;
 use postroad_model::name::MAX_NAME_BYTES;
@@ -191,13 +191,17 @@ impl State {
     /// Whether a user who once logged in does not exist any more.
     pub(crate) fn was_deleted(&self, user: &str) -> bool {
         let is_unknown = self.access.people.as_ref().is_some_and(|people| !people.contains_key(user));
-        is_unknown && configure::plain::<UserSettings>(self, user).is_none() && !self.is_company_user(user)
+        is_unknown
+            && configure::plain::<UserSettings>(self, user).is_none()
+            && !self.is_company_user(user)
+            && !user.starts_with(BRIDGE_CLIENT)
     }
 
-    /// The facts about a user that rights depend on; `None` if he may do everything.
+    /// The facts about a user that rights depend on; `None` if he may do everything. A bridge may: only a manager of the
+    /// whole broker can define one.
     fn person<'a>(&'a self, user: &'a str) -> Option<Person<'a>> {
         let groups = self.groups_of(user)?;
-        Some(Person { user, groups }).filter(|person| !person.is_admin())
+        Some(Person { user, groups }).filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
     }
 
     /// The groups of a user: those of the file, else those that an operator named, else those of its last login. `None` if nobody

@@ -109,6 +109,7 @@ impl State {
             Definition::Topic(topic) if topic.subscriptions.is_some() => {
                 "the setting 'subscriptions' of topic objects"
             }
+            Definition::Bridge(_) => "bridges",
             Definition::Authority(entry) if entry.topic.ends_with(".>") => "rights for topics with dots",
             _ => return Ok(()),
         };

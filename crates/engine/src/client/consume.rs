@@ -137,6 +137,20 @@ impl Broker {
         Ok((consumer, self.storage.state.resolved_for(store, address.as_ref())))
     }
 
+    /// Makes the durable subscription of a consumer that attaches later.
+    pub(crate) fn make_subscription(&mut self, conn: ConnId, spec: &ConsumerSpec) -> Result<(), Refusal> {
+        let ConsumerSource::Address(address) = &spec.source else { return Ok(()) };
+        let selector = parse_selector(spec.selector.as_deref())?;
+        match self.source_at(conn, address, spec)? {
+            (_, _, Some(filter)) => {
+                topic::subscribe::subscription_to(self, conn, &filter, spec, selector.as_ref()).map(drop)
+            }
+            (store, address, None) => {
+                self.place_of(conn, store, address.as_ref(), spec, selector.as_ref()).map(drop)
+            }
+        }
+    }
+
     /// The store that an address leads to; the address, if it existed before; and the filter, if the address names
     /// topics.
     fn source_at(

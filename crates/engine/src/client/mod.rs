@@ -23,8 +23,9 @@ use crate::broker::Broker;
 use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
 use crate::collections::slots::Slots;
-use crate::command::{Client, ConnId, ConsumerKey, ProducerKey};
+use crate::command::{BRIDGE_PROTOCOL, Client, ConnId, ConsumerKey, ProducerKey};
 use crate::store::temporary::Watchers;
+use postroad_model::definition::BRIDGE_CLIENT;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
@@ -65,6 +66,22 @@ pub(crate) struct Clients {
 
 fn connection_gone() -> Refusal {
     Refusal::new(Code::IllegalState, "connection", "the connection is gone")
+}
+
+/// The name of the bridge that a client is.
+pub(crate) fn bridge_of(client: &Client) -> Option<&str> {
+    client.id.strip_prefix(BRIDGE_CLIENT).filter(|_| client.protocol == BRIDGE_PROTOCOL)
+}
+
+/// Refuses the client id of a bridge to others: they would get its subscriptions.
+pub(crate) fn check_not_of_bridge(id: &str, protocol: &str) -> Result<(), Refusal> {
+    if !id.starts_with(BRIDGE_CLIENT) || protocol == BRIDGE_PROTOCOL {
+        return Ok(());
+    }
+    let text = format!(
+        "client ids that begin with '{BRIDGE_CLIENT}' belong to this broker's bridges: choose another one"
+    );
+    Err(Refusal::new(Code::ClientIdInUse, id, text))
 }
 
 impl Clients {
@@ -136,6 +153,11 @@ pub(crate) struct Conn {
 }
 
 impl Conn {
+    /// Whether it is a bridge of this broker.
+    pub(crate) fn is_bridge(&self) -> bool {
+        bridge_of(&self.client).is_some()
+    }
+
     /// The broker has ended the link of a producer.
     pub(crate) fn note_ended(&mut self, producer: ProducerKey) {
         const REMEMBERED: usize = 1_024;

@@ -322,7 +322,7 @@ pub(super) fn check_no_leading_slash(
         state.channels.get(name).is_some_and(|key| state.stores[*key].made_by != MadeBy::FirstUse);
     if !is_defined
         || state.topics.abroad.has_filter(&address.name)
-        || broker.clients.open(conn)?.session.is_some()
+        || broker.clients.open(conn).map(|conn| conn.session.is_some() || conn.is_bridge())?
     {
         return Ok(());
     }

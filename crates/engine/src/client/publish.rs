@@ -47,7 +47,8 @@ impl Broker {
                 self.storage.work.emit(Step(0), Effect::DetachLink { conn, link, refusal });
             }
             Err(refusal) => {
-                if durable && refusal.code.is_for_room() && self.clients.conns[&conn].stops_when_full {
+                let client = &self.clients.conns[&conn];
+                if (durable && refusal.code.is_for_room() && client.stops_when_full) || client.is_bridge() {
                     self.close_producer_quietly(key);
                 }
                 let outcome = Publication::Refused(Arc::new(refusal));

@@ -40,7 +40,7 @@ impl Broker {
         }
         let is_literal = |topic: &&str| topic.starts_with('$') || topic.contains("::");
         if let Some(topic) = topic.and_then(|to| to.strip_prefix("topic://")).filter(is_literal)
-            && self.clients.conns.get(&conn).is_some_and(|conn| conn.session.is_some())
+            && self.clients.conns.get(&conn).is_some_and(|conn| conn.session.is_some() || conn.is_bridge())
             && !self.storage.state.channels.contains_key(topic)
         {
             return Ok((self.place_literal(conn, topic)?, Options::default()));
@@ -83,8 +83,14 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let (state, to) = (&self.storage.state, message.to.as_deref().unwrap_or_default());
         // Where there is no room, such a client loses its connection and sends the message again.
-        let is_acknowledged = self.clients.conns.get(&conn).is_some_and(|conn| conn.stops_when_full)
-            && !refusal.code.is_for_room();
+        // A bridge also waits until an operator has opened the store again.
+        let may_pass = matches!(refusal.code, Code::PutInhibited | Code::PublishInhibited | Code::Deleted);
+        let is_acknowledged = !refusal.code.is_for_room()
+            && self
+                .clients
+                .conns
+                .get(&conn)
+                .is_some_and(|conn| conn.stops_when_full || (conn.is_bridge() && !may_pass));
         let has_right = || {
             state
                 .check_right(self.user_of(conn), Right::Send, &state.subject_written(to, message.to_kind))

@@ -1,7 +1,7 @@
 //! Clients that say who they are after they have connected, and come back under the same name (AM-2, OW-10).
 
 use crate::broker::Broker;
-use crate::client::Clients;
+use crate::client::{Clients, check_not_of_bridge};
 use crate::command::{ConnId, LinkNo, SignOn};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
@@ -47,7 +47,8 @@ pub(crate) fn sign_on(engine: &mut Engine, conn: ConnId, SignOn { id, sole, toke
         engine.storage().work.emit(Step(0), Effect::HangUp { conn: old, refusal });
     }
     let clients = &mut engine.broker.clients;
-    if sole && let Err(refusal) = clients.check_free(conn, &id) {
+    let is_free = if sole { clients.check_free(conn, &id) } else { Ok(()) };
+    if let Err(refusal) = is_free.and_then(|()| check_not_of_bridge(&id, "")) {
         engine.disconnect(conn);
         return engine.storage().work.emit(Step(0), Effect::ConnectRefused { conn, refusal });
     }

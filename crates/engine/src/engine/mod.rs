@@ -4,7 +4,7 @@ mod costly;
 mod journal;
 
 use crate::broker::Broker;
-use crate::client::{Clients, Conn, sign_on, watch};
+use crate::client::{Clients, Conn, check_not_of_bridge, sign_on, watch};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
 use crate::link::flow::{receive, receiver, sender};
@@ -12,7 +12,7 @@ use crate::link::peer::{connect, identity};
 use crate::link::routing::{gossip, plan};
 use crate::manage::retire::Retiring;
 use crate::manage::rules::Rules;
-use crate::manage::{retire, rules, waiting};
+use crate::manage::{bridges, retire, rules, waiting};
 use crate::message::Reads;
 use crate::report::Reporter;
 use crate::scheduler::output::Output;
@@ -254,6 +254,7 @@ impl Engine {
         match command {
             Command::Connect { conn, client } => self.connect(conn, client),
             Command::Disconnect { conn } => self.disconnect(conn),
+            Command::Bridge { conn, ask } => bridges::perform(&mut self.broker, conn, *ask),
             Command::SignOn { conn, client } => sign_on::sign_on(self, conn, *client),
             Command::SignOff { conn, link } => sign_on::sign_off(&mut self.broker, conn, link),
             Command::WatchTemporaries { conn, link } => self.broker.watch_temporaries(conn, link),
@@ -399,6 +400,7 @@ impl Engine {
     fn connect(&mut self, conn: ConnId, client: Client) {
         let is_free = if client.sole { self.broker.clients.check_free(conn, &client.id) } else { Ok(()) };
         if let Err(refusal) = is_free
+            .and_then(|()| check_not_of_bridge(&client.id, client.protocol))
             .and_then(|()| self.state().check_connect(&client.user))
             .and_then(|()| self.broker.check_connections(&client.user))
         {

@@ -9,8 +9,8 @@ use crate::manage::{definitions, joins, links, object_changes, objects, stores, 
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::definition::{
-    AliasSettings, AuthoritySettings, BrokerAliasSettings, LinkSettings, Noun, Plain, RemoteSettings,
-    SubscriptionSettings, TemplateSettings, TopicSettings, UserSettings,
+    AliasSettings, AuthoritySettings, BridgeSettings, BrokerAliasSettings, LinkSettings, Noun, Plain,
+    RemoteSettings, SubscriptionSettings, TemplateSettings, TopicSettings, UserSettings,
 };
 use postroad_model::fields::{Members, Settings};
 use postroad_model::refusal::{Code, Refusal};
@@ -57,6 +57,7 @@ pub(super) fn configure_thing(broker: &mut Broker, written: Written) -> Result<R
         Noun::Remote => configure_definition::<RemoteSettings>(broker, &name, &words)?,
         Noun::BrokerAlias => configure_definition::<BrokerAliasSettings>(broker, &name, &words)?,
         Noun::Link => configure_definition::<LinkSettings>(broker, &name, &words)?,
+        Noun::Bridge => configure_definition::<BridgeSettings>(broker, &name, &words)?,
         Noun::Template => configure_definition::<TemplateSettings>(broker, &name, &words)?,
         Noun::Topic => configure_definition::<TopicSettings>(broker, &name, &words)?,
         Noun::Authority => configure_definition::<AuthoritySettings>(broker, &name, &words)?,
@@ -223,6 +224,7 @@ pub(super) fn differences_of(state: &State, noun: Noun, name: &str) -> Vec<Diffe
         Noun::Remote => compare(name, &file, plain::<RemoteSettings>(state, name), |_| ()),
         Noun::BrokerAlias => compare(name, &file, plain::<BrokerAliasSettings>(state, name), |_| ()),
         Noun::Link => compare(name, &file, plain::<LinkSettings>(state, name), |_| ()),
+        Noun::Bridge => compare(name, &file, plain::<BridgeSettings>(state, name), |_| ()),
         Noun::Authority => compare(name, &file, plain::<AuthoritySettings>(state, name), |_| ()),
         Noun::User => compare(name, &file, plain::<UserSettings>(state, name), |_| ()),
         Noun::Topic => compare(name, &file, plain::<TopicSettings>(state, name), |_| ()),

@@ -7,12 +7,12 @@ use crate::link::apply::Defined;
 use crate::link::peer::connect;
 use crate::link::peer::connect::Link;
 use crate::link::routing::detour::Detours;
-use crate::manage::{configure, links, topics};
+use crate::manage::{bridges, configure, links, topics};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic;
 use crate::topic::settings;
-use postroad_model::definition::{Definition, Noun};
+use postroad_model::definition::{BridgeSettings, Definition, Noun, Plain};
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::suggest::{NEIGHBOURS, did_you_mean, nearest};
@@ -55,6 +55,9 @@ pub(super) fn delete_definition(engine: &mut Engine, noun: Noun, name: String) -
 pub(super) fn undefine(engine: &mut Engine, noun: Noun, name: &str) {
     if noun == Noun::Link {
         connect::hang_up_deleted(engine, name);
+    }
+    if noun == Noun::Bridge {
+        bridges::end(&mut engine.broker, name);
     }
     let link = engine.state().links.named(name).filter(|_| noun == Noun::Link);
     let queue = link.and_then(Link::transmission_queue).map(str::to_owned);
@@ -132,6 +135,8 @@ pub(super) fn definition_response(
     let warning = unserved.or_else(|| leads_nowhere(state, name, &defined.definition));
     let warnings = warning.map(|refusal| refusal.message).into_iter();
     let warnings = warnings.chain(topics::topic_warnings(state, noun, name));
+    let bridge = BridgeSettings::unwrap(&defined.definition);
+    let warnings = warnings.chain(bridge.into_iter().flat_map(|bridge| bridges::warnings(state, bridge)));
     let warnings = warnings.chain(state.user_warning(noun, name, created)).collect();
     let differs = configure::differences_of(state, noun, name);
     let view = DefinitionView { created, warnings, differs, ..definition_view(state, name, &defined) };
@@ -169,6 +174,8 @@ fn definition_view(state: &State, name: &str, defined: &Defined) -> DefinitionVi
         made_by: made_by_text(defined.made_by),
         definition: defined.definition.clone(),
         link: link.map(|link| Box::new(links::link_view(state, link))),
+        bridge: BridgeSettings::unwrap(&defined.definition)
+            .map(|it| Box::new(bridges::view(state, name, it))),
         warnings: Vec::new(),
         differs: Vec::new(),
     }

@@ -1,5 +1,6 @@
 //! Operators' requests: define, show, purge, browse, delete.
 
+pub(crate) mod bridges;
 mod browse;
 pub(crate) mod configure;
 mod counts;
@@ -165,6 +166,7 @@ fn carry_out_for_broker(
         Request::PageJoins { store, after, limit } => {
             joins::list_joins(engine.state(), store.as_deref(), after.as_deref(), limit)
         }
+        Request::EnableBridge { name, enabled } => bridges::enable(engine, &name, enabled)?,
         Request::Link { name, order } => links::order_link(engine, &name, order)?,
         Request::Explain { address, intent } => {
             Response::Explained(Box::new(routes::explained(&mut engine.broker, &address, intent)?))

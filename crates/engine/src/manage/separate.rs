@@ -2,7 +2,7 @@
 
 use crate::admin::Response;
 use crate::engine::Engine;
-use crate::manage::{joins, links};
+use crate::manage::{bridges, joins, links};
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::refusal::Refusal;
 use postroad_record::Record;
@@ -30,5 +30,11 @@ pub(super) fn separate(engine: &mut Engine) -> Result<Response, Refusal> {
     for join in &joins {
         joins::enable_join(&mut engine.broker, join, false)?;
     }
-    Ok(Response::Separated { links, joins })
+    let runs = |definition: &Definition| matches!(definition, Definition::Bridge(bridge) if bridge.enabled);
+    let running = engine.state().definitions.iter().filter(|(_, defined)| runs(&defined.definition));
+    let bridges: Vec<String> = running.map(|((_, name), _)| name.clone()).collect();
+    for bridge in &bridges {
+        bridges::enable(engine, bridge, false)?;
+    }
+    Ok(Response::Separated { links, joins, bridges })
 }

@@ -35,6 +35,7 @@ pub(super) fn define(
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
     match definition {
+        Definition::Bridge(settings) => super::bridges::define(broker, name, *settings, made_by),
         Definition::Stream(settings) => make_stream(broker, name, settings, made_by),
         Definition::Subscription(settings) => {
             parse_selector(settings.selector.as_deref())?;

@@ -1,4 +1,4 @@
-//! The addresses in the setting `address` of a link.
+//! The addresses in the setting `address` of a link or a bridge.
 
 use crate::name::shorten;
 use crate::refusal::{Code, Refusal};
@@ -27,24 +27,48 @@ pub struct Endpoint {
     pub path: String,
 }
 
+/// The scheme of a protocol, its ports without and with TLS, and its usual path for WebSocket.
+pub(super) struct Scheme(&'static str, [u16; 2], &'static str);
+
+pub(super) const AMQP: Scheme = Scheme("amqp", [5672, 5671], "/ws/amqp");
+pub(super) const MQTT: Scheme = Scheme("mqtt", [1883, 8883], "/mqtt");
+
 impl Endpoint {
     /// Reads an address.
     ///
     /// # Errors
     /// `LINK_BAD_ADDRESS` with what is wrong.
     pub fn parse(address: &str) -> Result<Self, Refusal> {
+        Self::parse_for(address, &AMQP)
+    }
+
+    /// `HOST:PORT`, as it is dialled and shown.
+    #[must_use]
+    pub fn authority(&self) -> String {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    pub(super) fn parse_for(
+        address: &str,
+        &Scheme(own, ports, usual_path): &Scheme,
+    ) -> Result<Self, Refusal> {
         let bad = |why: &str| {
-            let shown = shorten(address);
+            // A password may stand before the last `@`.
+            let shown = address
+                .rsplit_once('@')
+                .map_or_else(|| shorten(address), |(_, it)| format!("…@{}", shorten(it)));
             let text = format!("'{shown}' is no address of a broker: {why}");
             Refusal::new(Code::LinkBadAddress, shown, text)
         };
-        let (scheme, rest) = address.split_once("://").ok_or_else(|| bad("write amqp://HOST:PORT"))?;
+        let (scheme, rest) =
+            address.split_once("://").ok_or_else(|| bad(&format!("write {own}://HOST:PORT")))?;
         let (transport, tls, port) = match scheme {
-            "amqp" => (Transport::Tcp, false, 5672),
-            "amqps" => (Transport::Tcp, true, 5671),
+            _ if scheme == own => (Transport::Tcp, false, ports[0]),
+            _ if scheme.strip_suffix('s') == Some(own) => (Transport::Tcp, true, ports[1]),
             "ws" => (Transport::WebSocket, false, 80),
             "wss" => (Transport::WebSocket, true, 443),
-            _ => return Err(bad("it begins with amqp://, amqps://, ws:// or wss://")),
+            _ => return Err(bad(&format!("it begins with {own}://, {own}s://, ws:// or wss://"))),
         };
         let (authority, path) = match rest.find('/') {
             Some(at) => rest.split_at(at),
@@ -56,7 +80,7 @@ impl Endpoint {
         let path = match (transport, path) {
             (Transport::Tcp, "" | "/") => "",
             (Transport::Tcp, _) => return Err(bad("only ws:// and wss:// have a path")),
-            (Transport::WebSocket, "" | "/") => "/ws/amqp",
+            (Transport::WebSocket, "" | "/") => usual_path,
             (Transport::WebSocket, path) => path,
         };
         if !path.bytes().all(|b| b.is_ascii_graphic() && b != b'#') {
@@ -131,6 +155,14 @@ mod tests {
             "ws://b1/a\r\nHost: x",
         ] {
             assert_eq!(Endpoint::parse(address).unwrap_err().code, Code::LinkBadAddress, "{address}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_does_not_repeat_a_password() {
+        for address in ["amqp://me:secret@b1", "amqp://me:secret/2@b1", "tcp://me:secret@b1", "me:secret@b1"]
+        {
+            assert!(!format!("{:?}", Endpoint::parse(address).unwrap_err()).contains("secret"), "{address}");
         }
     }
 

@@ -111,6 +111,21 @@ pub struct LinkAuth {
     pub key: Option<String>,
 }
 
+impl LinkAuth {
+    pub(super) fn fault(&self) -> Option<Fault> {
+        let proofs =
+            [&self.password_file, &self.password_env, &self.certificate].into_iter().flatten().count();
+        let bad = self.user.is_empty() || proofs != 1 || self.certificate.is_some() != self.key.is_some();
+        bad.then(|| {
+            Fault::new(
+                "auth",
+                "is incomplete",
+                "write user, and password_file, password_env, or certificate and key",
+            )
+        })
+    }
+}
+
 /// How long a link waits before it connects again (NET-103).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -139,6 +154,19 @@ impl Default for Backoff {
 impl Backoff {
     /// How much shorter or longer than planned a delay is by chance, so that neighbours don't all call at once.
     const SPREAD: f64 = 0.2;
+
+    pub(super) fn fault(&self) -> Option<Fault> {
+        let Self { first, max, factor, .. } = *self;
+        if first == 0 || max < first {
+            return Some(Fault::new(
+                "backoff.first",
+                "is out of range",
+                "write more than 0, and not more than max",
+            ));
+        }
+        let bad = !(1.0..=1_000.0).contains(&factor);
+        bad.then(|| Fault::new("backoff.factor", "is out of range", "write a number from 1 to 1000"))
+    }
 
     /// Milliseconds to wait after `failed` attempts in a row, at least 1; `None` if the link gives up. `chance` decides
     /// where within 20 % round the planned delay; half of `u32::MAX` is the planned delay itself.
@@ -284,8 +312,8 @@ impl Settings for LinkSettings {
             .then(|| Fault::new("dead", "is too short", "write more than heartbeat, which can't be 0"));
         let to = bad_if_written("to", &self.to, check_broker_name);
         let queues = self.xmitq.iter().find_map(|queue| bad_name("xmitq", check_queue_name(queue)));
-        let faults =
-            [self.bad_address(), to, queues, dead, self.bad_backoff(), self.bad_auth(), self.bad_patterns()];
+        let auth = self.auth.as_ref().and_then(LinkAuth::fault);
+        let faults = [self.bad_address(), to, queues, dead, self.backoff.fault(), auth, self.bad_patterns()];
         faults.into_iter().flatten().collect()
     }
 }
@@ -298,33 +326,6 @@ impl LinkSettings {
         }
         let refusal = self.address.iter().find_map(|address| Endpoint::parse(address).err())?;
         Some(Fault::new("address", "can't be used", refusal.message).with_code(refusal.code))
-    }
-
-    fn bad_backoff(&self) -> Option<Fault> {
-        let Backoff { first, max, factor, .. } = self.backoff;
-        if first == 0 || max < first {
-            return Some(Fault::new(
-                "backoff.first",
-                "is out of range",
-                "write more than 0, and not more than max",
-            ));
-        }
-        let bad = !(1.0..=1_000.0).contains(&factor);
-        bad.then(|| Fault::new("backoff.factor", "is out of range", "write a number from 1 to 1000"))
-    }
-
-    fn bad_auth(&self) -> Option<Fault> {
-        let auth = self.auth.as_ref()?;
-        let proofs =
-            [&auth.password_file, &auth.password_env, &auth.certificate].into_iter().flatten().count();
-        let bad = auth.user.is_empty() || proofs != 1 || auth.certificate.is_some() != auth.key.is_some();
-        bad.then(|| {
-            Fault::new(
-                "auth",
-                "is incomplete",
-                "write user, and password_file, password_env, or certificate and key",
-            )
-        })
     }
 
     fn bad_patterns(&self) -> Option<Fault> {

@@ -8,6 +8,7 @@
 
 mod addressing;
 mod authority;
+mod bridge;
 mod endpoint;
 mod filter;
 mod link;
@@ -16,6 +17,9 @@ mod user;
 
 pub use addressing::{AliasSettings, BrokerAliasSettings, RemoteSettings, TemplateSettings};
 pub use authority::{AuthoritySettings, Right, names_people};
+pub use bridge::{
+    BRIDGE_CLIENT, BridgeProtocol, BridgeRule, BridgeSettings, BridgeTopics, Outlet, rule_names,
+};
 pub use endpoint::{Endpoint, Transport};
 pub use filter::{
     Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules,
@@ -68,6 +72,8 @@ pub enum Noun {
     Authority,
     /// Somebody who may log in.
     User,
+    /// A connection to a server of another make.
+    Bridge,
 }
 
 impl Noun {
@@ -89,6 +95,7 @@ impl Noun {
             Self::Subscription => "subscription",
             Self::Authority => "authority",
             Self::User => "user",
+            Self::Bridge => "bridge",
         }
     }
 
@@ -99,7 +106,7 @@ impl Noun {
     }
 
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Alias,
         Self::Remote,
         Self::BrokerAlias,
@@ -114,6 +121,7 @@ impl Noun {
         Self::Subscription,
         Self::Authority,
         Self::User,
+        Self::Bridge,
     ];
 
     /// The kind that a word means.
@@ -147,6 +155,7 @@ impl Noun {
             Self::BrokerAlias => check_broker_name(name),
             Self::Channel => check_channel_name(name),
             Self::Link
+            | Self::Bridge
             | Self::NamedObject
             | Self::Join
             | Self::Subscription
@@ -173,6 +182,7 @@ impl Noun {
             Self::Subscription => Code::SubscriptionNotFound,
             Self::Authority => Code::AuthorityNotFound,
             Self::User => Code::UserNotFound,
+            Self::Bridge => Code::BridgeNotFound,
         }
     }
 }
@@ -201,6 +211,8 @@ pub enum Definition {
     Template(Box<TemplateSettings>),
     /// See [`Noun::User`].
     User(UserSettings),
+    /// See [`Noun::Bridge`].
+    Bridge(Box<BridgeSettings>),
 }
 
 impl Definition {
@@ -218,6 +230,7 @@ impl Definition {
             Self::Authority(_) => Noun::Authority,
             Self::Template(_) => Noun::Template,
             Self::User(_) => Noun::User,
+            Self::Bridge(_) => Noun::Bridge,
         }
     }
 
@@ -238,6 +251,7 @@ impl Definition {
             Self::Authority(authority) => authority.check(name),
             Self::Template(template) => template.check(name),
             Self::User(user) => user.check(name),
+            Self::Bridge(bridge) => bridge.check(name),
         }
     }
 }
@@ -279,6 +293,7 @@ plain! {
     AuthoritySettings Authority std::convert::identity;
     TemplateSettings Template Box::new;
     UserSettings User std::convert::identity;
+    BridgeSettings Bridge Box::new;
 }
 
 /// The fault of a setting that holds a bad name.
@@ -294,6 +309,7 @@ fn bad_if_written(setting: &str, name: &str, check: fn(&str) -> Result<(), Refus
 
 crate::described!(AliasSettings, RemoteSettings, BrokerAliasSettings, LinkSettings, TemplateSettings);
 crate::described!(TopicSettings, StreamSettings, SubscriptionSettings, AuthoritySettings, UserSettings);
+crate::described!(BridgeSettings);
 
 #[cfg(test)]
 mod tests {

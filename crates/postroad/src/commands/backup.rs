@@ -61,7 +61,7 @@ pub(crate) struct RestoreCommand {
     /// The original is gone, and this takes its place: same name, same id
     #[arg(long, group = "as")]
     instead: bool,
-    /// The original goes on, and this is another broker of that name. Its links and its joins to other brokers are stopped
+    /// The original goes on, and this is another broker of that name. Its links, its bridges and its joins to other brokers are stopped
     #[arg(long, group = "as", value_name = "NAME")]
     beside: Option<String>,
     /// The new data folder
@@ -359,14 +359,14 @@ fn manifest(backup: &FilePath) -> Outcome<Manifest> {
         .map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
 }
 
-/// Fills an empty data folder; gives the links and joins that were stopped for a broker `beside` the original. The files are made
+/// Fills an empty data folder; gives the links, joins and bridges that were stopped for a broker `beside` the original. The files are made
 /// in a folder below: if this is broken off, nobody can start a twin of the original on them.
 fn restore(
     backup: &FilePath,
     manifest: &Manifest,
     data: &FilePath,
     beside: Option<&str>,
-) -> Outcome<(Vec<String>, Vec<String>)> {
+) -> Outcome<[Vec<String>; 3]> {
     let unfinished = data.join(UNFINISHED_RESTORE);
     private_folder(&unfinished)?;
     let progress = manifest.progress("restored");
@@ -419,12 +419,12 @@ impl RestoreCommand {
         }
         let manifest = manifest(&backup)?;
         manifest.check_files(&backup)?;
-        let (links, joins) = restore(&backup, &manifest, data, self.beside.as_deref())?;
+        let [links, joins, bridges] = restore(&backup, &manifest, data, self.beside.as_deref())?;
         if self.form.json {
             let (backup, data) = (backup.display().to_string(), data.display().to_string());
             let broker = self.beside.unwrap_or(manifest.broker);
             return print::json(
-                &json!({ "backup": backup, "data_dir": data, "broker": broker, "stopped_links": links, "stopped_joins": joins }),
+                &json!({ "backup": backup, "data_dir": data, "broker": broker, "stopped_links": links, "stopped_joins": joins, "stopped_bridges": bridges }),
             );
         }
         if manifest.cluster {
@@ -449,7 +449,7 @@ impl RestoreCommand {
         print::note(
             "Without a configuration file it asks for no login: every user of this machine can read its messages.",
         );
-        for (what, stopped) in [("links", links), ("joins to other brokers", joins)] {
+        for (what, stopped) in [("links", links), ("joins to other brokers", joins), ("bridges", bridges)] {
             if !stopped.is_empty() {
                 print::line(&format!(
                     "stopped {what}, as the original sends the same: {}",

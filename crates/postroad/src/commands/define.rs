@@ -158,8 +158,19 @@ impl<S: Said> Definition<S> {
 
     /// Changes the settings that were named.
     pub(crate) fn alter(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
+        self.alter_or_discard(api, kind, false)
+    }
+
+    /// The same; with `discard` also where that deletes messages.
+    pub(crate) fn alter_or_discard(
+        self,
+        api: &Api,
+        kind: &Kind<impl DeserializeOwned>,
+        discard: bool,
+    ) -> Outcome {
         let (name, body) = self.said()?;
-        let Answer { body: answer, .. } = api.patch(&kind.path(&name), body.clone())?;
+        let Answer { body: answer, .. } =
+            api.patch(&kind.path(&name).flag("discard", discard), body.clone())?;
         kind.done(api, &answer, &body, "altered")
     }
 

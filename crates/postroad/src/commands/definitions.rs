@@ -256,7 +256,7 @@ fn why(link: &LinkView) -> String {
 }
 
 /// A span of time in its largest whole unit.
-fn ago(ms: Option<u64>) -> String {
+pub(super) fn ago(ms: Option<u64>) -> String {
     let Some(ms) = ms else { return "-".to_owned() };
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let unit = units.into_iter().find(|(_, length)| ms >= *length);

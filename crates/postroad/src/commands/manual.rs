@@ -5,8 +5,8 @@ use super::print;
 use clap::{Args, Command, ValueEnum};
 use postroad_config::Code;
 use postroad_model::definition::{
-    AliasSettings, AuthoritySettings, BrokerAliasSettings, LinkSettings, RemoteSettings, StreamSettings,
-    SubscriptionSettings, TopicSettings,
+    AliasSettings, AuthoritySettings, BridgeSettings, BrokerAliasSettings, LinkSettings, RemoteSettings,
+    StreamSettings, SubscriptionSettings, TopicSettings,
 };
 use postroad_model::fields::Settings;
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
@@ -129,6 +129,7 @@ fn settings(text: &mut String) {
     settings_of::<NamedObjectSettings>("[[channel.named_object]]", text);
     settings_of::<JoinSettings>("[[join]]", text);
     settings_of::<LinkSettings>("[[link]]", text);
+    settings_of::<BridgeSettings>("[[bridge]]", text);
     settings_of::<AliasSettings>("[[alias]]", text);
     settings_of::<RemoteSettings>("[[remote]]", text);
     settings_of::<BrokerAliasSettings>("[[broker_alias]]", text);
@@ -176,7 +177,7 @@ fn rest(text: &mut String) {
 fn metrics(text: &mut String) {
     text.push_str(
         "# Metrics\n\n`GET /metrics` gives them as OpenMetrics text. Counters begin at 0 with each start. Labels name the store, \
-         object, join or link.\n\n| metric | type | meaning |\n| --- | --- | --- |\n",
+         object, join, link or bridge.\n\n| metric | type | meaning |\n| --- | --- | --- |\n",
     );
     for Metric { name, kind, help } in metric_list() {
         add(text, format_args!("| `{name}` | {kind} | {} |\n", cell(help)));

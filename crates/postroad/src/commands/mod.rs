@@ -4,6 +4,7 @@
 pub(crate) mod api;
 pub(crate) mod authorities;
 pub(crate) mod backup;
+pub(crate) mod bridges;
 pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod clients;

@@ -2,6 +2,7 @@
 
 use super::authorities::AuthorityCommand;
 use super::backup::{BackupCommand, RestoreCommand, UpgradeCommand};
+use super::bridges::BridgeCommand;
 use super::certificates::CertificateCommand;
 use super::check::CheckCommand;
 use super::config::ConfigCommand;
@@ -38,6 +39,7 @@ pub(crate) enum OperatorCommand {
     Interest(InterestCommand),
     NamedObject(NamedObjectCommand),
     Link(LinkCommand),
+    Bridge(BridgeCommand),
     Alias(AliasCommand),
     Remote(RemoteCommand),
     BrokerAlias(BrokerAliasCommand),
@@ -78,6 +80,7 @@ impl OperatorCommand {
             Self::Interest(command) => command.run(),
             Self::NamedObject(command) => command.run(),
             Self::Link(command) => command.run(),
+            Self::Bridge(command) => command.run(),
             Self::Alias(command) => command.run(),
             Self::Remote(command) => command.run(),
             Self::BrokerAlias(command) => command.run(),

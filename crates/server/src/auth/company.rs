@@ -155,8 +155,12 @@ impl Account {
         admin_groups: &[String],
         mark: u64,
     ) -> Result<Self, Denied> {
-        let is_name =
-            |name: &str| !name.is_empty() && name.len() <= LONGEST_NAME && !name.contains(char::is_control);
+        let is_name = |name: &str| {
+            !name.is_empty()
+                && name.len() <= LONGEST_NAME
+                && !name.contains(char::is_control)
+                && !name.starts_with(postroad_model::definition::BRIDGE_CLIENT)
+        };
         let user = format!("{prefix}{name}");
         if name.is_empty() || !is_name(&user) {
             return Err(Denied::Refused("the user's name is empty, too long, or has control characters"));

@@ -29,6 +29,8 @@ pub struct AdminHandle {
     changes: Arc<Mutex<Drained>>,
     file: Arc<std::sync::Mutex<Arc<ReadFile>>>,
     reloads: Option<mpsc::Sender<ReloadCall>>,
+    /// The connections of bridges.
+    pub(crate) bridges: super::bridges::Bridges,
 }
 
 /// Why a request has no answer.
@@ -54,7 +56,13 @@ impl AdminHandle {
     /// full, handlers wait.
     #[must_use]
     pub fn new(sender: mpsc::Sender<AdminCall>) -> Self {
-        Self { sender, changes: Arc::default(), file: Arc::default(), reloads: None }
+        Self {
+            sender,
+            changes: Arc::default(),
+            file: Arc::default(),
+            reloads: None,
+            bridges: Default::default(),
+        }
     }
 
     /// The same handle, and where requests to read the configuration file again arrive.

@@ -2,6 +2,7 @@
 //! effects of each connection.
 
 pub(crate) mod admin;
+pub(crate) mod bridges;
 pub(crate) mod mailbox;
 
 use mailbox::{Brake, EffectSender};

@@ -5,7 +5,7 @@ use super::errors::ApiResult;
 use super::{App, ServerInfo};
 use crate::auth::login::Caller;
 use crate::observe::{Histogram, Timings};
-use crate::stats::{CODES, Details, LinkLine, Table};
+use crate::stats::{BridgeLine, CODES, Details, LinkLine, Table};
 use axum::Extension;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
@@ -71,6 +71,29 @@ const LINKS: &[Family<LinkLine>] = &[
         (l.view.oldest_ms.unwrap_or(0) / 1_000).into()
     }),
     ("link_forwarded", true, "Messages that the neighbour has confirmed", |l| l.view.forwarded_total.into()),
+];
+
+const BRIDGES: &[Family<BridgeLine>] = &[
+    ("bridge_up", false, "Whether the bridge is connected", |b| b.runs().into()),
+    ("bridge_enabled", false, "Whether the bridge is to run", |b| b.enabled.into()),
+    ("bridge_waiting", false, "Messages that the server was not sent yet", |b| b.view.waiting.into()),
+    ("bridge_unconfirmed", false, "Messages that the server has not confirmed", |b| b.view.given.into()),
+    ("bridge_oldest_seconds", false, "Age of the oldest message for the server", |b| {
+        (b.view.oldest_ms.unwrap_or(0) / 1_000).into()
+    }),
+    ("bridge_forwarded", true, "Messages that the server has confirmed", |b| {
+        b.view.counters.forwarded_total.into()
+    }),
+    ("bridge_fetched", true, "Messages taken from the server", |b| b.view.counters.fetched_total.into()),
+    ("bridge_repeated", true, "Messages that crossed as redeliveries", |b| {
+        b.view.counters.repeated_total.into()
+    }),
+    ("bridge_looped", true, "Messages that had been at the other end", |b| {
+        b.view.counters.looped_total.into()
+    }),
+    ("bridge_rejected", true, "Messages that the server refused for good", |b| {
+        b.view.counters.rejected_total.into()
+    }),
 ];
 
 /// Metrics of a channel and a neighbour.
@@ -298,6 +321,9 @@ impl Page {
 
     fn statistics(&mut self, table: &Table, details: &Details, stores: &[&StoreCount]) {
         self.table(LINKS, &table.links().collect::<Vec<_>>(), |link| vec![("link", &link.name)]);
+        self.table(BRIDGES, &table.bridges.iter().collect::<Vec<_>>(), |bridge| {
+            vec![("bridge", &bridge.name)]
+        });
         self.family("store_stranded", "gauge", "Messages that match no attached consumer");
         for queue in stores.iter().filter(|store| store.kind == StoreKind::Queue) {
             let stranded = details.stranded.get(&queue.name).unwrap_or(&0);

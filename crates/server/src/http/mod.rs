@@ -8,6 +8,7 @@
 mod answers;
 mod backups;
 mod body;
+mod bridges;
 mod busy;
 mod causes;
 mod clients;

@@ -43,7 +43,7 @@ impl PageParams {
         app: &App,
         request: impl Fn(Option<String>, usize) -> Ask<Vec<T>>,
         cursor: fn(&T) -> String,
-        shape: fn(&T) -> Value,
+        shape: impl Fn(&T) -> Value + Copy,
     ) -> ApiResult<Large> {
         let limit = self.limit()?;
         let _turn = if limit > PIECE { Some(app.info.answers.turn().await?) } else { None };

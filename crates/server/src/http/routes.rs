@@ -7,9 +7,9 @@ use super::errors::ApiError;
 use super::remote::FromAfar;
 use super::rights::Subject;
 use super::{
-    AdminHandle, ServerInfo, backups, busy, causes, clients, configuration, dead_letters, definitions,
-    deleted, interest, invitations, joins, members, named_objects, network, overview, remote, rights,
-    scheduled, send, session, status, stores, streams, topics, trace, transactions, users,
+    AdminHandle, ServerInfo, backups, bridges, busy, causes, clients, configuration, dead_letters,
+    definitions, deleted, interest, invitations, joins, members, named_objects, network, overview, remote,
+    rights, scheduled, send, session, status, stores, streams, topics, trace, transactions, users,
 };
 use crate::auth::login::Caller;
 use axum::Json;
@@ -105,6 +105,7 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     routes.extend(of_files());
     routes.extend(of_transactions());
     routes.extend(of_links());
+    routes.extend(of_bridges());
     routes.extend(stores_of(app, StoreKind::Queue, "queue"));
     routes.extend(stores_of(app, StoreKind::Channel, "channel"));
     routes.extend(of_interest());
@@ -260,6 +261,20 @@ fn of_links() -> Vec<Route> {
             "Settle the messages in doubt on link {name}",
             post(definitions::resolve),
         ),
+    ]
+}
+
+/// Routes for bridges. A bridge reads and writes any store and calls any host, so a change needs the right for the whole broker.
+fn of_bridges() -> [Route; 7] {
+    let one = "/bridges/{name}";
+    [
+        look("/bridges", "All bridges", get(bridges::list)),
+        look(one, "One bridge", get(bridges::show)),
+        change("PUT", one, "Define bridge {name}", put(bridges::put)),
+        change("PATCH", one, "Change bridge {name}", patch(bridges::alter)),
+        change("DELETE", one, "Delete bridge {name}", delete(bridges::delete)),
+        change("POST", "/bridges/{name}/start", "Start bridge {name}", post(bridges::start)),
+        change("POST", "/bridges/{name}/stop", "Stop bridge {name}", post(bridges::stop)),
     ]
 }
 

@@ -66,7 +66,9 @@ pub(super) fn definition(view: &DefinitionView) -> Value {
         Definition::Subscription(settings) => show(settings),
         Definition::Template(settings) => show(&**settings),
         Definition::User(settings) => show(settings),
+        Definition::Bridge(settings) => show(&**settings),
     });
+    members.extend(view.bridge.iter().flat_map(self::members));
     // What is kept of it helps those who guess.
     if matches!(view.definition, Definition::User(_)) {
         members.remove("password");

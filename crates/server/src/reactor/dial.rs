@@ -4,17 +4,16 @@ use crate::handoff::Input;
 use crate::reactor::listener::keep_backlog_out;
 use crate::reactor::protocols::AMQP;
 use crate::reactor::socket::Wire;
-use crate::reactor::stream::Stream;
 use crate::reactor::tls::Tls;
 use crate::reactor::websocket::WebSocket;
-use crate::reactor::{Reactor, connection, websocket};
+use crate::reactor::{Adapter, Reactor, connection, websocket};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_adapter_amqp::{Adapter as Caller, Dialled};
 use postroad_amqp::InitiateSasl;
 use postroad_config::{Password, ProxySettings};
 use postroad_durable::Dial;
-use postroad_engine::Command;
+use postroad_engine::{Command, ConnId};
 use postroad_model::definition::{Endpoint, LinkAuth, LinkSettings, Transport};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -53,15 +52,17 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     let mut reasons = Vec::new();
     for address in &dial.settings.address {
         let mut stop = reactor.stop.clone();
+        let access = Access { ca: &link.ca, auth: link.auth.as_ref(), subprotocol: "amqp" };
+        let connecting = async {
+            connect(Endpoint::parse(address).map_err(|refusal| refusal.message)?, access, reactor).await
+        };
         let connected = tokio::select! {
-            connected = connect(address, &link, reactor) => connected,
+            connected = connecting => connected,
             _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
         };
         let ended = match connected {
-            Ok((peer, Connected::Tcp(stream))) => serve(stream, peer, dial, login.clone(), reactor).await,
-            Ok((peer, Connected::Tls(stream))) => serve(*stream, peer, dial, login.clone(), reactor).await,
-            Ok((peer, Connected::WebSocket(stream))) => {
-                serve(*stream, peer, dial, login.clone(), reactor).await
+            Ok((peer, connected)) => {
+                connected.serve(|conn| caller(conn, peer, dial, login.clone(), reactor), reactor).await
             }
             Err(reason) => Some(reason),
         };
@@ -77,46 +78,74 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     Err(reasons.join("; "))
 }
 
-/// Serves a connection to a neighbour until it ends; why, if that was before the neighbour answered.
-async fn serve(
-    stream: impl Stream,
+/// The adapter for a connection to a neighbour.
+fn caller(
+    conn: ConnId,
     Peer { host, address }: Peer,
     dial: &Dial,
     login: InitiateSasl,
-    reactor: &Rc<Reactor>,
-) -> Option<String> {
-    let Some(seat) = reactor.connections.enter() else {
-        return Some("this broker has as many connections as max_connections allows".into());
-    };
-    let (conn, Dial { call, settings, hello }) = (seat.conn, dial.clone());
+    reactor: &Reactor,
+) -> Adapter {
+    let Dial { call, settings, hello } = dial.clone();
     let dialled = Dialled { call, hello, settings, host, login };
     let config = Arc::clone(&reactor.adapters.links);
-    let adapter = Box::new(Caller::call(conn, config, dialled, address, reactor.clock.mono()));
-    connection::serve(stream, adapter, conn, None, Rc::clone(reactor)).await
+    Box::new(Caller::call(conn, config, dialled, address, reactor.clock.mono()))
 }
 
-/// A connection to a neighbour.
-enum Connected {
+/// A connection that this broker has made.
+pub(super) enum Connected {
     Tcp(TcpStream),
     Tls(Box<Tls>),
     WebSocket(Box<WebSocket>),
 }
 
-/// The other end of it.
-struct Peer {
-    /// The host, as the link's address names it.
-    host: String,
-    /// The network address.
-    address: String,
+impl Connected {
+    /// Serves it until it ends. The reason is the adapter's, or that there was no room for a connection.
+    pub(super) async fn serve(
+        self,
+        adapter: impl FnOnce(ConnId) -> Adapter,
+        reactor: &Rc<Reactor>,
+    ) -> Option<String> {
+        let Some(seat) = reactor.connections.enter() else {
+            return Some("this broker has as many connections as max_connections allows".into());
+        };
+        let (adapter, reactor) = (adapter(seat.conn), Rc::clone(reactor));
+        match self {
+            Self::Tcp(stream) => connection::serve(stream, adapter, seat.conn, None, reactor).await,
+            Self::Tls(stream) => connection::serve(*stream, adapter, seat.conn, None, reactor).await,
+            Self::WebSocket(stream) => connection::serve(*stream, adapter, seat.conn, None, reactor).await,
+        }
+    }
 }
 
-/// Connects to an address of a link.
-async fn connect(address: &str, link: &LinkSettings, reactor: &Reactor) -> Result<(Peer, Connected), String> {
-    let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
+/// The other end of it.
+pub(super) struct Peer {
+    /// The host, as the address names it.
+    pub(super) host: String,
+    /// The network address.
+    pub(super) address: String,
+}
+
+/// The settings for the layers below the protocol.
+#[derive(Clone, Copy)]
+pub(super) struct Access<'a> {
+    /// The file with the authorities that count; blank for those of the broker.
+    pub(super) ca: &'a str,
+    /// It may name a client certificate.
+    pub(super) auth: Option<&'a LinkAuth>,
+    /// The subprotocol of WebSocket.
+    pub(super) subprotocol: &'static str,
+}
+
+/// Connects to an address of a link or a bridge.
+pub(super) async fn connect(
+    endpoint: Endpoint,
+    access: Access<'_>,
+    reactor: &Reactor,
+) -> Result<(Peer, Connected), String> {
     let connecting = async {
+        let authority = endpoint.authority();
         let Endpoint { transport, tls, host, port, path } = endpoint;
-        let authority =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let proxy =
             reactor.proxy.as_ref().filter(|proxy| transport == Transport::WebSocket && proxy.serves(&host));
         let stream = match proxy {
@@ -131,7 +160,7 @@ async fn connect(address: &str, link: &LinkSettings, reactor: &Reactor) -> Resul
         let peer = stream.peer_addr().ok().filter(|_| proxy.is_none());
         let address = peer.map_or_else(|| authority.clone(), |peer| peer.to_string());
         let wire = if tls {
-            Wire::Tls(reactor.certificates.connect_as(stream, &host, &link.ca, link.auth.as_ref()).await?)
+            Wire::Tls(reactor.certificates.connect_as(stream, &host, access.ca, access.auth).await?)
         } else {
             Wire::Plain(stream)
         };
@@ -141,7 +170,7 @@ async fn connect(address: &str, link: &LinkSettings, reactor: &Reactor) -> Resul
             (Transport::WebSocket, wire) => {
                 // The URL only names the target in the request; the connection exists already.
                 let url = format!("ws://{authority}{path}");
-                Connected::WebSocket(Box::new(websocket::connect(wire, &url).await?))
+                Connected::WebSocket(Box::new(websocket::connect(wire, &url, access.subprotocol).await?))
             }
         };
         Ok((Peer { host, address }, connected))
@@ -162,8 +191,8 @@ async fn through(proxy: &ProxySettings, authority: &str) -> std::io::Result<TcpS
     Ok(stream)
 }
 
-/// How to log in at a neighbour.
-async fn login(auth: Option<&LinkAuth>) -> Result<InitiateSasl, String> {
+/// How to log in at a neighbour or a server.
+pub(super) async fn login(auth: Option<&LinkAuth>) -> Result<InitiateSasl, String> {
     let Some(LinkAuth { user, password_file, password_env, certificate, .. }) = auth.cloned() else {
         return Ok(InitiateSasl::Anonymous { trace: String::new() });
     };

@@ -1,5 +1,6 @@
 //! The reactor: sockets, TLS and WebSocket, and the connections that join them to protocol adapters.
 
+pub(crate) mod bridges;
 pub(crate) mod buffer;
 pub(crate) mod connection;
 pub(crate) mod dial;
@@ -90,13 +91,14 @@ impl Reactor {
         }
     }
 
-    /// Serves listeners, connections that came by HTTP, and the engine's calls to neighbours, until the broker stops. Runs
+    /// Serves listeners, connections that came by HTTP, bridges, and the engine's calls to neighbours, until the broker stops. Runs
     /// within a `LocalSet`.
     pub(crate) async fn run(
         self,
         listeners: Vec<Bound>,
         upgraded: mpsc::UnboundedReceiver<Upgraded>,
         dials: mpsc::UnboundedReceiver<Dial>,
+        home: bridges::Home,
     ) {
         let reactor = Rc::new(self);
         let mut tasks = tokio::task::JoinSet::new();
@@ -106,6 +108,7 @@ impl Reactor {
             }
         }
         tasks.spawn_local(websocket::accept(Rc::clone(&reactor), upgraded));
+        tasks.spawn_local(bridges::run(Rc::clone(&reactor), home));
         tasks.spawn_local(dial::answer_dials(reactor, dials));
         while let Some(ended) = tasks.join_next().await {
             if let Err(error) = ended {

@@ -178,6 +178,7 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
     let largest = usize::try_from(config.broker.max_message_size).unwrap_or(usize::MAX);
     let seed = uuid::Uuid::new_v4().as_u64_pair().0;
     mqtt::AdapterConfig {
+        broker: config.broker.name.clone(),
         anonymous: config.security.mode == SecurityMode::Open,
         open_timeout_ms: Some(config.limits.login_timeout).filter(|&ms| ms > 0),
         max_packet: usual.max_packet.min(largest),

@@ -23,8 +23,6 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-/// The subprotocol that brokers name.
-const SUBPROTOCOL: &str = "amqp";
 /// Bytes that go out in one message.
 const MESSAGE: usize = 64 * 1024;
 /// Bytes that a message of a called broker may have. It is in memory as a whole before AMQP sees it.
@@ -101,11 +99,11 @@ pub(super) async fn accept(reactor: Rc<Reactor>, mut upgraded: mpsc::UnboundedRe
     }
 }
 
-/// Asks a broker for AMQP over WebSocket at this URL.
-pub(crate) async fn connect(stream: Wire, url: &str) -> Result<WebSocket, String> {
+/// Asks a server for a protocol over WebSocket at this URL.
+pub(crate) async fn connect(stream: Wire, url: &str, subprotocol: &'static str) -> Result<WebSocket, String> {
     let refused = |error: Error| format!("no WebSocket: {error}");
     let mut request = url.into_client_request().map_err(refused)?;
-    request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(SUBPROTOCOL));
+    request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static(subprotocol));
     let (socket, _) = client_async_with_config(request, Pieces::uncut(stream), Some(config(MAX_MESSAGE)))
         .await
         .map_err(refused)?;

@@ -377,7 +377,9 @@ fn spawn_threads(
         let _ = report.send(engine.run().await);
     };
     let (sockets, upgraded) = mpsc::unbounded_channel();
-    let reactor = move || reactor.run(others, upgraded, dials);
+    let (broker, max_message_size) = (config.broker.name.clone(), config.broker.max_message_size);
+    let home = crate::reactor::bridges::Home { admin: operators.admin.clone(), broker, max_message_size };
+    let reactor = move || reactor.run(others, upgraded, dials, home);
     let mut threads = Vec::new();
     match engine_thread {
         EngineThread::Own => {

@@ -273,6 +273,7 @@ pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Re
         }
     };
     let mut outcome = apply(&running, engine).await?;
+    handle.bridges.follow().await;
     outcome.needs_restart = before.needs_restart(config);
     handle.read_file(config, &outcome);
     Ok(outcome)

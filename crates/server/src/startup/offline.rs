@@ -12,11 +12,12 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Makes the copy of a broker's data in `folder` a broker of its own, `name`. The links that were stopped, and the joins to other brokers.
+/// Makes the copy of a broker's data in `folder` a broker of its own, `name`. The links, the joins to other brokers and the bridges
+/// that were stopped.
 ///
 /// # Errors
 /// [`ServeError`] if the data can't be used.
-pub fn separate(folder: &Path, name: &str) -> Result<(Vec<String>, Vec<String>), ServeError> {
+pub fn separate(folder: &Path, name: &str) -> Result<[Vec<String>; 3], ServeError> {
     let (events, _unheard) = mpsc::unbounded_channel();
     let Storage { mut engine, writer, .. } = Storage::begin(
         Storage::read(folder, setup(&Config::development(name), Clock::new()))?,

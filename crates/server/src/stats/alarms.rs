@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 23] = [
+pub(crate) const CODES: [&str; 25] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -23,6 +23,8 @@ pub(crate) const CODES: [&str; 23] = [
     "LINK_CUT",
     "LINK_REFUSED",
     "LINK_WARNED",
+    "BRIDGE_CUT",
+    "BRIDGE_REFUSED",
     "XMITQ_UNSERVED",
     "BROKER_ABSENT",
     "JOIN_WAITS",
@@ -67,6 +69,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.links().filter_map(|link| cut(link, now)));
     alarms.extend(table.links().filter_map(|link| refused(link, now)));
     alarms.extend(table.links().filter_map(warned));
+    alarms.extend(table.bridges.iter().filter_map(|bridge| bridge.alarm(now)));
     let unserved = table.status().into_iter().flat_map(|status| &status.unserved);
     alarms.extend(unserved.filter_map(|name| without_link(table.store(StoreKind::Queue, name)?, now)));
     alarms.extend(
@@ -86,6 +89,8 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "LINK_CUT" => alarm.what.replace("is cut", "runs again"),
         "LINK_REFUSED" => alarm.what.replace("refuses messages", "takes messages again"),
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
+        "BRIDGE_CUT" => format!("Bridge {object} is not cut any more"),
+        "BRIDGE_REFUSED" => format!("No rule of bridge {object} waits any more"),
         "XMITQ_UNSERVED" => format!("{object} has a link again, or is empty"),
         "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
         "BROKER_ABSENT" => format!("Broker {object} is back, or was retired"),
@@ -440,7 +445,7 @@ fn messages(count: u64) -> String {
     format!("{} message{}", grouped(count), if count == 1 { "" } else { "s" })
 }
 
-fn waiting_messages(count: u64) -> String {
+pub(super) fn waiting_messages(count: u64) -> String {
     format!("{} wait{}", messages(count), if count == 1 { "s" } else { "" })
 }
 
@@ -459,7 +464,7 @@ pub(crate) fn age(ms: u64) -> String {
     }
 }
 
-fn capital(text: &str) -> String {
+pub(super) fn capital(text: &str) -> String {
     if text.split(' ').next().is_some_and(|word| word.contains("://")) {
         return text.to_owned();
     }

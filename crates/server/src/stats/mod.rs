@@ -8,6 +8,7 @@
 //! in one sentence. `details` are figures that only metrics need; `notices` saves and sends what happened.
 
 mod alarms;
+mod bridges;
 mod day;
 mod details;
 mod headline;
@@ -17,6 +18,7 @@ mod series;
 mod table;
 
 pub(crate) use alarms::{CODES, age};
+pub(crate) use bridges::BridgeLine;
 pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
 pub(crate) use machine::{Machine, memory_limit};
@@ -63,6 +65,7 @@ pub(crate) struct Round {
     pub(crate) stores: Vec<StoreCount>,
     pub(crate) joins: Vec<JoinView>,
     pub(crate) links: Vec<DefinitionView>,
+    pub(crate) bridges: Vec<DefinitionView>,
 }
 
 impl Statistics {
@@ -140,7 +143,9 @@ pub(crate) async fn look(
     take_clients(admin, statistics, at).await?;
     let joins = admin.ask(ask::list_joins(None)).await?;
     let links = admin.ask(ask::list_definitions(Noun::Link, None, usize::MAX)).await?;
-    Ok(Round { at, status, stores, joins, links })
+    let mut bridges = admin.ask(ask::list_definitions(Noun::Bridge, None, usize::MAX)).await?;
+    bridges.iter_mut().for_each(|bridge| admin.bridges.complete(bridge));
+    Ok(Round { at, status, stores, joins, links, bridges })
 }
 
 pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {

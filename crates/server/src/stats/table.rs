@@ -133,6 +133,7 @@ pub(crate) struct Table {
     clients: BTreeMap<u64, Box<ClientLine>>,
     joins: BTreeMap<String, JoinLine>,
     links: BTreeMap<String, LinkLine>,
+    pub(crate) bridges: Vec<super::BridgeLine>,
     /// Queues that archive joins fill.
     archives: BTreeSet<String>,
     alarms: Vec<Alarm>,
@@ -242,6 +243,7 @@ impl Table {
             links.insert(name, line);
         }
         self.links = links;
+        self.bridges = super::BridgeLine::next(&self.bridges, round.bridges, self.at);
         self.sum_up();
         self.find_alarms();
     }

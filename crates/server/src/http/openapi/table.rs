@@ -78,6 +78,10 @@ impl Types {
             "authorities" => self.thing::<AuthoritySettings>("Authority", state),
             "subscriptions" => self.thing::<SubscriptionSettings>("Subscription", state),
             "users" => self.thing::<UserSettings>("User", state),
+            "bridges" => {
+                state.push(self.of::<postroad_api::BridgeView>());
+                self.thing::<BridgeSettings>("Bridge", state)
+            }
             "links" => {
                 state.push(self.of::<LinkView>());
                 self.thing::<LinkSettings>("Link", state)
@@ -190,6 +194,10 @@ fn of_network(method: &str, path: &[&str], types: &mut Types) -> Option<Shape> {
         (_, ["invitations", "accept"]) => answers(types.definition("links")?.1)
             .body(invitation([("invitation", "string"), ("replace", "boolean")])),
         (_, ["links", _, "resolve"]) => answers(types.definition("links")?.1).query::<definitions::Doubt>(),
+        (_, ["bridges", _, _]) => answers(types.definition("bridges")?.1),
+        ("PUT" | "PATCH" | "DELETE", ["bridges", _]) => {
+            of_definitions(method, path, types)?.query::<crate::http::bridges::Discard>()
+        }
         (_, ["links", _, _]) => answers(types.definition("links")?.1),
         _ => return None,
     })

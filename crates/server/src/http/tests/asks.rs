@@ -110,6 +110,10 @@ impl Asker {
         self.ask(ask::order_link(b(), LinkOrder::Stop));
         self.ask(ask::retire(Retirement { name: b(), disposal: None, only_here: true }));
         self.ask(ask::delete_definition(Noun::Link, b()));
+        let bridge =
+            serde_json::json!({ "bridge": { "address": ["amqp://127.0.0.1:1"], "send": [{ "from": "q" }] } });
+        self.ask(ask::put_definition(b(), serde_json::from_value(bridge).unwrap()));
+        self.ask(ask::enable_bridge(b(), false));
         self.ask(ask::topology());
         self.ask(ask::demand());
         self.ask(ask::resting());

@@ -1,0 +1,498 @@
+//! AMQP 1.0 in the client's role. Each flow has a session of its own, because some servers end the session of a link that fails.
+
+use crate::setup::Setup;
+use crate::wire::{Heard, Loss, Outcome, Receipt, Ticket, Wire};
+use bytes::{Bytes, BytesMut};
+use postroad_adapter::trail::{self, Trail};
+use postroad_amqp::{ApiMisuse, Config, Connection, Event, LinkId, SessionId, SessionOptions};
+use postroad_amqp_codec::error::condition;
+use postroad_amqp_codec::message::{Header, Sections, write_message_annotations};
+use postroad_amqp_codec::performative::{Attach, DeliveryTag, Open, Role, SenderSettleMode};
+use postroad_amqp_codec::state::{self, DeliveryState};
+use postroad_amqp_codec::terminus::{
+    Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy, outcome,
+};
+use postroad_amqp_codec::value::Described;
+use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
+use postroad_engine_api::Delivery;
+use postroad_model::definition::{BridgeRule, DestinationKind, rule_names};
+use postroad_model::message::Incoming;
+use postroad_wire::Output;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The descriptor of the selector filter, `apache.org:selector-filter:string`.
+const SELECTOR: u64 = 0x0000_468C_0000_0004;
+/// Deliveries that a server may send beyond its credit. RabbitMQ 3 does not count those that are on their way inside it.
+const EXCESS_CREDIT: u32 = 10_000;
+/// Bytes of answers that the server has not read, from which on nothing more is read.
+const CLOGGED_FROM: usize = 1 << 20;
+/// Conditions that are about the address or the server, so that the same message may be taken later.
+const PASSING: [Symbol; 8] = [
+    condition::RESOURCE_LIMIT_EXCEEDED,
+    condition::UNAUTHORIZED_ACCESS,
+    condition::NOT_ALLOWED,
+    condition::NOT_FOUND,
+    condition::RESOURCE_DELETED,
+    condition::RESOURCE_LOCKED,
+    condition::CONNECTION_FORCED,
+    condition::DETACH_FORCED,
+];
+
+/// A link at the server.
+#[derive(Debug)]
+struct Link {
+    session: SessionId,
+    id: LinkId,
+    /// Tells it from the earlier links of its flow.
+    attach: u64,
+    /// Deliveries so far, and the credit, both counted from the attach.
+    count: u64,
+    limit: u64,
+    /// Sending: the deliveries without outcome, by their numbers.
+    tickets: BTreeMap<u64, Ticket>,
+    /// Fetching: the first pieces of a message, and whether it has become too large.
+    pieces: BytesMut,
+    is_too_large: bool,
+    /// Fetching: deliveries that can't be used. They stay unsettled, and so at the server.
+    left: u64,
+}
+
+/// A connection to an AMQP server.
+#[derive(Debug)]
+pub(crate) struct Amqp {
+    setup: Arc<Setup>,
+    connection: Connection,
+    /// The server's name in trails.
+    server: String,
+    /// The link of each flow.
+    links: Vec<Option<Link>>,
+    attaches: u64,
+    events: Vec<Heard>,
+    front: Vec<u8>,
+}
+
+impl Amqp {
+    pub(crate) fn new(setup: Arc<Setup>, now: u64) -> Self {
+        let settings = &setup.settings;
+        let mut properties = Fields::new();
+        properties.insert("product", "Postroad");
+        let config = Config {
+            container_id: setup.client_id(),
+            hostname: Some(setup.host.clone()),
+            idle_timeout_ms: Some(settings.dead),
+            open_timeout_ms: Some(settings.dead),
+            excess_credit: EXCESS_CREDIT,
+            properties,
+            ..Config::default()
+        };
+        Self {
+            connection: Connection::initiate(config, setup.login.clone(), now),
+            server: setup.foreign_server(),
+            links: settings.send.iter().chain(&settings.fetch).map(|_| None).collect(),
+            attaches: 0,
+            events: Vec::new(),
+            front: Vec::new(),
+            setup,
+        }
+    }
+
+    fn flow_where(&self, is_it: impl Fn(&Link) -> bool) -> Option<usize> {
+        self.links.iter().position(|link| link.as_ref().is_some_and(&is_it))
+    }
+
+    fn pump(&mut self) {
+        while let Some(event) = self.connection.poll_event() {
+            match event {
+                Event::RemoteOpen(open) => self.opened(&open),
+                Event::RemoteAttach { link, .. } => {
+                    let error = AmqpError::new(condition::NOT_ALLOWED, "a bridge accepts no links");
+                    // It fails only for a link or a connection that is gone.
+                    let _ = self.connection.refuse_attach(link, error);
+                }
+                Event::Close { error } => {
+                    self.events.push(Heard::Ended(loss("the server closed the connection", error.as_ref())));
+                }
+                Event::Failed(error) => self
+                    .events
+                    .push(Heard::Ended(Loss::plain(error.to_string().replace("the peer", "the server")))),
+                Event::End { session, error } => {
+                    self.lose(
+                        self.flow_where(|it| it.session == session),
+                        loss("the server ended the session", error.as_ref()),
+                    );
+                }
+                Event::SessionFailed { session, error } => {
+                    self.lose(
+                        self.flow_where(|it| it.session == session),
+                        Loss::plain(format!("the server broke the protocol: {error}")),
+                    );
+                }
+                Event::LinkFailed { link, error } => {
+                    self.lose(
+                        self.flow_where(|it| it.id == link),
+                        Loss::plain(format!("the server broke the protocol: {error}")),
+                    );
+                }
+                Event::Detach { link, closed, error } => {
+                    let _ = self.connection.detach(link, closed, None);
+                    self.lose(
+                        self.flow_where(|it| it.id == link),
+                        loss("the server refuses the address", error.as_ref()),
+                    );
+                }
+                Event::Attached { link, attach } => self.attached(link, &attach),
+                Event::Credit { link, limit, .. } => {
+                    if let Some(link) = self.links.iter_mut().flatten().find(|it| it.id == link) {
+                        link.limit = limit;
+                    }
+                }
+                Event::Outcome { link, first, last, state, settled } => {
+                    self.answered(link, (first, last), state.as_deref(), settled);
+                }
+                Event::Transfer { link, delivery, payload, more, aborted, .. } => {
+                    if let Some(flow) = self.flow_where(|it| it.id == link) {
+                        self.take_piece(flow, delivery, (!aborted).then_some(payload), more);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn opened(&mut self, open: &Open) {
+        let property = |name| open.properties.as_ref()?.get(name);
+        if property("product").and_then(Value::as_str) == Some("Postroad") {
+            self.server.clone_from(&open.container_id);
+        }
+        // The close with the reason follows.
+        if property("amqp:connection-establishment-failed").is_none() {
+            self.events.push(Heard::Opened);
+        }
+    }
+
+    fn lose(&mut self, flow: Option<usize>, loss: Loss) {
+        if let Some(flow) = flow {
+            self.detach(flow);
+            self.events.push(Heard::Detached(flow, loss));
+        }
+    }
+
+    /// Without its terminus the answer is a refusal, and the detach with the reason follows.
+    fn attached(&mut self, id: LinkId, attach: &Attach) {
+        let Some(flow) = self.flow_where(|it| it.id == id) else { return };
+        let (rule, sends) = rule_of(&self.setup, flow);
+        let is_accepted = match &attach.source {
+            _ if sends => attach.target.is_some(),
+            Some(source)
+                if rule.selector.is_some() && source.filter.as_ref().is_none_or(Fields::is_empty) =>
+            {
+                return self.lose(Some(flow), Loss::plain("the server does not apply selectors"));
+            }
+            source => source.is_some(),
+        };
+        self.events.extend(is_accepted.then_some(Heard::Attached(flow)));
+    }
+
+    fn answered(
+        &mut self,
+        id: LinkId,
+        (first, last): (u64, u64),
+        state: Option<&DeliveryState>,
+        settled: bool,
+    ) {
+        let Some(flow) = self.flow_where(|it| it.id == id) else { return };
+        let outcome = match state {
+            Some(DeliveryState::Accepted) => Outcome::Confirmed,
+            Some(DeliveryState::Rejected { error }) => match loss("the server rejects it", error.as_ref()) {
+                Loss { reason, may_be_message: true } => Outcome::Rejected(reason),
+                Loss { reason, .. } => {
+                    Outcome::Deferred(reason.replacen("rejects it", "refuses messages", 1))
+                }
+            },
+            Some(DeliveryState::Modified { undeliverable_here: true, .. }) => {
+                Outcome::Rejected("the server calls it undeliverable".into())
+            }
+            Some(DeliveryState::Released | DeliveryState::Modified { .. }) => {
+                Outcome::Deferred("the server gives messages back".into())
+            }
+            _ if settled => Outcome::Deferred("the server settles messages without accepting them".into()),
+            _ => return,
+        };
+        if !settled {
+            // It fails only for a link that is gone, which an event says.
+            let _ = self.connection.settle_outgoing(id, first, last, state.cloned());
+        }
+        let Some(link) = &mut self.links[flow] else { return };
+        let tickets = link.tickets.extract_if(first..=last, |_, _| true);
+        self.events.extend(tickets.map(|(_, ticket)| Heard::Outcome(flow, ticket, outcome.clone())));
+    }
+
+    /// Takes a piece of a message; `None` if the server has given it up.
+    fn take_piece(&mut self, flow: usize, number: u64, piece: Option<Bytes>, more: bool) {
+        let kept: usize = self.links.iter().flatten().map(|link| link.pieces.len()).sum();
+        let Some(link) = &mut self.links[flow] else { return };
+        link.count = number + 1;
+        let Some(piece) = piece else {
+            (link.pieces, link.is_too_large) = (BytesMut::new(), false);
+            return;
+        };
+        link.is_too_large |= kept + piece.len() > self.setup.largest;
+        if link.is_too_large {
+            link.pieces = BytesMut::new();
+        } else if more || !link.pieces.is_empty() {
+            link.pieces.extend_from_slice(&piece);
+        }
+        if more {
+            return;
+        }
+        let whole = if link.pieces.is_empty() { piece } else { std::mem::take(&mut link.pieces).freeze() };
+        let parsed = match std::mem::take(&mut link.is_too_large) {
+            true => Err(format!("it has more than {} bytes", self.setup.largest)),
+            false => Incoming::parse_owned(&whole).map_err(|refusal| refusal.message),
+        };
+        let (rule, _) = rule_of(&self.setup, flow);
+        match parsed {
+            Err(why) => {
+                link.left += 1;
+                self.events
+                    .push(Heard::Warning(format!("a message of {} stays at the server: {why}", rule.from)));
+            }
+            // Only a copy may be dropped. The message of a queue is stored, and its trail keeps it from going back.
+            Ok(message)
+                if rule.kind == DestinationKind::Topic
+                    && Trail::of(&message.message).has(&trail::place(rule.target(), &self.setup.broker)) =>
+            {
+                let receipt = (link.attach, number);
+                self.confirm(flow, receipt);
+                self.events.push(Heard::Looped);
+            }
+            Ok(mut message) => {
+                trail::mark(&mut message.message, &trail::place(&rule.from, &self.server));
+                let (receipt, is_repeated) = ((link.attach, number), is_redelivered(&whole));
+                self.events.push(Heard::Message { flow, receipt, message: Box::new(message), is_repeated });
+            }
+        }
+    }
+
+    fn try_attach(&mut self, flow: usize) -> Result<Link, ApiMisuse> {
+        let session = self.connection.begin(SessionOptions::default())?;
+        let id = self.connection.attach(session, attach_of(&self.setup, flow)).inspect_err(|_| {
+            let _ = self.connection.end(session, None);
+        })?;
+        self.attaches += 1;
+        let (tickets, pieces) = (BTreeMap::new(), BytesMut::new());
+        Ok(Link {
+            session,
+            id,
+            attach: self.attaches,
+            count: 0,
+            limit: 0,
+            tickets,
+            pieces,
+            is_too_large: false,
+            left: 0,
+        })
+    }
+}
+
+/// The rule of a flow, and whether it sends.
+fn rule_of(setup: &Setup, flow: usize) -> (&BridgeRule, bool) {
+    let send = &setup.settings.send;
+    send.get(flow).map_or_else(|| (&setup.settings.fetch[flow - send.len()], false), |rule| (rule, true))
+}
+
+fn attach_of(setup: &Setup, flow: usize) -> Attach {
+    let (rule, sends) = rule_of(setup, flow);
+    let is_topic = rule.kind == DestinationKind::Topic;
+    let capabilities = vec![Symbol::from_static(if is_topic { "topic" } else { "queue" })];
+    let mut source = Source {
+        address: Some(rule.from.clone()),
+        default_outcome: Some(state::Outcome::Released),
+        outcomes: vec![outcome::ACCEPTED, outcome::REJECTED, outcome::RELEASED],
+        ..Source::default()
+    };
+    let mut target = Target { address: Some(rule.target().to_owned()), ..Target::default() };
+    let (role, name) = if sends {
+        target.capabilities = capabilities;
+        (Role::Sender, format!("send {flow}"))
+    } else {
+        source.capabilities = capabilities;
+        if is_topic {
+            (source.durable, source.expiry_policy) =
+                (TerminusDurability::UnsettledState, TerminusExpiryPolicy::Never);
+        }
+        if let Some(selector) = &rule.selector {
+            let described = Described { descriptor: Value::Ulong(SELECTOR), value: selector.as_str().into() };
+            source
+                .filter
+                .get_or_insert_default()
+                .insert("jms-selector", Value::Described(Box::new(described)));
+        }
+        // The name of the link is that of the durable subscription.
+        let mut names = rule_names(setup.settings.fetch.iter().map(|rule| rule.from.as_str()));
+        (Role::Receiver, names.swap_remove(flow - setup.settings.send.len()))
+    };
+    let (source, target) = (Some(source), Some(TargetKind::Target(target)));
+    Attach { name, role, snd_settle_mode: SenderSettleMode::Unsettled, source, target, ..Attach::default() }
+}
+
+fn loss(what: &str, error: Option<&AmqpError>) -> Loss {
+    let reason = error.map_or_else(
+        || what.to_owned(),
+        |error| {
+            format!(
+                "{what}: {} ({})",
+                error.description.as_deref().unwrap_or("no reason"),
+                error.condition.as_str()
+            )
+        },
+    );
+    Loss { reason, may_be_message: error.is_none_or(|error| !PASSING.contains(&error.condition)) }
+}
+
+fn is_redelivered(message: &[u8]) -> bool {
+    let header = || Header::read(message, Sections::scan(message).ok()?.header?).ok();
+    header().is_some_and(|header| header.delivery_count > 0)
+}
+
+impl Wire for Amqp {
+    fn input(&mut self, now: u64, bytes: &mut BytesMut) {
+        while self.connection.handle_input(now, bytes) {
+            self.pump();
+        }
+        self.pump();
+    }
+
+    fn take_events(&mut self) -> Vec<Heard> {
+        self.pump();
+        std::mem::take(&mut self.events)
+    }
+
+    fn output(&mut self, out: &mut Output) {
+        self.connection.poll_output(out);
+    }
+
+    fn is_clogged(&self) -> bool {
+        self.connection.answers_waiting() >= CLOGGED_FROM
+    }
+
+    fn note_life(&mut self, now: u64) {
+        self.connection.note_life(now);
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.connection.next_deadline()
+    }
+
+    fn deadline(&mut self, now: u64) {
+        self.connection.handle_deadline(now);
+    }
+
+    fn attach(&mut self, flow: usize, _: bool) {
+        match self.try_attach(flow) {
+            Ok(link) => self.links[flow] = Some(link),
+            Err(error) => self
+                .events
+                .push(Heard::Detached(flow, Loss::plain(format!("no link can be attached: {error}")))),
+        }
+    }
+
+    fn detach(&mut self, flow: usize) {
+        if let Some(link) = self.links[flow].take() {
+            // A closing detach would delete a durable subscription. Both fail only for what has ended already.
+            let _ = self.connection.detach(link.id, false, None);
+            let _ = self.connection.end(link.session, None);
+        }
+    }
+
+    fn credit(&self, flow: usize) -> u64 {
+        self.links[flow].as_ref().map_or(0, |link| link.limit.saturating_sub(link.count))
+    }
+
+    fn send(&mut self, flow: usize, delivery: &Delivery) -> bool {
+        let Some(link) = self.links[flow].as_mut().filter(|link| link.count < link.limit) else {
+            return false;
+        };
+        let ((rule, _), message, ticket) =
+            (rule_of(&self.setup, flow), &delivery.message, Ticket::of(delivery));
+        let topic = delivery.annotations.topic.as_deref();
+        let (trail, here) =
+            (Trail::of(message), trail::place(topic.unwrap_or(&rule.from), &self.setup.broker));
+        if trail.has(&here) || trail.has(&trail::place(rule.target(), &self.server)) {
+            self.events.push(Heard::Outcome(flow, ticket, Outcome::Looped));
+            return true;
+        }
+        self.front.clear();
+        let header = Header {
+            durable: delivery.durable,
+            priority: delivery.priority,
+            ttl: delivery.ttl_ms,
+            ..Header::default()
+        };
+        header.encode(&mut self.front);
+        let trail = trail.with(&here);
+        let added = [(trail::ANNOTATION, trail.as_str())]
+            .into_iter()
+            .chain(topic.map(|topic| ("x-opt-postroad-topic", topic)));
+        // The annotations were checked when the message came in.
+        let is_merged = write_message_annotations(&mut self.front, message.annotations(), added).is_ok();
+        let stored = (message.bytes(), if is_merged { message.annotations_len() as usize } else { 0 });
+        let head =
+            postroad_amqp::Delivery { tag: DeliveryTag::from_number(link.count), ..Default::default() };
+        match self.connection.send_stored(link.id, &head, &self.front, stored) {
+            Ok(number) => {
+                link.count = number + 1;
+                link.tickets.insert(number, ticket);
+            }
+            Err(ApiMisuse::MessageTooLarge) => {
+                self.events.push(Heard::Outcome(
+                    flow,
+                    ticket,
+                    Outcome::Rejected("it is larger than the server takes".into()),
+                ));
+            }
+            // The link or its credit is gone, which an event says.
+            Err(_) => return false,
+        }
+        true
+    }
+
+    fn grant(&mut self, flow: usize, room: u64) {
+        let Some(link) = &mut self.links[flow] else { return };
+        let (limit, unused) =
+            (link.count + room.saturating_sub(link.left), link.limit.saturating_sub(link.count));
+        // New credit comes when half is used up, not with each message.
+        if limit > link.limit + unused && self.connection.flow_receiver(link.id, limit, false).is_ok() {
+            link.limit = limit;
+        }
+    }
+
+    fn confirm(&mut self, flow: usize, (attach, number): Receipt) {
+        // Without its link the message comes again.
+        if let Some(link) = self.links[flow].as_ref().filter(|link| link.attach == attach) {
+            let _ =
+                self.connection.settle_incoming(link.id, number, number, Some(DeliveryState::Accepted), true);
+        }
+    }
+
+    fn close(&mut self) {
+        // Messages that were not stored go back without a failed attempt. All of this fails only if the connection is over.
+        for link in
+            self.links.iter().skip(self.setup.settings.send.len()).flatten().filter(|link| link.count > 0)
+        {
+            let _ = self.connection.settle_incoming(
+                link.id,
+                0,
+                link.count - 1,
+                Some(DeliveryState::Released),
+                true,
+            );
+        }
+        let _ = self.connection.close(None);
+    }
+
+    fn is_closed(&self) -> bool {
+        self.connection.is_finished()
+    }
+}

@@ -1,0 +1,243 @@
+//! Bridges to other servers. A bridge is a client here, and the server runs its connection. The engine keeps its durable
+//! subscriptions in step with its definition, so that messages wait from the moment when it is defined.
+
+use crate::admin::{BridgeFlowView, BridgeView, Response};
+use crate::broker::Broker;
+use crate::client::consume::parse_selector;
+use crate::client::{Conn, bridge_of};
+use crate::command::{BRIDGE_PROTOCOL, BridgeRequest, Client, ConnId, ConsumerSource, ConsumerSpec};
+use crate::effect::{Effect, Step};
+use crate::engine::Engine;
+use crate::manage::{configure, definitions};
+use crate::state::State;
+use crate::store::Store;
+use crate::topic::{retained, settings};
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::{BRIDGE_CLIENT, BridgeSettings, Noun, Outlet, Plain};
+use postroad_model::id::{ObjectKey, WallMs};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::PublisherDedupe;
+use postroad_record::{MadeBy, Owner, Record};
+use postroad_resolver::{Ask, Intent, Place, resolve};
+
+/// The connection in whose name the engine makes the subscriptions of a bridge. No socket has it.
+const NO_SOCKET: ConnId = ConnId(u64::MAX);
+
+fn client_id(name: &str) -> String {
+    format!("{BRIDGE_CLIENT}{name}")
+}
+
+/// Makes or alters a bridge; whether it is new.
+pub(super) fn define(
+    broker: &mut Broker,
+    name: &str,
+    settings: BridgeSettings,
+    made_by: MadeBy,
+) -> Result<bool, Refusal> {
+    settings.send.iter().try_for_each(|rule| parse_selector(rule.selector.as_deref()).map(drop))?;
+    let before = configure::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
+    let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(&settings));
+    let created = definitions::define(&mut broker.storage, name, settings.wrap(), made_by)?;
+    if let Some(before) = before.filter(|_| !is_same) {
+        hang_up(broker, name);
+        unsubscribe(broker, name, before.outlets().iter().filter(|outlet| !outlets.contains(outlet)));
+    }
+    subscribe(broker, name, &outlets);
+    Ok(created)
+}
+
+/// Ends the connection and the subscriptions of a bridge that is about to be deleted.
+pub(super) fn end(broker: &mut Broker, name: &str) {
+    let outlets =
+        configure::plain::<BridgeSettings>(&broker.storage.state, name).map(BridgeSettings::outlets);
+    hang_up(broker, name);
+    unsubscribe(broker, name, outlets.iter().flatten());
+}
+
+/// Starts or stops a bridge. Its subscriptions go on filling.
+pub(super) fn enable(engine: &mut Engine, name: &str, enabled: bool) -> Result<Response, Refusal> {
+    let defined = definitions::defined(engine.state(), Noun::Bridge, name)?;
+    let (made_by, held) = (defined.made_by, BridgeSettings::unwrap(&defined.definition).cloned());
+    if let Some(held) = held.filter(|held| held.enabled != enabled) {
+        configure::check_switchable(engine.state(), Noun::Bridge, name)?;
+        let definition = BridgeSettings { enabled, ..held }.wrap();
+        engine.storage().record(Record::Defined { name: name.to_owned(), definition, made_by }, true);
+        hang_up(&mut engine.broker, name);
+    }
+    definitions::definition_response(engine.state(), Noun::Bridge, name, false)
+}
+
+fn hang_up(broker: &mut Broker, name: &str) {
+    let id = client_id(name);
+    for (&conn, _) in broker.clients.conns.iter().filter(|(_, conn)| conn.client.id == id) {
+        let refusal = Refusal::new(Code::IllegalState, name, "the bridge was stopped or altered");
+        broker.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
+    }
+}
+
+fn subscription(state: &State, name: &str, outlet: &Outlet) -> Option<ObjectKey> {
+    state.find_durable(&Owner::Client(client_id(name)), &outlet.subscription)
+}
+
+fn unsubscribe<'a>(broker: &mut Broker, name: &str, outlets: impl Iterator<Item = &'a Outlet>) {
+    for outlet in outlets {
+        let Some(key) = subscription(&broker.storage.state, name, outlet) else { continue };
+        if let (messages @ 1.., _) = backlog_of(&broker.storage.state, key) {
+            tracing::warn!(bridge = name, from = %outlet.address, messages, "the rule of a bridge is gone: its backlog is deleted");
+        }
+        broker.delete_object_now(key);
+    }
+}
+
+/// Makes the subscriptions that are missing. One that is refused is tried again when the bridge attaches.
+fn subscribe(broker: &mut Broker, name: &str, outlets: &[Outlet]) {
+    let id = client_id(name);
+    let client =
+        Client { user: id.clone(), id, address: String::new(), protocol: BRIDGE_PROTOCOL, sole: false };
+    broker.clients.admit(NO_SOCKET, Conn::new(client));
+    for outlet in outlets {
+        let state = &broker.storage.state;
+        let Ok(spec) = spec_of(state, outlet) else { continue };
+        if spec.durable.is_some()
+            && subscription(state, name, outlet).is_none()
+            && let Err(refusal) = broker.make_subscription(NO_SOCKET, &spec)
+        {
+            tracing::warn!(bridge = name, from = %outlet.address, error = %refusal, "a bridge can't subscribe");
+        }
+    }
+    broker.clients.forget(NO_SOCKET);
+}
+
+fn place_of(state: &State, address: &str, intent: Intent) -> Result<(Address, Place), Refusal> {
+    let address = Address::parse(address, None)?;
+    let place = resolve(state, &Ask::new(&address, intent), &mut ())?;
+    Ok((address, place))
+}
+
+/// The consumer of an outlet: that of a queue or a named object, else a durable subscriber.
+fn spec_of(state: &State, outlet: &Outlet) -> Result<ConsumerSpec, Refusal> {
+    let (address, place) = place_of(state, &outlet.address, Intent::Get)?;
+    let subscribes = match place {
+        Place::Dynamic(name) => {
+            let text = format!("'{name}' is a template: a bridge takes from a queue, a channel or topics");
+            return Err(Refusal::new(Code::QType, name, text));
+        }
+        Place::Queue(_) | Place::Make(Kind::Queue, _) | Place::Away { .. } => false,
+        _ => address.object.is_none(),
+    };
+    let durable = subscribes.then(|| outlet.subscription.clone());
+    Ok(ConsumerSpec {
+        durable,
+        selector: outlet.selector.clone(),
+        ..ConsumerSpec::new(ConsumerSource::Address(address))
+    })
+}
+
+/// Does what only a bridge may ask.
+pub(crate) fn perform(broker: &mut Broker, conn: ConnId, request: BridgeRequest) {
+    let state = &broker.storage.state;
+    let Some(name) = broker.clients.conns.get(&conn).and_then(|conn| bridge_of(&conn.client)) else { return };
+    match request {
+        BridgeRequest::Consume { link, outlet } => {
+            // A connection with earlier settings must not bring a deleted subscription back.
+            let held = configure::plain::<BridgeSettings>(state, name);
+            let spec = match held.is_some_and(|held| held.enabled && held.outlets().contains(&outlet)) {
+                true => spec_of(state, &outlet),
+                false => Err(Refusal::new(Code::IllegalState, name, "the bridge was stopped or altered")),
+            };
+            match spec {
+                Ok(spec) => broker.open_consumer(conn, link, &spec),
+                Err(refusal) => broker.storage.work.refuse_link(conn, link, refusal),
+            }
+        }
+        BridgeRequest::ForgetRetained { topic } => {
+            // The message itself follows, and is refused for the same reason.
+            if settings::topic_to_publish(state, &topic).is_ok() {
+                retained::forget_retained(broker, &topic);
+            }
+        }
+    }
+}
+
+/// The number of the messages that wait, and when the oldest came.
+type Backlog = (u64, Option<WallMs>);
+
+fn backlog_in(store: &Store) -> Backlog {
+    (store.log.len(), store.log.oldest().map(|(_, arrived)| arrived))
+}
+
+fn backlog_of(state: &State, key: ObjectKey) -> Backlog {
+    let object = &state.objects[&key];
+    let unread = || {
+        let (log, low) = (&state.store(object.store)?.log, state.readers.get(object.reader)?.lowest_need()?);
+        Some((log.len_from(low), log.first_from(low).map(|entry| entry.event.arrived)))
+    };
+    state.backlog(key).map(backlog_in).or_else(unread).unwrap_or_default()
+}
+
+fn store_at<'s>(state: &'s State, place: &Place) -> Option<&'s Store> {
+    match place {
+        Place::Queue(name) => state.store(*state.queues.get(name.as_str())?),
+        Place::Channel(name) => state.store(*state.channels.get(name.as_str())?),
+        _ => None,
+    }
+}
+
+fn backlog_at(state: &State, outlet: &Outlet) -> Option<Backlog> {
+    let (address, place) = place_of(state, &outlet.address, Intent::Get).ok()?;
+    let store = store_at(state, &place)?;
+    match &address.object {
+        Some(object) => Some(backlog_of(state, state.find_object(store.key, &Owner::Native, object)?)),
+        None => store.is_queue().then(|| backlog_in(store)),
+    }
+}
+
+/// The part of a bridge's state that the stores know. The server adds that of its connection.
+pub(super) fn view(state: &State, name: &str, settings: &BridgeSettings) -> BridgeView {
+    let mut view = BridgeView::default();
+    let targets = settings.send.iter().map(|rule| rule.target().to_owned());
+    let targets = targets.chain(settings.topics_out().map(|topics| topics.remote()));
+    for (outlet, to) in settings.outlets().into_iter().zip(targets) {
+        let own = subscription(state, name, &outlet).map(|key| backlog_of(state, key));
+        let (waiting, oldest) = own.or_else(|| backlog_at(state, &outlet)).unwrap_or_default();
+        view.oldest_ms = view.oldest_ms.max(oldest.map(|arrived| state.now.wall.saturating_sub(arrived)));
+        let (from, subscribes) = (outlet.address, own.is_some());
+        view.flows.push(BridgeFlowView {
+            sends: true,
+            from,
+            to,
+            subscribes,
+            waiting,
+            ..BridgeFlowView::default()
+        });
+    }
+    let fetched = settings.fetch.iter().map(|rule| (rule.from.clone(), rule.target().to_owned()));
+    let subscribed =
+        settings.topics_in().map(|topics| (topics.remote(), format!("topic://{}", topics.local())));
+    let mut counted = Vec::new();
+    for (from, to) in fetched.chain(subscribed) {
+        let store = place_of(state, &to, Intent::Put).ok().and_then(|(_, place)| store_at(state, &place));
+        if let Some(store) = store.filter(|store| !counted.contains(&store.key)) {
+            counted.push(store.key);
+            view.duplicates_total += store.counters.deduplicated_total;
+        }
+        view.flows.push(BridgeFlowView { from, to, ..BridgeFlowView::default() });
+    }
+    view
+}
+
+/// Addresses of a bridge that lead nowhere here, and stores that would keep repeated messages.
+pub(super) fn warnings(state: &State, settings: &BridgeSettings) -> Vec<String> {
+    let outlets = settings.outlets();
+    let sent =
+        outlets.iter().filter_map(|outlet| spec_of(state, outlet).err()).map(|refusal| refusal.message);
+    let fetched = settings.fetch.iter().filter_map(|rule| match place_of(state, rule.target(), Intent::Put) {
+        Err(refusal) => Some(refusal.message),
+        Ok((_, place)) => {
+            let store = store_at(state, &place).filter(|store| store.publisher_dedupe() != PublisherDedupe::MessageId)?;
+            let name = &store.name;
+            Some(format!("'{name}' stores a message again that is fetched twice: set its publisher_dedupe to message-id"))
+        }
+    });
+    sent.chain(fetched).collect()
+}

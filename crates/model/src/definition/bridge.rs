@@ -1,0 +1,359 @@
+//! Settings of a bridge: an outgoing connection to an AMQP 1.0 or MQTT server of any make.
+
+use super::endpoint::{AMQP, MQTT};
+use super::{Backoff, DestinationKind, Direction, Endpoint, LinkAuth, Noun};
+use crate::address::Address;
+use crate::fields::{Fault, Settings};
+use crate::name::check_object_name;
+use crate::refusal::{Code, Refusal};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A bridge is a client of its own broker. Its client id and its user are this and its name. No user who logs in has such a name.
+pub const BRIDGE_CLIENT: &str = "$bridge|";
+
+/// Rules of one bridge at most.
+const MAX_RULES: usize = 256;
+/// Bytes of an address or a topic filter at most. It names a subscription, too.
+const MAX_ADDRESS: usize = 200;
+
+/// The protocol of a bridge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum BridgeProtocol {
+    /// AMQP 1.0.
+    Amqp,
+    /// MQTT 5.
+    Mqtt5,
+    /// MQTT 3.1.1.
+    Mqtt311,
+}
+
+/// Messages that an AMQP bridge moves from one address to another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BridgeRule {
+    /// The address from which messages are taken.
+    #[schemars(extend("x-is" = "name"))]
+    pub from: String,
+    /// The address to which they go. Blank: the same.
+    #[serde(default)]
+    pub to: String,
+    /// The kind of the address at the server. A topic is fetched by a durable subscription.
+    #[serde(default)]
+    pub kind: DestinationKind,
+    /// Only messages that match this selector.
+    #[serde(default)]
+    #[schemars(extend("x-is" = "selector"))]
+    pub selector: Option<String>,
+}
+
+impl BridgeRule {
+    /// The address to which its messages go.
+    #[must_use]
+    pub fn target(&self) -> &str {
+        if self.to.is_empty() { &self.from } else { &self.to }
+    }
+}
+
+/// Topics that cross an MQTT bridge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BridgeTopics {
+    /// A topic, or a filter with + and #, without the prefixes.
+    #[schemars(extend("x-is" = "name"))]
+    pub filter: String,
+    /// Which way messages cross.
+    #[serde(default)]
+    pub direction: Direction,
+    /// 1: each message is confirmed. 0: a lost connection loses messages.
+    #[serde(default = "confirmed")]
+    #[schemars(range(max = 1))]
+    pub qos: u8,
+    /// The beginning of the topics at this broker, such as plant/.
+    #[serde(default)]
+    pub local_prefix: String,
+    /// The beginning of the topics at the server.
+    #[serde(default)]
+    pub remote_prefix: String,
+}
+
+const fn confirmed() -> u8 {
+    1
+}
+
+impl BridgeTopics {
+    /// The filter at this broker.
+    #[must_use]
+    pub fn local(&self) -> String {
+        format!("{}{}", self.local_prefix, self.filter)
+    }
+
+    /// The filter at the server.
+    #[must_use]
+    pub fn remote(&self) -> String {
+        format!("{}{}", self.remote_prefix, self.filter)
+    }
+
+    fn fault(&self) -> Option<(&'static str, &'static str)> {
+        let levels: Vec<&str> = self.filter.split('/').collect();
+        let is_bad = |(at, level): (usize, &&str)| {
+            level.contains(['+', '#']) && *level != "+" && (*level != "#" || at + 1 < levels.len())
+        };
+        let is_prefix =
+            |prefix: &String| (prefix.is_empty() || prefix.ends_with('/')) && !prefix.contains(['+', '#']);
+        let (local, remote) = (self.local(), self.remote());
+        if levels.iter().enumerate().any(is_bad) {
+            Some(("has a wildcard in the wrong place", "write + for a whole level, and # for the last one"))
+        } else if !is_prefix(&self.local_prefix) || !is_prefix(&self.remote_prefix) {
+            Some(("has a bad prefix", "end it with /, and write no + or #"))
+        } else if [&local, &remote].iter().any(|it| it.starts_with("$share/") || it.starts_with("$queue/")) {
+            Some(("names a shared subscription or a queue", "write a topic"))
+        } else if local.contains("::") || !is_address(&local) || !is_address(&remote) {
+            Some(("can't be used", ADDRESS_ADVICE))
+        } else {
+            None
+        }
+    }
+}
+
+const ADDRESS_ADVICE: &str =
+    "write at most 200 bytes, without | and control characters, and a topic without ::";
+
+fn is_address(text: &str) -> bool {
+    text.len() <= MAX_ADDRESS && check_object_name(text).is_ok()
+}
+
+/// Settings of a bridge.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct BridgeSettings {
+    /// Where the server listens, tried in this order: amqp://HOST:PORT, mqtt://HOST:PORT or ws://HOST:PORT/PATH; with TLS
+    /// amqps://, mqtts:// or wss://.
+    pub address: Vec<String>,
+    /// The protocol. Without it: MQTT 5 if an address begins with mqtt, else AMQP.
+    pub protocol: Option<BridgeProtocol>,
+    /// False means stopped.
+    pub enabled: bool,
+    /// The login at the server.
+    pub auth: Option<LinkAuth>,
+    /// The file with the authorities that count on the server's certificate. Blank: those of [tls].
+    pub ca: String,
+    /// The client id at the server, which owns the session and the durable subscriptions there. Blank: postroad:BROKER:BRIDGE.
+    pub client_id: String,
+    /// AMQP: messages that go from addresses here to addresses at the server.
+    pub send: Vec<BridgeRule>,
+    /// AMQP: messages that come from addresses at the server to addresses here.
+    pub fetch: Vec<BridgeRule>,
+    /// MQTT: the topics that cross.
+    pub topics: Vec<BridgeTopics>,
+    /// MQTT 5: how long the server keeps the session without a connection. 0: no lasting session, also in 3.1.1.
+    #[schemars(extend("x-unit" = "s"))]
+    pub session_expiry: u32,
+    /// MQTT 3.1.1: connect as a bridge, so that the server sends nothing back and keeps the retain flag. Some servers refuse that.
+    pub bridge_mode: bool,
+    /// MQTT 3.1.1: the client id with which the server's own bridge connects to this broker. Its messages are not sent back.
+    pub peer_client_id: String,
+    /// Unconfirmed messages of one rule, at most.
+    #[schemars(range(min = 1, max = 10_000))]
+    pub prefetch: u16,
+    /// The silence after which the server counts as dead.
+    #[schemars(extend("x-unit" = "ms"), range(min = 1_000, max = 3_600_000))]
+    pub dead: u32,
+    /// Delays between attempts to connect, and before a refused address is tried again.
+    pub backoff: Backoff,
+}
+
+impl Default for BridgeSettings {
+    fn default() -> Self {
+        Self {
+            address: Vec::new(),
+            protocol: None,
+            enabled: true,
+            auth: None,
+            ca: String::new(),
+            client_id: String::new(),
+            send: Vec::new(),
+            fetch: Vec::new(),
+            topics: Vec::new(),
+            session_expiry: 30 * 24 * 3_600,
+            bridge_mode: true,
+            peer_client_id: String::new(),
+            prefetch: 1_000,
+            dead: 30_000,
+            backoff: Backoff::default(),
+        }
+    }
+}
+
+/// A place of this broker from which a bridge takes messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outlet {
+    /// Its address.
+    pub address: String,
+    /// Only messages that match.
+    pub selector: Option<String>,
+    /// The name of the bridge's durable subscription, unless the address is a queue's.
+    pub subscription: String,
+}
+
+/// Names that tell rules apart, and stay when other rules come and go: each address, and a number behind a repeated one.
+#[must_use]
+pub fn rule_names<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let all: Vec<&str> = addresses.collect();
+    let name = |(at, address): (usize, &&str)| match all[..at].iter().filter(|it| *it == address).count() {
+        0 => (*address).to_owned(),
+        before => format!("{address} ({})", before + 1),
+    };
+    all.iter().enumerate().map(name).collect()
+}
+
+impl BridgeSettings {
+    /// The protocol that it speaks.
+    #[must_use]
+    pub fn speaks(&self) -> BridgeProtocol {
+        let is_mqtt = self.address.iter().any(|address| address.starts_with("mqtt"));
+        self.protocol.unwrap_or(if is_mqtt { BridgeProtocol::Mqtt5 } else { BridgeProtocol::Amqp })
+    }
+
+    /// Reads one of its addresses.
+    ///
+    /// # Errors
+    /// `LINK_BAD_ADDRESS` with what is wrong.
+    pub fn endpoint(&self, address: &str) -> Result<Endpoint, Refusal> {
+        Endpoint::parse_for(address, if self.speaks() == BridgeProtocol::Amqp { &AMQP } else { &MQTT })
+    }
+
+    /// The topics that go to the server.
+    pub fn topics_out(&self) -> impl Iterator<Item = &BridgeTopics> {
+        self.topics.iter().filter(|topics| topics.direction != Direction::In)
+    }
+
+    /// The topics that come from the server.
+    pub fn topics_in(&self) -> impl Iterator<Item = &BridgeTopics> {
+        self.topics.iter().filter(|topics| topics.direction != Direction::Out)
+    }
+
+    /// The places from which it takes messages, in the order of `send` or of [`Self::topics_out`].
+    #[must_use]
+    pub fn outlets(&self) -> Vec<Outlet> {
+        let sent = self.send.iter().map(|rule| (rule.from.clone(), rule.selector.clone()));
+        let published = self.topics_out().map(|topics| (format!("topic://{}", topics.local()), None));
+        let all: Vec<_> = sent.chain(published).collect();
+        let names = rule_names(all.iter().map(|(address, _)| address.as_str()));
+        let outlet = |((address, selector), subscription)| Outlet { address, selector, subscription };
+        all.into_iter().zip(names).map(outlet).collect()
+    }
+
+    fn bad_address(&self) -> Option<Fault> {
+        if self.address.is_empty() {
+            let advice = "write address = [\"amqp://HOST:PORT\"], or the same with mqtt://";
+            return Some(Fault::new("", "has no address", advice).with_code(Code::LinkBadAddress));
+        }
+        let refusal = self.address.iter().find_map(|address| self.endpoint(address).err())?;
+        Some(Fault::new("address", "can't be used", refusal.message).with_code(refusal.code))
+    }
+
+    fn bad_lists(&self) -> Option<Fault> {
+        let (amqp, mqtt) = (self.send.len() + self.fetch.len(), self.topics.len());
+        let (own, other, advice) = match self.speaks() {
+            BridgeProtocol::Amqp => (amqp, mqtt, "write 'send' or 'fetch' for AMQP"),
+            _ => (mqtt, amqp, "write 'topics' for MQTT"),
+        };
+        match own {
+            _ if other > 0 => Some(Fault::new("", "has rules of another protocol", advice)),
+            0 => Some(Fault::new("", "carries nothing", advice)),
+            1..=MAX_RULES => None,
+            _ => {
+                let why = format!("has {own} rules, the limit is {MAX_RULES}");
+                Some(Fault::new("", why, "define a second bridge").with_code(Code::LimitReached))
+            }
+        }
+    }
+
+    fn bad_rule(&self) -> Option<Fault> {
+        let judge = |list: &str, at: usize, rule: &BridgeRule, here: &str| {
+            let path = format!("{list}.{at}");
+            if !is_address(&rule.from) || !is_address(rule.target()) {
+                return Some(
+                    Fault::new(path, "has a bad address", ADDRESS_ADVICE).with_code(Code::BadAddress),
+                );
+            }
+            let refusal = Address::parse(here, None).err()?;
+            Some(Fault::new(path, "has a bad address", refusal.message).with_code(refusal.code))
+        };
+        let sent = self.send.iter().enumerate().filter_map(|(at, rule)| judge("send", at, rule, &rule.from));
+        let fetched =
+            self.fetch.iter().enumerate().filter_map(|(at, rule)| judge("fetch", at, rule, rule.target()));
+        let topics = self.topics.iter().enumerate().filter_map(|(at, topics)| {
+            let (why, advice) = topics.fault()?;
+            Some(Fault::new(format!("topics.{at}"), why, advice).with_code(Code::BadTopic))
+        });
+        sent.chain(fetched).chain(topics).next()
+    }
+}
+
+impl Settings for BridgeSettings {
+    const NOUN: Noun = Noun::Bridge;
+
+    fn conflicts(&self) -> Vec<Fault> {
+        let ids = [("client_id", &self.client_id), ("peer_client_id", &self.peer_client_id)];
+        let id = ids.into_iter().find(|(_, id)| id.len() > 255 || id.contains(char::is_control));
+        let id =
+            id.map(|(setting, _)| Fault::new(setting, "can't be used", "write at most 255 bytes of text"));
+        let auth = self.auth.as_ref().and_then(LinkAuth::fault);
+        [self.bad_address(), self.bad_lists(), self.bad_rule(), id, auth, self.backoff.fault()]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fields::merge;
+    use serde_json::{Value, json};
+
+    fn read(written: &Value) -> Result<BridgeSettings, Code> {
+        let settings = merge(&BridgeSettings::default(), written.as_object().unwrap());
+        let settings = settings.map_err(|faults| faults[0].code)?;
+        settings.check("b").map(|()| settings).map_err(|refusal| refusal.code)
+    }
+
+    #[test]
+    fn the_address_says_the_protocol_and_the_port() {
+        let mqtt =
+            read(&json!({ "address": ["mqtts://h", "ws://h"], "topics": [{ "filter": "a/#" }] })).unwrap();
+        assert_eq!((mqtt.speaks(), mqtt.topics[0].qos), (BridgeProtocol::Mqtt5, 1));
+        assert_eq!(mqtt.endpoint("mqtts://h").unwrap().port, 8883);
+        assert_eq!(mqtt.endpoint("ws://h").unwrap().path, "/mqtt");
+        assert_eq!(mqtt.endpoint("amqp://h").unwrap_err().code, Code::LinkBadAddress);
+    }
+
+    #[test]
+    fn rules_with_one_address_have_subscriptions_of_their_own() {
+        let send = json!([{ "from": "a" }, { "from": "b" }, { "from": "a", "to": "c" }]);
+        let outlets = read(&json!({ "address": "amqp://h", "send": send })).unwrap().outlets();
+        assert_eq!(outlets.iter().map(|it| &*it.subscription).collect::<Vec<_>>(), ["a", "b", "a (2)"]);
+    }
+
+    #[test]
+    fn rules_that_could_not_work_are_refused() {
+        let topics = |topics| json!({ "address": "mqtt://h", "topics": [topics] });
+        for (written, code) in [
+            (json!({ "send": [{ "from": "a" }] }), Code::LinkBadAddress),
+            (json!({ "address": "amqp://h" }), Code::BadValue),
+            (json!({ "address": "amqp://h", "topics": [{ "filter": "a" }] }), Code::BadValue),
+            (json!({ "address": "amqp://h", "send": [{ "to": "a" }] }), Code::BadValue),
+            (json!({ "address": "amqp://h", "fetch": [{ "from": "a", "to": "b?x=1" }] }), Code::BadAddress),
+            (topics(json!({ "filter": "a/#/b" })), Code::BadTopic),
+            (topics(json!({ "filter": "a+" })), Code::BadTopic),
+            (topics(json!({ "filter": "#", "local_prefix": "a" })), Code::BadTopic),
+            (topics(json!({ "filter": "#", "remote_prefix": "$share/g/" })), Code::BadTopic),
+            (topics(json!({ "filter": "a", "qos": 2 })), Code::BadValue),
+        ] {
+            assert_eq!(read(&written).unwrap_err(), code, "{written}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! `/api/v1/bridges`: definitions whose answers have the state of a connection, and whose changes may delete waiting messages.
+
+use super::App;
+use super::answers::Large;
+use super::body::{JsonBody, Names, NoParams, Params};
+use super::errors::ApiResult;
+use super::paging::PageParams;
+use super::settings::{drop_name, settings};
+use super::shapes;
+use crate::handoff::admin::{AdminError, Change};
+use axum::Json;
+use axum::response::Response as HttpResponse;
+use postroad_api::DefinitionView;
+use postroad_api::ask::{self, Ask};
+use postroad_model::definition::{BridgeSettings, Noun, Outlet, Plain};
+use postroad_model::refusal::{Code, Refusal};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+
+/// `?discard=true`.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Discard {
+    /// Also if messages that wait in the subscription of a rule are deleted by it.
+    discard: bool,
+}
+
+fn shown(app: &App, mut view: DefinitionView) -> Value {
+    app.admin.file().place(&mut view.differs);
+    app.admin.bridges.complete(&mut view);
+    shapes::definition(&view)
+}
+
+pub(super) async fn list(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
+    let request = |after, limit| ask::list_definitions(Noun::Bridge, after, limit);
+    page.in_pieces(&app, request, |item| item.name.clone(), |item| shown(&app, item.clone())).await
+}
+
+pub(super) async fn show(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
+    Ok(Json(shown(&app, app.admin.ask(ask::show_definition(Noun::Bridge, name)).await?)))
+}
+
+/// Creates, or replaces all settings: those that the body leaves out take their defaults.
+pub(super) async fn put(
+    app: App,
+    Names(name): Names<String>,
+    Params(discard): Params<Discard>,
+    JsonBody(mut body): JsonBody,
+) -> ApiResult<HttpResponse> {
+    drop_name(&name, &mut body)?;
+    let (wanted, change) = (settings(&name, &BridgeSettings::default(), &body)?, app.admin.change().await);
+    discard.check(&change, &name, &wanted.outlets()).await?;
+    changed(&app, change, ask::put_definition(name, wanted.wrap())).await
+}
+
+/// Changes what the body names and keeps the rest.
+pub(super) async fn alter(
+    app: App,
+    Names(name): Names<String>,
+    Params(discard): Params<Discard>,
+    JsonBody(mut body): JsonBody,
+) -> ApiResult<HttpResponse> {
+    drop_name(&name, &mut body)?;
+    let change = app.admin.change().await;
+    let wanted: BridgeSettings = settings(&name, &change.read(ask::settings(name.clone())).await?, &body)?;
+    discard.check(&change, &name, &wanted.outlets()).await?;
+    changed(&app, change, ask::put_definition(name, wanted.wrap())).await
+}
+
+pub(super) async fn delete(
+    app: App,
+    Names(name): Names<String>,
+    Params(discard): Params<Discard>,
+) -> ApiResult<Json<Value>> {
+    let change = app.admin.change().await;
+    discard.check(&change, &name, &[]).await?;
+    let (file, bridges) = (change.file(), app.admin.bridges.clone());
+    let deleted = change.ask(ask::delete_definition(Noun::Bridge, name)).await;
+    bridges.follow().await;
+    let name = deleted?;
+    Ok(Json(shapes::deleted(&name, file.line(Noun::Bridge, &name))))
+}
+
+pub(super) async fn start(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
+    app.admin.bridges.wake(&name);
+    changed(&app, app.admin.change().await, ask::enable_bridge(name, true)).await
+}
+
+pub(super) async fn stop(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
+    changed(&app, app.admin.change().await, ask::enable_bridge(name, false)).await
+}
+
+async fn changed(app: &App, change: Change<'_>, request: Ask<DefinitionView>) -> ApiResult<HttpResponse> {
+    let view = change.ask(request).await?;
+    app.admin.bridges.follow().await;
+    Ok(shapes::defined(view.created, shown(app, view)))
+}
+
+impl Discard {
+    /// Refuses a change that keeps only these outlets, if messages wait in the subscription of another one.
+    async fn check(&self, change: &Change<'_>, name: &str, kept: &[Outlet]) -> ApiResult<()> {
+        let held = match change.read(ask::show_definition(Noun::Bridge, name.to_owned())).await {
+            Err(AdminError::Refused(refusal)) if refusal.code == Code::BridgeNotFound => return Ok(()),
+            held => held?,
+        };
+        let outlets =
+            BridgeSettings::unwrap(&held.definition).map(BridgeSettings::outlets).unwrap_or_default();
+        let flows = outlets.iter().zip(held.bridge.iter().flat_map(|view| &view.flows));
+        let mut lost =
+            flows.filter(|(outlet, flow)| flow.subscribes && flow.waiting > 0 && !kept.contains(outlet));
+        let Some((outlet, flow)) = lost.next().filter(|_| !self.discard) else { return Ok(()) };
+        let text = format!(
+            "{} messages of {} wait for bridge '{name}', and would be deleted with their rule: let them cross first, or say --discard",
+            flow.waiting, outlet.address
+        );
+        Err(Refusal::new(Code::IllegalState, name, text).into())
+    }
+}

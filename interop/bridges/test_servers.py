@@ -1,0 +1,219 @@
+"""Bridges to Artemis and RabbitMQ. `cargo xtask ci --only bridges` fetches both, and names their folders in the environment."""
+
+import json
+import os
+import signal
+import subprocess
+
+import pytest
+
+from harness import Broker, Client, Line, eventually
+from harness.bridges import accepting, await_bridge, await_words, define, gather, listens, shown
+from harness.ports import free_ports
+
+START_S = 180.0
+COUNT = 3_000
+QUEUES = ("there", "back", "good", "small")
+
+
+class Server:
+    """A server with the durable queues `QUEUES`, and the user guest."""
+
+    def __init__(self, folder):
+        self.folder, [self.port] = folder, free_ports(1)
+        self.url = f"amqp://127.0.0.1:{self.port}"
+        self.process = None
+
+    def spawn(self, words, **environment):
+        with open(self.folder / "log", "ab") as log:
+            return subprocess.Popen(words, env={**os.environ, **environment}, cwd=self.folder, stdin=subprocess.DEVNULL,
+                                    stdout=log, stderr=log, start_new_session=True)
+
+    def connect(self):
+        return Client(self.port, user="guest", password="guest")
+
+    def await_start(self):
+        def answers():
+            try:
+                with self.connect() as client:
+                    client.sender(self.queue("good"), "queue")
+                    return True
+            except Exception:
+                return False
+
+        eventually(lambda: listens(self.port) and answers(), True, START_S)
+
+    def kill(self):
+        os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+        eventually(lambda: listens(self.port), False)
+
+    end = kill
+
+
+class Artemis(Server):
+    # A full address refuses messages, and no address is made by its first use.
+    SETTINGS = """
+        maxDiskUsage=-1
+        addressSettings.small.maxSizeMessages=5
+        addressSettings.small.addressFullMessagePolicy=FAIL
+        addressSettings.missing.autoCreateAddresses=false
+        addressSettings.missing.autoCreateQueues=false
+    """
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        others = [f"--no-{name}-acceptor" for name in ("amqp", "hornetq", "mqtt", "stomp")]
+        create = [f"{os.environ['ARTEMIS_HOME']}/bin/artemis", "create", "--silent", "--user", "guest", "--password", "guest",
+                  "--require-login", "--nio", "--no-autotune", "--no-web", "--queues", ",".join(QUEUES), "--addresses", "news",
+                  "--host", "127.0.0.1", "--default-port", str(self.port), *others, "broker"]
+        assert self.spawn(create).wait() == 0
+        (folder / "more.properties").write_text(self.SETTINGS)
+
+    def queue(self, name):
+        return name
+
+    def start(self):
+        self.process = self.spawn(["broker/bin/artemis", "run", "--properties", self.folder / "more.properties"])
+        self.await_start()
+
+
+class RabbitMq(Server):
+    def __init__(self, folder):
+        super().__init__(folder)
+        mapper, nodes = free_ports(2)
+        limits = {"small": {"x-max-length": 5, "x-overflow": "reject-publish"}}
+        queues = [{"name": name, "vhost": "/", "durable": True, "auto_delete": False, "arguments": limits.get(name, {})} for name in QUEUES]
+        (folder / "definitions.json").write_text(json.dumps({
+            "users": [{"name": "guest", "password": "guest", "tags": "", "limits": {}}], "vhosts": [{"name": "/"}], "queues": queues,
+            "permissions": [{"user": "guest", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
+        }))
+        (folder / "rabbitmq.conf").write_text(
+            f"listeners.tcp.1 = 127.0.0.1:{self.port}\nload_definitions = {folder}/definitions.json\n"
+            "distribution.listener.interface = 127.0.0.1\n"
+        )
+        (folder / "plugins").write_text("[rabbitmq_amqp1_0].")
+        files = {"MNESIA_BASE": "data", "CONFIG_FILE": "rabbitmq.conf", "ENABLED_PLUGINS_FILE": "plugins", "LOG_BASE": ""}
+        self.environment = {
+            "PATH": f"{os.environ['ERLANG_PATH']}:{os.environ['PATH']}", "HOME": str(folder), "ERL_EPMD_PORT": str(mapper),
+            "ERL_EPMD_ADDRESS": "127.0.0.1", "RABBITMQ_NODENAME": "test@localhost", "RABBITMQ_DIST_PORT": str(nodes),
+            "RABBITMQ_LOGS": "-", "RABBITMQ_CONF_ENV_FILE": "/dev/null",
+            **{f"RABBITMQ_{name}": str(folder / file) for name, file in files.items()},
+        }
+        self.mapper = self.spawn(["epmd"], **self.environment)
+
+    def queue(self, name):
+        return f"/amq/queue/{name}"
+
+    def start(self):
+        self.process = self.spawn([f"{os.environ['RABBITMQ_HOME']}/sbin/rabbitmq-server"], **self.environment)
+        self.await_start()
+
+    def end(self):
+        self.kill()
+        self.mapper.kill()
+        self.mapper.wait()
+
+
+@pytest.fixture(scope="module", params=[Artemis, RabbitMq])
+def far(request, tmp_path_factory):
+    server = request.param(tmp_path_factory.mktemp("server"))
+    try:
+        server.start()
+        yield server
+    finally:
+        server.end()
+
+
+@pytest.fixture
+def near(tmp_path):
+    broker = Broker(tmp_path, name="near").start()
+    (tmp_path / "password").write_text("guest")
+    broker.auth = {"user": "guest", "password_file": str(tmp_path / "password")}
+    yield broker
+    print(broker.tail())
+    broker.end()
+
+
+def put(client, address, bodies, kind="queue"):
+    """Durable messages, each with its body as message-id."""
+    sender = client.sender(address, kind)
+    deliveries = [sender.start(body, id=f"{address}-{body}", durable=True, timeout=60) for body in bodies]
+    client.wait(lambda: all(delivery.remote_state for delivery in deliveries), "the outcomes", 120)
+    assert all(delivery.remote_state == delivery.ACCEPTED for delivery in deliveries)
+    client.close()
+
+
+def empty(far, name, wanted):
+    """Take these messages and all their repeats from a queue of the server; the number of the repeats."""
+    put(far.connect(), far.queue(name), ["end"])
+    client = far.connect()
+    receive = accepting(client.receiver(far.queue(name), capability="queue"))
+    bodies = list(iter(receive, "end"))
+    client.round_trip(), client.close()
+    assert set(bodies) == set(wanted)
+    return len(bodies) - len(wanted)
+
+
+def test_nothing_is_lost_when_each_end_is_killed_under_load(near, far, capsys):
+    near.queues("out"), near.queues("in", publisher_dedupe="message-id")
+    bodies = [str(number) for number in range(COUNT)]
+    put(near.connect(), "out", bodies), put(far.connect(), far.queue("back"), bodies)
+    # The line is so slow that each kill finds messages under way.
+    line = Line(far.port, bytes_a_second=20_000)
+    define(near, line.url, auth=near.auth, prefetch=200,
+           send=[{"from": "out", "to": far.queue("there")}], fetch=[{"from": far.queue("back"), "to": "in"}])
+    for part, victim in enumerate([far, near], 1):
+        eventually(lambda part=part: min(COUNT - near.depth("out", "queues"), near.depth("in", "queues")) >= part * COUNT // 10, True, START_S)
+        assert near.depth("out", "queues") > 0 and near.depth("in", "queues") < COUNT
+        victim.kill(), line.cut(), victim.start()
+    near.api.must("PATCH", "bridges", "far", body={"address": [far.url]})
+    eventually(lambda: near.depths("queue:out", "queue:in"), [0, COUNT], START_S)
+    put(far.connect(), far.queue("back"), ["end"])
+    assert gather(accepting(near.connect().receiver("in")), [*bodies, "end"]) == 0
+    recognised = shown(near)["duplicates_total"]
+    near.api.must("POST", "bridges", "far", "stop")
+    with capsys.disabled():
+        print(f"\n{type(far).__name__}: {empty(far, 'there', bodies)} of {COUNT} sent twice; {recognised} fetched again and recognised")
+    line.close()
+
+
+def test_a_message_that_is_fetched_back_is_not_sent_again(near, far):
+    near.queues("ring")
+    ring = far.queue("good")
+    define(near, far.url, auth=near.auth, send=[{"from": "ring", "to": ring}], fetch=[{"from": ring, "to": "ring"}])
+    near.connect().sender("ring").send("x" * 500_000, durable=True, properties={"n": 1}, correlation_id="c")
+    await_bridge(near, forwarded_total=1, fetched_total=1, looped_total=1)
+    message = near.connect().receiver("ring").receive()
+    assert (message.body, message.properties["n"], message.wire.correlation_id) == ("x" * 500_000, 1, "c")
+    assert message.annotations["x-opt-bridged-from"].startswith("ring@near|")
+
+
+def test_a_refused_login_or_address_and_a_full_queue_hold_up_no_other(near, far):
+    near.queues("good", "small", "in")
+    put(near.connect(), "small", map(str, range(20)))
+    (near.folder / "password").write_text("wrong")
+    define(near, far.url, wait=False, auth=near.auth, send=[{"from": name, "to": far.queue(name)} for name in ("small", "good")],
+           fetch=[{"from": far.queue("missing"), "to": "in"}])
+    await_words(near, "login")
+    (near.folder / "password").write_text("guest")
+    await_words(near, "missing")
+    eventually(lambda: shown(near)["flows"][0]["refused"] != "", True, 60)
+    put(near.connect(), "good", ["passes"])
+    eventually(lambda: near.depth("good", "queues"), 0, 60)
+    empty(far, "good", ["passes"])
+    gather(accepting(far.connect().receiver(far.queue("small"), capability="queue")), map(str, range(20)))
+    assert shown(near)["rejected_total"] == 0
+
+
+@pytest.mark.parametrize("far", [Artemis], indirect=True)
+def test_a_durable_subscription_with_a_selector_over_websocket(near, far):
+    near.queues("in")
+    define(near, far.url.replace("amqp", "ws"), auth=near.auth, fetch=[{"from": "news", "to": "in", "kind": "topic", "selector": "n = 1"}])
+    sender = far.connect().sender("news", "topic")
+    eventually(lambda: bool(sender.send("probe", properties={"n": 1})) and near.depth("in", "queues") > 0, True, 60)
+    near.api.must("POST", "bridges", "far", "stop")
+    for number in (2, 1):
+        sender.send(f"n is {number}", durable=True, properties={"n": number})
+    near.api.must("POST", "bridges", "far", "start")
+    assert next(body for body in iter(accepting(near.connect().receiver("in")), None) if body != "probe") == "n is 1"

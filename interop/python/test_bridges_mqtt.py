@@ -1,0 +1,175 @@
+"""Bridges over MQTT 3.1.1 and 5, with Mosquitto as the server."""
+
+import signal
+import subprocess
+
+import pytest
+
+from harness import Line, eventually
+from harness.bridges import PATIENCE_S, Mosquitto, await_bridge, await_words, define, gather, shown
+from harness.mqtt import Device
+
+BOTH_VERSIONS = pytest.mark.parametrize("protocol", ["mqtt5", "mqtt311"])
+
+
+@pytest.fixture
+def make_mosquitto(tmp_path):
+    made = []
+
+    def make(*config):
+        made.append(Mosquitto(tmp_path, *config))
+        if not made[-1].program:
+            pytest.skip("this machine has no Mosquitto: `cargo xtask setup` installs it")
+        return made[-1].start()
+
+    yield make
+    for server in made:
+        if server.process:
+            server.kill()
+
+
+def device(port, *filters, **options):
+    made = Device(port, **options)
+    made.connect()
+    if filters:
+        made.subscribe(*filters, qos=1)
+    return made
+
+
+def heard(client):
+    message = client.receive(PATIENCE_S)
+    return message.topic, message.payload.decode()
+
+
+def publish_all(client, topic, bodies):
+    for sent in [client.publish(topic, body, qos=1, wait=False) for body in bodies]:
+        sent.wait_for_publish(PATIENCE_S)
+
+
+@BOTH_VERSIONS
+def test_topics_cross_with_prefixes_and_retained_messages_and_nothing_comes_back(broker, make_mosquitto, protocol):
+    far = make_mosquitto()
+    here, there = device(broker.mqtt_port), device(far.port)
+    here.publish("plant/line/state", "kept here", qos=1, retain=True)
+    there.publish("site/line/plan", "kept there", qos=1, retain=True)
+    here.subscribe("#", qos=1), there.subscribe("#", qos=1)
+    heard(here), heard(there)
+    topics = [{"filter": "line/#", "local_prefix": "plant/", "remote_prefix": "site/"}, {"filter": "up/+", "direction": "out", "qos": 0}]
+    define(broker, far.url, protocol=protocol, topics=topics)
+    assert (heard(there), heard(here)) == (("site/line/state", "kept here"), ("plant/line/plan", "kept there"))
+    assert heard(device(far.port, "site/line/state")) == ("site/line/state", "kept here")
+    assert heard(device(broker.mqtt_port, "plant/line/plan")) == ("plant/line/plan", "kept there")
+    # Each side hears each message once. An echo would come before the next one.
+    for sender, topic, body, retain in [(here, "plant/line/1", "a", False), (there, "site/line/plan", "", True), (here, "plant/line/state", "", True)]:
+        sender.publish(topic, body, qos=1, retain=retain)
+        rest = topic.split("/", 1)[1]
+        assert (heard(here), heard(there)) == ((f"plant/{rest}", body), (f"site/{rest}", body))
+    for port, topic in [(far.port, "site/line/end"), (broker.mqtt_port, "plant/line/end")]:
+        late = device(port, topic.replace("end", "state"), topic.replace("end", "plan"), "marker")
+        late.publish("marker", "no retained message", qos=1)
+        assert heard(late) == ("marker", "no retained message")
+    assert heard(here)[0] == heard(there)[0] == "marker"
+    here.publish("up/1", "one way", qos=1, UserProperty=[("k", "v")])
+    message = there.receive()
+    assert (message.topic, message.qos) == ("up/1", 0)
+    assert (("k", "v") in getattr(message.properties, "UserProperty", [])) == (protocol == "mqtt5")
+
+
+@BOTH_VERSIONS
+def test_nothing_is_lost_when_each_end_is_killed(broker, make_mosquitto, protocol, record_property):
+    far, bodies = make_mosquitto(), [str(number) for number in range(60)]
+    line = Line(far.port)
+    lasting = {"client_id": "reader", "clean": False, "expiry": 3_600}
+    device(far.port, "up", **lasting).leave(), device(broker.mqtt_port, "down", **lasting).leave()
+    topics = [{"filter": "up", "direction": "out"}, {"filter": "down", "direction": "in"}]
+    define(broker, line.url.replace("amqp", "mqtt"), protocol=protocol, topics=topics)
+    far.await_subscription("down")
+    # Mosquitto ends with messages that it has not confirmed, and a backlog grows while it is away.
+    far.save()
+    far.process.send_signal(signal.SIGSTOP)
+    sender = device(broker.mqtt_port)
+    publish_all(sender, "up", bodies[:30])
+    eventually(lambda: shown(broker)["given"] > 0)
+    far.kill()
+    publish_all(sender, "up", bodies[30:])
+    sender.leave()
+    await_bridge(broker, waiting=60)
+    # The backlog is on disk.
+    broker.restart()
+    far.start()
+    await_bridge(broker, state="running", waiting=0, given=0)
+    # This broker ends with messages that Mosquitto has no confirmation of. Then Mosquitto ends, with the rest in the session.
+    sender = device(far.port)
+    sender.publish("down", "first", qos=1)
+    await_bridge(broker, fetched_total=1)
+    line.hold("there")
+    publish_all(sender, "down", bodies)
+    sender.leave()
+    eventually(lambda: shown(broker)["fetched_total"] > 1)
+    broker.kill(), far.save(), far.kill(), line.cut()
+    far.start(), broker.start()
+    for name, port, wanted in [("sent", far.port, bodies), ("fetched", broker.mqtt_port, ["first", *bodies])]:
+        reader = device(port, **lasting)
+        record_property(f"repeats {name}", gather(lambda reader=reader: heard(reader)[1], wanted))
+    eventually(lambda: shown(broker)["repeated_total"] > 0)
+    line.close()
+
+
+def test_a_refused_login_or_topic_is_named_and_others_go_on(broker, make_mosquitto, tmp_path):
+    (tmp_path / "users").write_text("plant:right-word\n")
+    (tmp_path / "rights").write_text("user plant\ntopic readwrite open/#\n")
+    if subprocess.run(["sh", "-c", "command -v mosquitto_passwd"], capture_output=True, check=False).returncode == 0:
+        subprocess.run(["mosquitto_passwd", "-U", tmp_path / "users"], check=True)
+    far = make_mosquitto(f"password_file {tmp_path}/users\nacl_file {tmp_path}/rights\nmax_packet_size 1000")
+    secret = tmp_path / "password"
+    secret.write_text("wrong-word")
+    define(broker, far.url, wait=False, topics=[{"filter": "#", "direction": "out"}], auth={"user": "plant", "password_file": str(secret)})
+    sender = device(broker.mqtt_port)
+    for topic, body in [("closed/1", "forbidden"), ("open/1", "x" * 2_000), ("open/2", "passes")]:
+        sender.publish(topic, body, qos=1)
+    await_words(broker, "refuses the login")
+    there = device(far.port, "open/#", user="plant", password="right-word")
+    secret.write_text("right-word")
+    assert heard(there) == ("open/2", "passes")
+    dead = broker.connect().receiver(broker.api.must("GET", "status")["dead_letter_queue"]).accept(2, PATIENCE_S)
+    assert sorted(dead) == [b"forbidden", b"x" * 2_000]
+    assert "-word" not in f"{shown(broker)} {broker.tail(10_000)}"
+
+
+def test_a_message_that_ends_the_connection_becomes_a_dead_letter_and_no_other_does(make_broker, make_mosquitto):
+    broker, far = make_broker(), make_mosquitto("allow_anonymous true\nmax_packet_size 1000")
+    there, sender = device(far.port, "#"), device(broker.mqtt_port)
+    topics = [{"filter": name, "direction": "out"} for name in ("a", "b")]
+    define(broker, far.url, wait=False, enabled=False, protocol="mqtt311", topics=topics, backoff={"first": "10ms", "max": "50ms"})
+    for topic, body in [("a", "before"), ("a", "x" * 2_000), ("a", "behind"), ("b", "beside")]:
+        sender.publish(topic, body, qos=1)
+    broker.api.must("POST", "bridges", "far", "start")
+    gather(lambda: heard(there)[1], ["before", "behind", "beside"])
+    await_bridge(broker, waiting=0, given=0)
+    dead = broker.connect().receiver(broker.api.must("GET", "status")["dead_letter_queue"]).drain()
+    assert [message.body for message in dead] == [b"x" * 2_000]
+    await_words(broker, "does not take a message")
+
+
+@BOTH_VERSIONS
+def test_two_brokers_whose_bridges_face_each_other_make_no_loop(make_broker, protocol):
+    a, b = make_broker(name="A"), make_broker(name="B")
+    for one, other in [(a, b), (b, a)]:
+        define(one, f"mqtt://127.0.0.1:{other.mqtt_port}", protocol=protocol, topics=[{"filter": "t/#", "direction": "out"}])
+    at_a, at_b = device(a.mqtt_port, "t/#"), device(b.mqtt_port, "t/#")
+    for sender, body in [(at_a, "from A"), (at_b, "from B"), (at_a, "last")]:
+        sender.publish("t/1", body, qos=1)
+        assert heard(at_a) == heard(at_b) == ("t/1", body)
+    await_bridge(a, forwarded_total=2, looped_total=1)
+    await_bridge(b, forwarded_total=1, looped_total=2)
+
+
+def test_a_bridge_that_faces_the_bridge_of_mosquitto_makes_no_loop(broker, make_mosquitto):
+    own = f"connection back\naddress 127.0.0.1:{broker.mqtt_port}\nremote_clientid hub\nnotifications false\ntopic t/# out 1"
+    far = make_mosquitto(f"allow_anonymous true\n{own}")
+    eventually(lambda: broker.api.must("GET", "status")["connections"], 1)
+    define(broker, far.url, protocol="mqtt311", peer_client_id="hub", topics=[{"filter": "t/#", "direction": "out"}])
+    there = device(far.port, "t/#")
+    device(broker.mqtt_port).publish("t/1", "once", qos=1)
+    await_bridge(broker, forwarded_total=1, looped_total=1, waiting=0, given=0)
+    assert heard(there) == ("t/1", "once")
