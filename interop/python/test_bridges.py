@@ -8,6 +8,7 @@ import pytest
 
 from harness import Cluster, Line, Refused, eventually
 from harness.bridges import accepting, await_bridge, await_words, define, gather, shown
+from harness.ports import free_ports
 
 
 @pytest.fixture
@@ -27,7 +28,8 @@ def put(broker, address, *bodies, **fields):
 
 def take(broker, address, count):
     with broker.connect() as client:
-        bodies = client.receiver(address).accept(count, 60)
+        receiver = client.receiver(address)
+        bodies = [receiver.accept(1, 60)[0] for _ in range(count)]
         client.close()
     return bodies
 
@@ -94,9 +96,10 @@ def test_nothing_is_lost_when_each_end_is_killed_and_repeats_are_recognised(near
 
 
 def test_topics_and_channels_wait_from_the_definition_on_and_go_only_with_consent(near, far):
-    near.channels("orders"), near.queues("in"), far.queues("there"), far.channels("prices")
+    near.queues("in"), far.queues("there"), far.channels("prices")
     send = [{"from": "orders", "to": "there"}, {"from": "topic://news/#", "to": "there"}]
     define(near, far.url, enabled=False, wait=False, send=send, fetch=[{"from": "prices", "to": "in", "kind": "topic"}])
+    near.channels("orders")
     put(near, "orders", "order"), put(near, "topic://news/eu", "news")
     near.restart()
     await_bridge(near, state="stopped", waiting=2)
@@ -165,8 +168,8 @@ def test_a_server_that_is_silent_or_of_another_kind_is_named(near, far):
     amqp, mqtt = {"send": [{"from": "out"}]}, {"topics": [{"filter": "#"}]}
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        cases = [("amqp", port, amqp, "ms"), ("mqtt", port, mqtt, "silent"),
-                 ("amqp", far.http_port, amqp, "server"), ("mqtt", far.amqp_port, mqtt, "server")]
+        cases = [("amqp", port, amqp, "silent"), ("mqtt", port, mqtt, "silent"),
+                 ("amqp", far.http_port, amqp, "HTTP/1.1"), ("mqtt", far.amqp_port, mqtt, "MQTT")]
         for at, (scheme, port, rules, _) in enumerate(cases):
             define(near, f"{scheme}://127.0.0.1:{port}", f"b{at}", wait=False, dead="1s", **rules)
         put(near, "out", "waits")
@@ -202,9 +205,25 @@ def test_logins_rights_and_passwords(make_broker, tmp_path):
     assert [word for word in ("wrong-word", "app-word", "url-word") if word in said] == []
 
 
+@pytest.mark.parametrize("scheme, rules", [("amqp", {"send": [{"from": "topic://t", "kind": "topic"}]}), ("mqtt", {"topics": [{"filter": "t"}]})])
+def test_over_tls_the_server_must_have_a_known_authority(near, make_broker, scheme, rules):
+    [port] = free_ports(1)
+    tls = '[tls]\ncertificate = "tls/broker.pem"\nkey = "tls/broker.key"\n[[channel]]\nname = "t"\n'
+    far = make_broker(f'{tls}[[listener]]\nprotocol = "{scheme}"\naddress = "127.0.0.1:{port}"\ntls = true\n', name="far", start=False)
+    assert far.shell("postroad init init.toml --host localhost").returncode == 0
+    far.start()
+    define(near, f"{scheme}s://localhost:{port}", wait=False, **rules)
+    put(near, "topic://t", "secret")
+    await_words(near, "certificate")
+    near.api.must("PATCH", "bridges", "far", body={"ca": str(far.folder / "tls" / "ca.pem")})
+    eventually(lambda: far.depth("t"), 1, 60)
+
+
 def test_the_file_defines_reloads_and_a_copy_beside_the_original_does_not_fetch(near, far, tmp_path):
     far.queues("one", "two")
     text = f'[[queue]]\nname = "out"\n[[bridge]]\nname = "far"\naddress = "{far.url}"\n[[bridge.send]]\nfrom = "out"\nto = "TO"\n'
+    near.configure(text + 'selector = "n = "')
+    assert "does not parse" in near.cli("check", str(near.config)).stderr
     for target in ("one", "two"):
         near.configure(text.replace("TO", target))
         near.api.must("POST", "config", "reload")

@@ -4,7 +4,10 @@ use crate::setup::Setup;
 use crate::wire::{Heard, Loss, Outcome, Receipt, Ticket, Wire};
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::trail::{self, Trail};
-use postroad_amqp::{ApiMisuse, Config, Connection, Event, LinkId, SessionId, SessionOptions};
+use postroad_amqp::{
+    ApiMisuse, Config, Connection, Error, Event, LinkId, PeerIncompatible, PeerMisbehaved, SessionId,
+    SessionOptions,
+};
 use postroad_amqp_codec::error::condition;
 use postroad_amqp_codec::message::{Header, Sections, write_message_annotations};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, Open, Role, SenderSettleMode};
@@ -113,9 +116,7 @@ impl Amqp {
                 Event::Close { error } => {
                     self.events.push(Heard::Ended(loss("the server closed the connection", error.as_ref())));
                 }
-                Event::Failed(error) => self
-                    .events
-                    .push(Heard::Ended(Loss::plain(error.to_string().replace("the peer", "the server")))),
+                Event::Failed(error) => self.events.push(Heard::Ended(Loss::plain(failure(&error)))),
                 Event::End { session, error } => {
                     self.lose(
                         self.flow_where(|it| it.session == session),
@@ -185,7 +186,7 @@ impl Amqp {
         let is_accepted = match &attach.source {
             _ if sends => attach.target.is_some(),
             Some(source)
-                if rule.selector.is_some() && source.filter.as_ref().is_none_or(Fields::is_empty) =>
+                if rule.selector().is_some() && source.filter.as_ref().is_none_or(Fields::is_empty) =>
             {
                 return self.lose(Some(flow), Loss::plain("the server does not apply selectors"));
             }
@@ -322,8 +323,8 @@ fn attach_of(setup: &Setup, flow: usize) -> Attach {
             (source.durable, source.expiry_policy) =
                 (TerminusDurability::UnsettledState, TerminusExpiryPolicy::Never);
         }
-        if let Some(selector) = &rule.selector {
-            let described = Described { descriptor: Value::Ulong(SELECTOR), value: selector.as_str().into() };
+        if let Some(selector) = rule.selector() {
+            let described = Described { descriptor: Value::Ulong(SELECTOR), value: selector.into() };
             source
                 .filter
                 .get_or_insert_default()
@@ -349,6 +350,18 @@ fn loss(what: &str, error: Option<&AmqpError>) -> Loss {
         },
     );
     Loss { reason, may_be_message: error.is_none_or(|error| !PASSING.contains(&error.condition)) }
+}
+
+fn failure(error: &Error) -> String {
+    match error {
+        Error::PeerMisbehaved(PeerMisbehaved::Silent { ms } | PeerMisbehaved::NotOpenedInTime { ms }) => {
+            format!("the server was silent for {ms} ms")
+        }
+        Error::PeerIncompatible(PeerIncompatible::Authentication(code)) => {
+            format!("the server refuses the login (SASL outcome {code:?})")
+        }
+        other => other.to_string().replace("the peer", "the server"),
+    }
 }
 
 fn is_redelivered(message: &[u8]) -> bool {

@@ -15,7 +15,7 @@ use postroad_mqtt::{
     SubAck, Subscribe, Version, decode, is_safe, reason,
 };
 use postroad_wire::Output;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Packet ids of messages go from 1 to this. That of a subscription lies above, by the number of its flow.
@@ -38,6 +38,8 @@ pub(crate) struct Mqtt {
     /// Its limits, once it has accepted the login.
     accepted: Option<Box<Properties>>,
     has_session: bool,
+    /// Flows that have yet to subscribe. Nothing is published before, or a subscription would bring retained messages back.
+    unsubscribed: BTreeSet<usize>,
     is_closed: bool,
     /// When the server was last heard, when it is next asked for a sign of life, and the time between two such questions.
     heard_at: u64,
@@ -77,16 +79,18 @@ impl Mqtt {
             password,
             properties: Properties { session_expiry, receive_maximum, ..Properties::default() }.boxed(),
         };
+        let sending = settings.topics_out().count();
         let rules = settings.topics_out().chain(settings.topics_in());
         let peer = Some(settings.peer_client_id.as_str()).filter(|id| !id.is_empty());
         let mut mqtt = Self {
             version,
             rules: rules.map(|topics| (topics.clone(), topics.remote())).collect(),
-            sending: settings.topics_out().count(),
+            sending,
             server: peer
                 .map_or_else(|| setup.foreign_server(), |id| trail::broker_of(id).unwrap_or(id).to_owned()),
             accepted: None,
             has_session: false,
+            unsubscribed: (sending..sending + settings.topics_in().count()).collect(),
             is_closed: false,
             heard_at: now,
             ping_at: u64::MAX,
@@ -217,8 +221,17 @@ impl Mqtt {
                 let rule = &self.rules[flow].0;
                 let here = with_prefix(&topic, &rule.remote_prefix, &rule.local_prefix);
                 let id = postroad_adapter::message_id(self.setup.seed, 0, receipt.1);
-                let draft = draft(&here, payload, (qos, retain), properties, id);
-                match (Draft { to: Destination::topic(&here), ..draft }).into_incoming() {
+                let convert = |properties| {
+                    let draft = draft(&here, payload.clone(), (qos, retain), properties, id);
+                    Draft { to: Destination::topic(&here), ..draft }.into_incoming()
+                };
+                let converted = convert(properties).or_else(|refusal| {
+                    self.events.push(Heard::Warning(format!(
+                        "a message of '{topic}' has lost its properties: {refusal}"
+                    )));
+                    convert(None)
+                });
+                match converted {
                     Err(refusal) => Heard::Warning(format!("a message of '{topic}' is dropped: {refusal}")),
                     Ok(message)
                         if Trail::of(&message.message).has(&trail::place(&here, &self.setup.broker)) =>
@@ -385,6 +398,7 @@ impl Wire for Mqtt {
     }
 
     fn attach(&mut self, flow: usize, again: bool) {
+        self.unsubscribed.remove(&flow);
         let (topics, filter) = &self.rules[flow];
         let takes_only_0 = self.accepted.as_ref().is_some_and(|limits| limits.maximum_qos == Some(false));
         if flow < self.sending && topics.qos > 0 && takes_only_0 {
@@ -422,6 +436,7 @@ impl Wire for Mqtt {
     fn send(&mut self, flow: usize, delivery: &Delivery) -> bool {
         let window = self.accepted.as_ref().and_then(|limits| limits.receive_maximum).unwrap_or(u16::MAX);
         if self.is_closed
+            || !self.unsubscribed.is_empty()
             || self.in_flight.len() >= window.min(MESSAGE_IDS / 2).into()
             || self.out.len() >= WRITE_AHEAD
         {

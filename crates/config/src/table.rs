@@ -197,6 +197,14 @@ impl<'t> Table<'t> {
                 self.selector(&field.name, &Located { value: text.to_string(), span: written.span().into() });
             }
         }
+        // The selectors of a bridge's `fetch` are in the language of its server.
+        if let Some(DeValue::Array(rules)) = self.entries.get("send").map(|rules| rules.get_ref()) {
+            for written in rules.iter().filter_map(|rule| rule.get_ref().get("selector")) {
+                if let Some(text) = written.get_ref().as_str().filter(|text| !text.trim().is_empty()) {
+                    self.selector("send", &Located { value: text.to_owned(), span: written.span().into() });
+                }
+            }
+        }
         let settings = fields::merge_held(&base.settings, values).unwrap_or_else(|faults| {
             faults.iter().for_each(|fault| self.fault(fault));
             base.settings.clone()

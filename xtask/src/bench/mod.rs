@@ -45,7 +45,8 @@ const USAGE: &str =
     "say `cargo xtask bench [compare | against PROGRAM] [--quick] [--data-dir DIR] [--only LINE]…`";
 
 /// The lines that are not of the load program.
-const OTHER_LINES: &[&str] = &["bridge", "cluster", "joins", "links", "mqtt", "nats", "store", "topics", "watching"];
+const OTHER_LINES: &[&str] =
+    &["bridge", "cluster", "joins", "links", "mqtt", "nats", "store", "topics", "watching"];
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -178,7 +178,8 @@ impl Server for Postroad {
     }
 
     fn start_forwarding(&self, data: &Path, to: u16) -> Result<Running, String> {
-        let bridge = format!("name = 'far'\naddress = 'amqp://127.0.0.1:{to}'\nsend = [{{ from = 'bench' }}]");
+        let bridge =
+            format!("name = 'far'\naddress = 'amqp://127.0.0.1:{to}'\nsend = [{{ from = 'bench' }}]");
         self.start_with(data, "bench", &format!("\n[[bridge]]\n{bridge}\n"), &[])
     }
 }

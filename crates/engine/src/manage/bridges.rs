@@ -89,6 +89,16 @@ fn unsubscribe<'a>(broker: &mut Broker, name: &str, outlets: impl Iterator<Item 
     }
 }
 
+/// A new channel may be one that a bridge has named before.
+pub(super) fn subscribe_all(broker: &mut Broker) {
+    let all = broker.storage.state.definitions.range((Noun::Bridge, String::new())..);
+    let outlets = all
+        .map_while(|((_, name), it)| Some((name.clone(), BridgeSettings::unwrap(&it.definition)?.outlets())));
+    for (name, outlets) in outlets.collect::<Vec<_>>() {
+        subscribe(broker, &name, &outlets);
+    }
+}
+
 /// Makes the subscriptions that are missing. One that is refused is tried again when the bridge attaches.
 fn subscribe(broker: &mut Broker, name: &str, outlets: &[Outlet]) {
     let id = client_id(name);

@@ -37,6 +37,9 @@ pub(super) fn put_channel(
     let key = broker.storage.state.channels.get(name.as_str()).copied();
     let was_topic = abroad::is_network_topic(&broker.storage.state, &name);
     let mut response = put_store(broker, key, &name, StoreDefinition::Channel(settings), made_by)?;
+    if key.is_none() {
+        super::bridges::subscribe_all(broker);
+    }
     if was_topic && let Response::Store(view) = &mut response {
         view.warnings.push(abroad::closed_warning(&name));
     }

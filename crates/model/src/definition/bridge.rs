@@ -54,6 +54,12 @@ impl BridgeRule {
     pub fn target(&self) -> &str {
         if self.to.is_empty() { &self.from } else { &self.to }
     }
+
+    /// Its selector, unless that is blank.
+    #[must_use]
+    pub fn selector(&self) -> Option<&str> {
+        self.selector.as_deref().filter(|text| !text.trim().is_empty())
+    }
 }
 
 /// Topics that cross an MQTT bridge.
@@ -237,7 +243,7 @@ impl BridgeSettings {
     /// The places from which it takes messages, in the order of `send` or of [`Self::topics_out`].
     #[must_use]
     pub fn outlets(&self) -> Vec<Outlet> {
-        let sent = self.send.iter().map(|rule| (rule.from.clone(), rule.selector.clone()));
+        let sent = self.send.iter().map(|rule| (rule.from.clone(), rule.selector().map(str::to_owned)));
         let published = self.topics_out().map(|topics| (format!("topic://{}", topics.local()), None));
         let all: Vec<_> = sent.chain(published).collect();
         let names = rule_names(all.iter().map(|(address, _)| address.as_str()));

@@ -1,5 +1,6 @@
 //! How handlers reach the engine: a bounded queue of requests, each with the place for its answer.
 
+use crate::handoff::bridges::Bridges;
 use crate::startup::define::ReadFile;
 use postroad_api::ask::Ask;
 use postroad_api::{Reload, Request, Response};
@@ -30,7 +31,7 @@ pub struct AdminHandle {
     file: Arc<std::sync::Mutex<Arc<ReadFile>>>,
     reloads: Option<mpsc::Sender<ReloadCall>>,
     /// The connections of bridges.
-    pub(crate) bridges: super::bridges::Bridges,
+    pub(crate) bridges: Bridges,
 }
 
 /// Why a request has no answer.
@@ -61,7 +62,7 @@ impl AdminHandle {
             changes: Arc::default(),
             file: Arc::default(),
             reloads: None,
-            bridges: Default::default(),
+            bridges: Bridges::default(),
         }
     }
 
@@ -112,7 +113,12 @@ impl AdminHandle {
 
     async fn send(&self, request: Request) -> Result<Answer, AdminError> {
         let (answer, answered) = oneshot::channel();
+        let is_about_bridge = Bridges::are_meant_by(&request);
         self.sender.send((Box::new(request), answer)).await.map_err(|_| AdminError::Stopped)?;
+        // Here, because the operator may not wait for the answer. The reactor's question comes behind this request.
+        if is_about_bridge {
+            self.bridges.changed.send_modify(|count| *count += 1);
+        }
         Ok(answered)
     }
 }

@@ -1,9 +1,9 @@
 //! The way between operators and the reactor's bridges: their status, and the word that definitions have changed.
 
 use crate::clock::Clock;
-use postroad_api::{DefinitionView, LinkState};
+use postroad_api::{DefinitionView, LinkState, Request};
 use postroad_bridge::SharedStatus;
-use postroad_model::definition::{BridgeSettings, Plain};
+use postroad_model::definition::{BridgeSettings, Noun, Plain};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -37,9 +37,19 @@ impl Bridges {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets the reactor read the definitions again, and waits until the connections of earlier settings have ended.
+    /// Whether a request may change a bridge.
+    pub(crate) fn are_meant_by(request: &Request) -> bool {
+        let noun = match request {
+            Request::PutDefinition { definition, .. } => definition.noun(),
+            Request::Configure(written) => written.noun,
+            Request::DeleteDefinition { noun, .. } | Request::Unconfigure { noun, .. } => *noun,
+            _ => return matches!(request, Request::EnableBridge { .. }),
+        };
+        noun == Noun::Bridge
+    }
+
+    /// Waits until the reactor has followed all changes so far: the connections of earlier settings have ended.
     pub(crate) async fn follow(&self) {
-        self.changed.send_modify(|count| *count += 1);
         let (change, mut followed) = (*self.changed.borrow(), self.followed.subscribe());
         let has_followed = async {
             tokio::select! {

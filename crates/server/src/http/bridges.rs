@@ -75,10 +75,9 @@ pub(super) async fn delete(
 ) -> ApiResult<Json<Value>> {
     let change = app.admin.change().await;
     discard.check(&change, &name, &[]).await?;
-    let (file, bridges) = (change.file(), app.admin.bridges.clone());
-    let deleted = change.ask(ask::delete_definition(Noun::Bridge, name)).await;
-    bridges.follow().await;
-    let name = deleted?;
+    let file = change.file();
+    let name = change.ask(ask::delete_definition(Noun::Bridge, name)).await?;
+    app.admin.bridges.follow().await;
     Ok(Json(shapes::deleted(&name, file.line(Noun::Bridge, &name))))
 }
 
