@@ -190,20 +190,32 @@ def test_a_message_that_is_fetched_back_is_not_sent_again(near, far):
 
 
 def test_a_refused_login_or_address_and_a_full_queue_hold_up_no_other(near, far):
-    near.queues("good", "small", "in")
-    put(near.connect(), "small", map(str, range(20)))
+    near.queues("good", "in"), near.queues("small", max_delivery_attempts=2)
+    put(near.connect(), "small", map(str, range(8)))
     (near.folder / "password").write_text("wrong")
     define(near, far.url, wait=False, auth=near.auth, send=[{"from": name, "to": far.queue(name)} for name in ("small", "good")],
            fetch=[{"from": far.queue("missing"), "to": "in"}])
-    await_words(near, "login")
+    await_words(near, "refuses the login")
     (near.folder / "password").write_text("guest")
-    await_words(near, "missing")
-    eventually(lambda: shown(near)["flows"][0]["refused"] != "", True, 60)
+    await_words(near, "amqp:not-found")
+    # RabbitMQ 3 has no word for a full queue, and drops the connection.
+    await_words(near, "full" if isinstance(far, Artemis) else "does not take a message of small")
     put(near.connect(), "good", ["passes"])
-    eventually(lambda: near.depth("good", "queues"), 0, 60)
+    eventually(lambda: near.depth("good", "queues"), 0, START_S)
     empty(far, "good", ["passes"])
-    gather(accepting(far.connect().receiver(far.queue("small"), capability="queue")), map(str, range(20)))
-    assert shown(near)["rejected_total"] == 0
+    receiver, dead_letters = far.connect().receiver(far.queue("small"), credit=1_000, capability="queue"), near.connect()
+    dead_letters = dead_letters.receiver(near.api.must("GET", "status")["dead_letter_queue"])
+    arrived, dead = set(), set()
+
+    def look():
+        receiver.client.pump()
+        while receiver.link.queued:
+            arrived.update(receiver.accept(1))
+        dead.update(message.body for message in dead_letters.drain())
+        return arrived | dead
+
+    eventually(look, set(map(str, range(8))), START_S)
+    assert not dead or isinstance(far, RabbitMq)
 
 
 @pytest.mark.parametrize("far", [Artemis], indirect=True)
