@@ -223,7 +223,7 @@ def test_the_file_defines_reloads_and_a_copy_beside_the_original_does_not_fetch(
     far.queues("one", "two")
     text = f'[[queue]]\nname = "out"\n[[bridge]]\nname = "far"\naddress = "{far.url}"\n[[bridge.send]]\nfrom = "out"\nto = "TO"\n'
     near.configure(text + 'selector = "n = "')
-    assert "does not parse" in near.cli("check", str(near.config)).stderr
+    assert "does not parse" in near.cli("check", str(near.config)).stdout
     for target in ("one", "two"):
         near.configure(text.replace("TO", target))
         near.api.must("POST", "config", "reload")
