@@ -99,6 +99,25 @@ fn groups_end_with_the_settings_that_gave_them() {
 }
 
 #[test]
+fn a_bridge_may_do_everything_and_needs_members_that_know_bridges() {
+    let mut broker = check("");
+    secure(&mut broker);
+    let put = || {
+        let bridge = r#"{"bridge": {"address": ["amqp://far"], "send": [{"from": "topic://t"}]}}"#;
+        Request::PutDefinition { name: "far".into(), definition: serde_json::from_str(bridge).unwrap() }
+    };
+    let level = std::mem::replace(&mut broker.engine.broker.storage.state.level, 1);
+    assert_eq!(broker.ask(put()).unwrap_err().code, Code::NotSupported);
+    assert_eq!(broker.engine.status().named_objects, 0);
+    broker.engine.broker.storage.state.level = level;
+    broker.ask(put()).unwrap();
+    let state = broker.engine.state();
+    assert_eq!(state.objects.len(), 1);
+    assert_eq!(["$bridge|far", "jo"].map(|user| state.withholds(user, "t")), [false, true]);
+    assert!(!state.may_take_last("$bridge|far"), "the administrators' reserve is not for a bridge");
+}
+
+#[test]
 fn a_company_user_is_no_local_user_and_no_neighbour() {
     let mut broker = check("");
     secure(&mut broker);
