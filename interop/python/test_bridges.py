@@ -129,8 +129,36 @@ def test_bridges_that_face_each_other_make_no_loop(near, far):
     put(near, "jobs", "job"), put(near, "news", "event"), put(near, "ring", "round")
     await_bridge(far, looped_total=2, forwarded_total=0, given=0)
     await_bridge(near, looped_total=1, forwarded_total=3, fetched_total=1, given=0)
+    await_words(near, "a message stays in ring")
     assert (take(far, "jobs", 1), take(near, "ring", 1)) == (["job"], ["round"])
     assert [broker.show("channels", "news")["last_event_id"] for broker in (near, far)] == [1, 1]
+
+
+def test_a_queue_and_a_topic_of_one_name_are_two_places(near, far):
+    near.queues("in"), far.queues("orders")
+    define(near, far.url, fetch=[{"from": "orders", "to": "in"}], send=[{"from": "in", "to": "topic://orders", "kind": "topic"}])
+    put(far, "queue://orders", "order")
+    await_bridge(near, forwarded_total=1, looped_total=0)
+
+
+def test_large_messages_for_a_full_queue_here_stay_at_the_server(near, far):
+    near.queues("out", "good"), near.queues("full", capacity=1), far.queues("out", "good", "full")
+    put(near, "full", "first")
+    put(far, "full", *[bytes(1 << 20)] * 70)
+    define(near, far.url, fetch=[{"from": "full"}, {"from": "good"}], send=[{"from": "out"}], backoff={"first": "1h", "max": "1h"})
+    eventually(lambda: far.show("queues", "full")["consumers"] == 0 and shown(near)["flows"][1]["refused"] != "", True, 60)
+    put(near, "out", "there"), put(far, "good", "here")
+    assert (take(far, "out", 1), take(near, "good", 1)) == (["there"], ["here"])
+    await_depths(near, out=0), await_depths(far, full=70)
+
+
+def test_a_fetched_message_is_not_returned_to_its_reply_to(near, far):
+    near.queues("in", max_message_size="1KiB"), near.queues("payments"), far.queues("in")
+    define(near, far.url, fetch=[{"from": "in"}])
+    put(far, "in", "x" * 2_000, reply_to="payments")
+    await_depths(near, DLQ=1)
+    answer = near.api.must("POST", "dead-letters", body={"action": "return"})
+    assert (answer["resent"], len(answer["stuck"]), near.depth("payments", "queues")) == (0, 1, 0)
 
 
 def test_an_address_that_is_refused_or_full_holds_up_no_other(near, far):

@@ -18,8 +18,7 @@ def make_mosquitto(tmp_path):
 
     def make(*config):
         made.append(Mosquitto(tmp_path, *config))
-        if not made[-1].program:
-            pytest.skip("this machine has no Mosquitto: `cargo xtask setup` installs it")
+        assert made[-1].program, "this machine has no Mosquitto: `cargo xtask setup` installs it"
         return made[-1].start()
 
     yield make
@@ -165,11 +164,19 @@ def test_two_brokers_whose_bridges_face_each_other_make_no_loop(make_broker, pro
 
 
 def test_a_bridge_that_faces_the_bridge_of_mosquitto_makes_no_loop(broker, make_mosquitto):
-    own = f"connection back\naddress 127.0.0.1:{broker.mqtt_port}\nremote_clientid hub\nnotifications false\ntopic t/# out 1"
+    own = f"connection back\naddress 127.0.0.1:{broker.mqtt_port}\nremote_clientid postroad:hub:back\nnotifications false\ntopic t/# out 1"
     far = make_mosquitto(f"allow_anonymous true\n{own}")
     eventually(lambda: broker.api.must("GET", "status")["connections"], 1)
-    define(broker, far.url, protocol="mqtt311", peer_client_id="hub", topics=[{"filter": "t/#", "direction": "out"}])
+    define(broker, far.url, protocol="mqtt311", peer_client_id="postroad:hub:back", topics=[{"filter": "t/#", "direction": "out"}])
     there = device(far.port, "t/#")
     device(broker.mqtt_port).publish("t/1", "once", qos=1)
     await_bridge(broker, forwarded_total=1, looped_total=1, waiting=0, given=0)
     assert heard(there) == ("t/1", "once")
+
+
+def test_the_messages_of_an_ordinary_bridge_of_mosquitto_are_stored_as_they_came(broker, make_mosquitto):
+    broker.channels("t")
+    far = make_mosquitto(f"allow_anonymous true\nconnection back\naddress 127.0.0.1:{broker.mqtt_port}\nnotifications false\ntopic t out 1")
+    device(far.port).publish("t", "plain", qos=1, retain=True)
+    eventually(lambda: broker.depth("t") > 0, True, PATIENCE_S)
+    assert "x-opt-bridged-from" not in broker.contents("t")[0].annotations

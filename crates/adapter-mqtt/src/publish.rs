@@ -165,12 +165,10 @@ impl Adapter {
         match draft.into_incoming() {
             Ok(mut message) => {
                 message.retain &= forgets.is_none();
-                let broker = trail::broker_of(&self.client);
-                if self.version == Version::V3 && (self.dialect.is_bridge || broker.is_some()) {
-                    trail::mark(
-                        &mut message.message,
-                        &trail::place(trail::ANYWHERE, broker.unwrap_or(&self.client)),
-                    );
+                if self.version == Version::V3
+                    && let Some(broker) = trail::broker_of(&self.client)
+                {
+                    trail::mark(&mut message.message, &trail::topic(trail::ANYWHERE, broker));
                 }
                 self.publishing.waiting_bytes += message.message.len();
                 let aliased = topic.len() - written;

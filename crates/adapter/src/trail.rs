@@ -1,6 +1,6 @@
 //! The trail of a message: the places that it has left over bridges. No bridge sends a message back to one of them.
 //!
-//! A place is `ADDRESS@SERVER`. The trail is one text, with `|` between its places. Over AMQP it is a message annotation, and over
+//! A place is `QUEUE@SERVER` or `topic://TOPIC@SERVER`. The trail is one text, with `|` between its places. Over AMQP it is a message annotation, and over
 //! MQTT 5 a user property. MQTT 3.1.1 has no room for it, so there the listener notes from whose bridge a message came.
 
 use postroad_amqp_codec::message::{ValueRef, find_in_map, write_message_annotations};
@@ -10,7 +10,7 @@ use postroad_model::message::Message;
 pub const ANNOTATION: &str = "x-opt-bridged-from";
 /// The user property.
 pub const PROPERTY: &str = "bridged-from";
-/// The address of a place that stands for all of its server.
+/// The topic that stands for all of its server.
 pub const ANYWHERE: &str = "*";
 /// The topic on which an MQTT listener tells its broker's name to the bridge of another Postroad broker.
 pub const NAME_TOPIC: &str = "$postroad/name";
@@ -31,11 +31,17 @@ pub fn broker_of(client_id: &str) -> Option<&str> {
     Some(client_id.strip_prefix(CLIENT)?.split_once(':')?.0)
 }
 
-/// The name of a place. Both ends of a bridge must come to the same one, so it lacks the kind of the address.
+/// The place that a queue is.
 #[must_use]
-pub fn place(address: &str, server: &str) -> String {
-    let bare = ["queue://", "topic://", "channel://"].iter().find_map(|scheme| address.strip_prefix(scheme));
-    format!("{}@{server}", bare.unwrap_or(address)).replace('|', "%7C")
+pub fn queue(address: &str, server: &str) -> String {
+    format!("{}@{server}", address.trim_start_matches("queue://")).replace('|', "%7C")
+}
+
+/// The place that a topic or a channel is.
+#[must_use]
+pub fn topic(address: &str, server: &str) -> String {
+    let bare = ["topic://", "channel://"].iter().find_map(|scheme| address.strip_prefix(scheme));
+    format!("topic://{}@{server}", bare.unwrap_or(address)).replace('|', "%7C")
 }
 
 /// The places that a message has left.
@@ -59,10 +65,10 @@ impl<'a> Trail<'a> {
         self.0.split('|').any(|known| known == place)
     }
 
-    /// Whether the message has left this address of a server, or came from that server without a word of the address.
+    /// Whether the message has left this topic of a server, or came from that server without a word of the topic.
     #[must_use]
     pub fn has_been_at(self, address: &str, server: &str) -> bool {
-        !self.0.is_empty() && [address, ANYWHERE].iter().any(|address| self.has(&place(address, server)))
+        !self.0.is_empty() && [address, ANYWHERE].iter().any(|address| self.has(&topic(address, server)))
     }
 
     /// The trail with one more place.
@@ -96,18 +102,19 @@ mod tests {
 
     #[test]
     fn a_message_remembers_its_places_across_protocols() {
-        let properties = vec![(PROPERTY.to_owned(), place("topic://a|b", "A"))];
+        let properties = vec![(PROPERTY.to_owned(), topic("topic://a|b", "A"))];
         let mut message = Draft { properties, ..Draft::default() }.into_incoming().unwrap().message;
-        mark(&mut message, &place(ANYWHERE, "B"));
+        mark(&mut message, &topic(ANYWHERE, "B"));
         let trail = Trail::of(&message);
         assert!(trail.has_been_at("a|b", "A") && trail.has_been_at("any", "B"));
+        assert!(!trail.has(&queue("a|b", "A")));
         assert!(!trail.has_been_at("a", "A") && !trail.has_been_at("a|b", "C"));
     }
 
     #[test]
     fn a_long_trail_loses_its_oldest_places() {
         let long =
-            (0..2_000).fold(String::new(), |trail, at| Trail(&trail).with(&place("q", &at.to_string())));
+            (0..2_000).fold(String::new(), |trail, at| Trail(&trail).with(&queue("q", &at.to_string())));
         assert!(long.len() <= LONGEST && Trail(&long).has("q@1999") && !Trail(&long).has("q@0"));
     }
 }

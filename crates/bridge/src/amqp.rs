@@ -18,7 +18,7 @@ use postroad_amqp_codec::terminus::{
 use postroad_amqp_codec::value::Described;
 use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
 use postroad_engine_api::Delivery;
-use postroad_model::definition::{BridgeRule, DestinationKind, rule_names};
+use postroad_model::definition::{BridgeRule, DestinationKind};
 use postroad_model::message::Incoming;
 use postroad_wire::Output;
 use std::collections::BTreeMap;
@@ -28,10 +28,15 @@ use std::sync::Arc;
 const SELECTOR: u64 = 0x0000_468C_0000_0004;
 /// Deliveries that a server may send beyond its credit. RabbitMQ 3 does not count those that are on their way inside it.
 const EXCESS_CREDIT: u32 = 10_000;
+/// Unusable messages of one link from which on its rule counts as refused.
+const MOST_LEFT: u64 = 100;
 /// Bytes of answers that the server has not read, from which on nothing more is read.
 const CLOGGED_FROM: usize = 1 << 20;
 /// Conditions that are about the address or the server, so that the same message may be taken later.
-const PASSING: [Symbol; 8] = [
+const PASSING: [Symbol; 11] = [
+    Symbol::from_static("com.microsoft:server-busy"),
+    Symbol::from_static("com.microsoft:timeout"),
+    condition::INTERNAL_ERROR,
     condition::RESOURCE_LIMIT_EXCEEDED,
     condition::UNAUTHORIZED_ACCESS,
     condition::NOT_ALLOWED,
@@ -256,23 +261,45 @@ impl Amqp {
         match parsed {
             Err(why) => {
                 link.left += 1;
+                if link.left >= MOST_LEFT {
+                    let reason = format!(
+                        "{MOST_LEFT} messages can't be used, and stay at the server. The last one: {why}"
+                    );
+                    return self.lose(Some(flow), Loss::plain(reason));
+                }
                 self.events
                     .push(Heard::Warning(format!("a message of {} stays at the server: {why}", rule.from)));
             }
             // Only a copy may be dropped. The message of a queue is stored, and its trail keeps it from going back.
             Ok(message)
                 if rule.kind == DestinationKind::Topic
-                    && Trail::of(&message.message).has(&trail::place(rule.target(), &self.setup.broker)) =>
+                    && Trail::of(&message.message).has(&trail::topic(rule.target(), &self.setup.broker)) =>
             {
                 let receipt = (link.attach, number);
                 self.confirm(flow, receipt);
                 self.events.push(Heard::Looped);
             }
             Ok(mut message) => {
-                trail::mark(&mut message.message, &trail::place(&rule.from, &self.server));
+                trail::mark(&mut message.message, &place_there(rule, &rule.from, &self.server));
                 let (receipt, is_repeated) = ((link.attach, number), is_redelivered(&whole));
                 self.events.push(Heard::Message { flow, receipt, message: Box::new(message), is_repeated });
             }
+        }
+    }
+
+    /// Gives back the fetched messages that were not stored, so that they have no failed attempt at the server.
+    fn release(&mut self, flow: usize) {
+        if let Some(link) =
+            self.links[flow].as_ref().filter(|link| link.count > 0 && flow >= self.setup.settings.send.len())
+        {
+            // It fails only for a link that is gone.
+            let _ = self.connection.settle_incoming(
+                link.id,
+                0,
+                link.count - 1,
+                Some(DeliveryState::Released),
+                true,
+            );
         }
     }
 
@@ -303,6 +330,15 @@ fn rule_of(setup: &Setup, flow: usize) -> (&BridgeRule, bool) {
     send.get(flow).map_or_else(|| (&setup.settings.fetch[flow - send.len()], false), |rule| (rule, true))
 }
 
+/// The place that a rule's address at the server is.
+fn place_there(rule: &BridgeRule, address: &str, server: &str) -> String {
+    if rule.kind == DestinationKind::Topic {
+        trail::topic(address, server)
+    } else {
+        trail::queue(address, server)
+    }
+}
+
 fn attach_of(setup: &Setup, flow: usize) -> Attach {
     let (rule, sends) = rule_of(setup, flow);
     let is_topic = rule.kind == DestinationKind::Topic;
@@ -331,8 +367,7 @@ fn attach_of(setup: &Setup, flow: usize) -> Attach {
                 .insert("jms-selector", Value::Described(Box::new(described)));
         }
         // The name of the link is that of the durable subscription.
-        let mut names = rule_names(setup.settings.fetch.iter().map(|rule| rule.from.as_str()));
-        (Role::Receiver, names.swap_remove(flow - setup.settings.send.len()))
+        (Role::Receiver, if is_topic { rule.from.clone() } else { format!("fetch {flow}") })
     };
     let (source, target) = (Some(source), Some(TargetKind::Target(target)));
     Attach { name, role, snd_settle_mode: SenderSettleMode::Unsettled, source, target, ..Attach::default() }
@@ -412,6 +447,7 @@ impl Wire for Amqp {
     }
 
     fn detach(&mut self, flow: usize) {
+        self.release(flow);
         if let Some(link) = self.links[flow].take() {
             // A closing detach would delete a durable subscription. Both fail only for what has ended already.
             let _ = self.connection.detach(link.id, false, None);
@@ -423,16 +459,19 @@ impl Wire for Amqp {
         self.links[flow].as_ref().map_or(0, |link| link.limit.saturating_sub(link.count))
     }
 
-    fn send(&mut self, flow: usize, delivery: &Delivery) -> bool {
+    fn send(&mut self, flow: usize, delivery: &Delivery, is_of_queue: bool) -> bool {
         let Some(link) = self.links[flow].as_mut().filter(|link| link.count < link.limit) else {
             return false;
         };
         let ((rule, _), message, ticket) =
             (rule_of(&self.setup, flow), &delivery.message, Ticket::of(delivery));
         let topic = delivery.annotations.topic.as_deref();
-        let (trail, here) =
-            (Trail::of(message), trail::place(topic.unwrap_or(&rule.from), &self.setup.broker));
-        if trail.has(&here) || trail.has(&trail::place(rule.target(), &self.server)) {
+        let here = match is_of_queue {
+            true => trail::queue(&rule.from, &self.setup.broker),
+            false => trail::topic(topic.unwrap_or(&rule.from), &self.setup.broker),
+        };
+        let trail = Trail::of(message);
+        if trail.has(&here) || trail.has(&place_there(rule, rule.target(), &self.server)) {
             self.events.push(Heard::Outcome(flow, ticket, Outcome::Looped));
             return true;
         }
@@ -473,8 +512,7 @@ impl Wire for Amqp {
 
     fn grant(&mut self, flow: usize, room: u64) {
         let Some(link) = &mut self.links[flow] else { return };
-        let (limit, unused) =
-            (link.count + room.saturating_sub(link.left), link.limit.saturating_sub(link.count));
+        let (limit, unused) = (link.count + room, link.limit.saturating_sub(link.count));
         // New credit comes when half is used up, not with each message.
         if limit > link.limit + unused && self.connection.flow_receiver(link.id, limit, false).is_ok() {
             link.limit = limit;
@@ -490,18 +528,8 @@ impl Wire for Amqp {
     }
 
     fn close(&mut self) {
-        // Messages that were not stored go back without a failed attempt. All of this fails only if the connection is over.
-        for link in
-            self.links.iter().skip(self.setup.settings.send.len()).flatten().filter(|link| link.count > 0)
-        {
-            let _ = self.connection.settle_incoming(
-                link.id,
-                0,
-                link.count - 1,
-                Some(DeliveryState::Released),
-                true,
-            );
-        }
+        (0..self.links.len()).for_each(|flow| self.release(flow));
+        // It fails only if the connection is over.
         let _ = self.connection.close(None);
     }
 

@@ -1,5 +1,5 @@
 //! A rule that fetches: a flow from the server, and a producer here. MQTT can't give a message back, so a message that finds no
-//! room waits here, unconfirmed, and is published again.
+//! room waits here, unconfirmed, and is published again. AMQP gets them back when they take much memory.
 
 use crate::bridge::{Context, FLOW_BYTES};
 use crate::setup::FlowStatus;
@@ -143,8 +143,10 @@ impl Inflow {
     }
 
     pub(crate) fn take(&mut self, receipt: Receipt, mut message: Box<Incoming>) {
-        // Reports would go to any queue that the message names. Its delay has passed at the server.
-        (message.report, message.delay) = (ReportOptions::default(), None);
+        // Its sender has no right here, so nothing goes to its reply-to in that sender's name. Its delay has passed at the server.
+        let none = ReportOptions::default();
+        message.report = if message.message.reply_to().is_some() { none.not_returned() } else { none };
+        message.delay = None;
         if let Some(to) = &self.to {
             // A dead letter names this address.
             (message.to, message.to_kind) = (Some(to.clone()), None);
@@ -155,6 +157,15 @@ impl Inflow {
 
     /// Gives the engine what it takes, and the server credit for more.
     pub(crate) fn flush(&mut self, cx: &mut Context) {
+        let is_stuck = self.published == 0 && self.sent >= self.limit;
+        if is_stuck && self.bytes >= FLOW_BYTES && self.to.is_some() && self.far == End::Up {
+            // The credit that is left could bring so much that the connection is not read any more. The server keeps them all.
+            cx.wire.detach(self.flow);
+            (self.pending, self.bytes) = (VecDeque::new(), 0);
+            let reason =
+                if self.fault.is_empty() { "this broker takes no messages for now" } else { &self.fault };
+            self.detached(reason.to_owned(), cx);
+        }
         let Some(producer) = self.producer else { return };
         while self.sent < self.limit
             && let Some((_, message)) = self.pending.get(self.published)

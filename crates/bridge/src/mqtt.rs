@@ -81,13 +81,12 @@ impl Mqtt {
         };
         let sending = settings.topics_out().count();
         let rules = settings.topics_out().chain(settings.topics_in());
-        let peer = Some(settings.peer_client_id.as_str()).filter(|id| !id.is_empty());
+        let peer = trail::broker_of(&settings.peer_client_id);
         let mut mqtt = Self {
             version,
             rules: rules.map(|topics| (topics.clone(), topics.remote())).collect(),
             sending,
-            server: peer
-                .map_or_else(|| setup.foreign_server(), |id| trail::broker_of(id).unwrap_or(id).to_owned()),
+            server: peer.map_or_else(|| setup.foreign_server(), str::to_owned),
             accepted: None,
             has_session: false,
             unsubscribed: (sending..sending + settings.topics_in().count()).collect(),
@@ -193,7 +192,9 @@ impl Mqtt {
         let Some(Some((flow, ticket))) = self.in_flight.remove(&ack.id) else { return };
         let said = || words(ack.reason, ack.properties.as_deref());
         let outcome = match ack.reason {
-            reason::QUOTA_EXCEEDED => Outcome::Deferred(format!("the server refuses messages: {}", said())),
+            reason::QUOTA_EXCEEDED | reason::UNSPECIFIED | reason::IMPLEMENTATION_SPECIFIC => {
+                Outcome::Deferred(format!("the server refuses messages: {}", said()))
+            }
             code if reason::is_failure(code) => {
                 Outcome::Rejected(format!("the server rejects it: {}", said()))
             }
@@ -234,12 +235,12 @@ impl Mqtt {
                 match converted {
                     Err(refusal) => Heard::Warning(format!("a message of '{topic}' is dropped: {refusal}")),
                     Ok(message)
-                        if Trail::of(&message.message).has(&trail::place(&here, &self.setup.broker)) =>
+                        if Trail::of(&message.message).has(&trail::topic(&here, &self.setup.broker)) =>
                     {
                         Heard::Looped
                     }
                     Ok(mut message) => {
-                        trail::mark(&mut message.message, &trail::place(&topic, &self.server));
+                        trail::mark(&mut message.message, &trail::topic(&topic, &self.server));
                         return self.events.push(Heard::Message {
                             flow,
                             receipt,
@@ -260,7 +261,7 @@ impl Mqtt {
         let channel = annotations.channel.as_ref().map(|(name, _)| &**name);
         let here = annotations.topic.as_deref().or(channel).map_or_else(|| rule.local(), str::to_owned);
         let topic = with_prefix(&here, &rule.local_prefix, &rule.remote_prefix);
-        let (trail, here) = (Trail::of(message), trail::place(&here, &self.setup.broker));
+        let (trail, here) = (Trail::of(message), trail::topic(&here, &self.setup.broker));
         if trail.has(&here) || trail.has_been_at(&topic, &self.server) {
             return Err(Outcome::Looped);
         }
@@ -433,7 +434,7 @@ impl Wire for Mqtt {
         u64::MAX
     }
 
-    fn send(&mut self, flow: usize, delivery: &Delivery) -> bool {
+    fn send(&mut self, flow: usize, delivery: &Delivery, _: bool) -> bool {
         let window = self.accepted.as_ref().and_then(|limits| limits.receive_maximum).unwrap_or(u16::MAX);
         if self.is_closed
             || !self.unsubscribed.is_empty()

@@ -11,6 +11,9 @@ use postroad_engine_api::{
 use postroad_model::definition::Outlet;
 use std::collections::VecDeque;
 
+/// Rejections in a row after which the cause is more likely the rule than each message.
+const MOST_REJECTED: u32 = 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// It waits for its next attempt.
@@ -56,6 +59,8 @@ pub(crate) struct Outflow {
     /// Failures in a row, and the reason of the last one.
     failures: u32,
     fault: String,
+    /// Messages that were rejected since the last confirmed one, or since the attach.
+    rejected: u32,
     doubt: Doubt,
     /// Time without a change: since the last outcome, or since it became idle or busy.
     quiet_since: Option<u64>,
@@ -81,6 +86,7 @@ impl Outflow {
             accepted: None,
             failures: 0,
             fault: String::new(),
+            rejected: 0,
             doubt: status.doubt,
             quiet_since: None,
             stall: "",
@@ -114,6 +120,11 @@ impl Outflow {
                 cx.wire.attach(self.flow, false);
             }
             Phase::Attaching(_) if is_due => self.fail("the server does not answer the attach".into(), cx),
+            // The other flows wait for the outcome of a suspect.
+            Phase::Running | Phase::Draining if self.given > 0 && quiet >= dead && self.doubt.is_probing => {
+                self.doubt = Doubt::default();
+                self.fail("the server confirms nothing".into(), cx);
+            }
             Phase::Running if self.given > 0 && quiet >= dead => self.stall = "the server confirms nothing",
             Phase::Running if self.given == 0 && quiet >= 1_000 => {
                 (self.failures, self.fault) = (0, String::new());
@@ -133,7 +144,7 @@ impl Outflow {
     }
 
     pub(crate) fn opened(&mut self, consumer: ConsumerKey, is_queue: bool) {
-        self.is_queue = is_queue;
+        (self.is_queue, self.rejected) = (is_queue, 0);
         (self.phase, self.consumer, self.quiet_since) = (Phase::Running, Some(consumer), None);
     }
 
@@ -152,8 +163,9 @@ impl Outflow {
     /// Sends at most so many messages.
     pub(crate) fn send(&mut self, most: usize, cx: &mut Context) {
         for _ in 0..most {
-            let is_sent =
-                |it: &mut Box<Delivery>| self.phase == Phase::Running && cx.wire.send(self.flow, it);
+            let is_sent = |it: &mut Box<Delivery>| {
+                self.phase == Phase::Running && cx.wire.send(self.flow, it, self.is_queue)
+            };
             let Some(delivery) = self.held.pop_front_if(is_sent) else { return };
             cx.counters.repeated_total += u64::from(delivery.delivery_count > 0);
             self.quiet_since = self.quiet_since.filter(|_| self.given > 0);
@@ -212,25 +224,32 @@ impl Outflow {
             Outcome::Confirmed => {
                 cx.counters.forwarded_total += 1;
                 self.accept(tag, cx);
-                self.failures = 0;
+                (self.failures, self.rejected) = (0, 0);
                 if self.phase == Phase::Running {
                     self.fault.clear();
                 }
             }
             Outcome::Looped => {
                 cx.counters.looped_total += 1;
+                if self.is_queue {
+                    cx.warn(format!(
+                        "a message stays in {}: it has crossed there before",
+                        self.outlet.address
+                    ));
+                }
                 // In a queue it stays for other consumers. A subscription has only a copy.
                 let stays =
                     Settlement::Modified { failed: false, undeliverable_here: true, annotations: None };
                 if self.is_queue { self.settle((tag, tag), stays, cx) } else { self.accept(tag, cx) }
             }
-            Outcome::Rejected(reason) => {
+            Outcome::Rejected(reason) if self.rejected < MOST_REJECTED => {
+                self.rejected += 1;
                 cx.counters.rejected_total += 1;
                 cx.warn(format!("a message of {} became a dead letter: {reason}", self.outlet.address));
                 let reason = Some(format!("bridge '{}': {reason}", cx.setup.name));
                 self.settle((tag, tag), Settlement::Rejected { reason }, cx);
             }
-            Outcome::Deferred(reason) => {
+            Outcome::Deferred(reason) | Outcome::Rejected(reason) => {
                 self.phase = Phase::Draining;
                 cx.note_fault(&self.outlet.address, &mut self.fault, reason);
             }

@@ -102,8 +102,8 @@ pub(crate) trait Wire: std::fmt::Debug {
     /// Messages that the server lets a flow send ahead.
     fn credit(&self, flow: usize) -> u64;
 
-    /// Sends a message; false if it has to wait. Answer: `Outcome`.
-    fn send(&mut self, flow: usize, delivery: &Delivery) -> bool;
+    /// Sends a message of a queue or of a subscription; false if it has to wait. Answer: `Outcome`.
+    fn send(&mut self, flow: usize, delivery: &Delivery, is_of_queue: bool) -> bool;
 
     /// Lets the server send so many messages beyond those that have come.
     fn grant(&mut self, flow: usize, room: u64);

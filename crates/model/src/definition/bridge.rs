@@ -8,6 +8,7 @@ use crate::name::check_object_name;
 use crate::refusal::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A bridge is a client of its own broker. Its client id and its user are this and its name. No user who logs in has such a name.
 pub const BRIDGE_CLIENT: &str = "$bridge|";
@@ -158,7 +159,7 @@ pub struct BridgeSettings {
     pub session_expiry: u32,
     /// MQTT 3.1.1: connect as a bridge, so that the server sends nothing back and keeps the retain flag. Some servers refuse that.
     pub bridge_mode: bool,
-    /// MQTT 3.1.1: the client id with which the server's own bridge connects to this broker. Its messages are not sent back.
+    /// MQTT 3.1.1: the client id of the server's own bridge to this broker, like postroad:SERVER:BRIDGE. Its messages are not sent back.
     pub peer_client_id: String,
     /// Unconfirmed messages of one rule, at most.
     #[schemars(range(min = 1, max = 10_000))]
@@ -203,15 +204,15 @@ pub struct Outlet {
     pub subscription: String,
 }
 
-/// Names that tell rules apart, and stay when other rules come and go: each address, and a number behind a repeated one.
-#[must_use]
-pub fn rule_names<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let all: Vec<&str> = addresses.collect();
-    let name = |(at, address): (usize, &&str)| match all[..at].iter().filter(|it| *it == address).count() {
-        0 => (*address).to_owned(),
-        before => format!("{address} ({})", before + 1),
-    };
-    all.iter().enumerate().map(name).collect()
+impl Outlet {
+    /// The name depends on no other rule, and not on the target: a corrected target gets the backlog.
+    fn new(address: String, selector: Option<&str>) -> Self {
+        // FNV-1a. The name is stored, so this never changes.
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        let hash = selector.map(|text| text.bytes().fold(0xcbf2_9ce4_8422_2325, mix));
+        let subscription = hash.map_or_else(|| address.clone(), |hash| format!("{address} {hash:016x}"));
+        Self { address, selector: selector.map(str::to_owned), subscription }
+    }
 }
 
 impl BridgeSettings {
@@ -243,12 +244,24 @@ impl BridgeSettings {
     /// The places from which it takes messages, in the order of `send` or of [`Self::topics_out`].
     #[must_use]
     pub fn outlets(&self) -> Vec<Outlet> {
-        let sent = self.send.iter().map(|rule| (rule.from.clone(), rule.selector().map(str::to_owned)));
-        let published = self.topics_out().map(|topics| (format!("topic://{}", topics.local()), None));
-        let all: Vec<_> = sent.chain(published).collect();
-        let names = rule_names(all.iter().map(|(address, _)| address.as_str()));
-        let outlet = |((address, selector), subscription)| Outlet { address, selector, subscription };
-        all.into_iter().zip(names).map(outlet).collect()
+        let sent = self.send.iter().map(|rule| Outlet::new(rule.from.clone(), rule.selector()));
+        sent.chain(self.topics_out().map(|topics| Outlet::new(format!("topic://{}", topics.local()), None)))
+            .collect()
+    }
+
+    /// Two rules must not share a subscription, here or at the server.
+    fn bad_repetition(&self) -> Option<Fault> {
+        let outlets = self.outlets();
+        let here = outlets.iter().map(|outlet| (true, &outlet.subscription, &outlet.address));
+        let topics = self.fetch.iter().filter(|rule| rule.kind == DestinationKind::Topic);
+        let mut seen = BTreeSet::new();
+        let mut all = here.chain(topics.map(|rule| (false, &rule.from, &rule.from)));
+        let (_, _, address) = all.find(|(sends, name, _)| !seen.insert((*sends, *name)))?;
+        Some(Fault::new(
+            "",
+            format!("has two rules that take the same from '{address}'"),
+            "give the second one a bridge of its own",
+        ))
     }
 
     fn bad_address(&self) -> Option<Fault> {
@@ -307,11 +320,30 @@ impl Settings for BridgeSettings {
         let id = ids.into_iter().find(|(_, id)| id.len() > 255 || id.contains(char::is_control));
         let id =
             id.map(|(setting, _)| Fault::new(setting, "can't be used", "write at most 255 bytes of text"));
+        let peer = Some(&self.peer_client_id).filter(|id| {
+            !id.is_empty() && id.strip_prefix("postroad:").is_none_or(|rest| !rest.contains(':'))
+        });
+        let peer = peer.map(|_| {
+            Fault::new(
+                "peer_client_id",
+                "can't be recognised",
+                "give that bridge an id like postroad:SERVER:BRIDGE",
+            )
+        });
         let auth = self.auth.as_ref().and_then(LinkAuth::fault);
-        [self.bad_address(), self.bad_lists(), self.bad_rule(), id, auth, self.backoff.fault()]
-            .into_iter()
-            .flatten()
-            .collect()
+        [
+            self.bad_address(),
+            self.bad_lists(),
+            self.bad_rule(),
+            self.bad_repetition(),
+            id,
+            peer,
+            auth,
+            self.backoff.fault(),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 }
 
@@ -338,10 +370,15 @@ mod tests {
     }
 
     #[test]
-    fn rules_with_one_address_have_subscriptions_of_their_own() {
-        let send = json!([{ "from": "a" }, { "from": "b" }, { "from": "a", "to": "c" }]);
-        let outlets = read(&json!({ "address": "amqp://h", "send": send })).unwrap().outlets();
-        assert_eq!(outlets.iter().map(|it| &*it.subscription).collect::<Vec<_>>(), ["a", "b", "a (2)"]);
+    fn a_subscription_keeps_its_name_whatever_the_other_rules_are() {
+        let names = |send: Value| {
+            let outlets = read(&json!({ "address": "amqp://h", "send": send })).map(|it| it.outlets());
+            outlets.map(|all| all.into_iter().map(|it| it.subscription).collect::<Vec<_>>())
+        };
+        let (plain, chosen) = (json!({ "from": "a" }), json!({ "from": "a", "to": "c", "selector": "a" }));
+        assert_eq!(names(json!([plain, chosen])).unwrap(), ["a", "a af63dc4c8601ec8c"]);
+        assert_eq!(names(json!([chosen])).unwrap(), ["a af63dc4c8601ec8c"]);
+        assert_eq!(names(json!([plain, { "from": "a", "to": "c" }])), Err(Code::BadValue));
     }
 
     #[test]

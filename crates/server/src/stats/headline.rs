@@ -28,6 +28,8 @@ const SENTENCES: &[(&str, Sentence)] = &[
         counted(count, "link is", "links are", way)
     }),
     ("LINK_REFUSED", |(count, _), _| counted(count, "neighbour refuses", "neighbours refuse", "messages.")),
+    ("BRIDGE_CUT", |(count, _), _| counted(count, "bridge is", "bridges are", "cut.")),
+    ("BRIDGE_REFUSED", |(count, _), _| counted(count, "bridge has", "bridges have", "a rule that waits.")),
     ("XMITQ_UNSERVED", |(count, _), _| {
         counted(count, "transmission queue has", "transmission queues have", "messages and no link.")
     }),
