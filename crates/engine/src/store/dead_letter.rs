@@ -341,7 +341,8 @@ impl Broker {
             text: cut_short(&refusal.message),
             expires: std::mem::take(&mut facts.expires),
         };
-        let extra = Extra { dead: Some(Box::new(dead)), ..Extra::default() };
+        let report = message.report.only_marks();
+        let extra = Extra { dead: Some(Box::new(dead)), report, ..Extra::default() };
         let body = self.storage.state.bodies.next_id();
         self.storage.state.bodies.insert(body, message.message.clone());
         self.store_event(dead_store, body, &facts, Some(Arc::new(extra)));
