@@ -164,7 +164,8 @@ def test_nothing_is_lost_when_each_end_is_killed_under_load(near, far, capsys):
     define(near, line.url, auth=near.auth, prefetch=200,
            send=[{"from": "out", "to": far.queue("there")}], fetch=[{"from": far.queue("back"), "to": "in"}])
     for part, victim in enumerate([far, near], 1):
-        eventually(lambda part=part: min(COUNT - near.depth("out", "queues"), near.depth("in", "queues")) >= part * COUNT // 10, True, START_S)
+        least = part * COUNT // 10
+        eventually(lambda least=least: min(COUNT - near.depth("out", "queues"), near.depth("in", "queues")) >= least, True, START_S)
         assert near.depth("out", "queues") > 0 and near.depth("in", "queues") < COUNT
         victim.kill(), line.cut(), victim.start()
     near.api.must("PATCH", "bridges", "far", body={"address": [far.url]})

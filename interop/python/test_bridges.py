@@ -233,7 +233,9 @@ def test_logins_rights_and_passwords(make_broker, tmp_path):
     assert [word for word in ("wrong-word", "app-word", "url-word") if word in said] == []
 
 
-@pytest.mark.parametrize("scheme, rules", [("amqp", {"send": [{"from": "topic://t", "kind": "topic"}]}), ("mqtt", {"topics": [{"filter": "t"}]})])
+@pytest.mark.parametrize("scheme, rules", [
+    ("amqp", {"send": [{"from": "topic://t", "kind": "topic"}]}), ("mqtt", {"topics": [{"filter": "t"}]}),
+])
 def test_over_tls_the_server_must_have_a_known_authority(near, make_broker, scheme, rules):
     [port] = free_ports(1)
     tls = '[tls]\ncertificate = "tls/broker.pem"\nkey = "tls/broker.key"\n[[channel]]\nname = "t"\n'

@@ -59,7 +59,8 @@ def test_topics_cross_with_prefixes_and_retained_messages_and_nothing_comes_back
     assert heard(device(far.port, "site/line/state")) == ("site/line/state", "kept here")
     assert heard(device(broker.mqtt_port, "plant/line/plan")) == ("plant/line/plan", "kept there")
     # Each side hears each message once. An echo would come before the next one.
-    for sender, topic, body, retain in [(here, "plant/line/1", "a", False), (there, "site/line/plan", "", True), (here, "plant/line/state", "", True)]:
+    sent = [(here, "plant/line/1", "a", False), (there, "site/line/plan", "", True), (here, "plant/line/state", "", True)]
+    for sender, topic, body, retain in sent:
         sender.publish(topic, body, qos=1, retain=retain)
         rest = topic.split("/", 1)[1]
         assert (heard(here), heard(there)) == ((f"plant/{rest}", body), (f"site/{rest}", body))

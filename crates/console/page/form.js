@@ -75,7 +75,8 @@ const labelled = (name) =>
 function Input({ name, setting, text, write, editor }) {
   const usual = written(setting, setting['x-default']);
   const help = html`<small>${setting.description} ${EXAMPLES[setting['x-kind'] ?? '']}</small>`;
-  if (editor) return html`<fieldset><legend>${labelled(name)}</legend>${editor(text, write, setting)}${help}</fieldset>`;
+  if (editor)
+    return html`<fieldset><legend>${labelled(name)}</legend>${editor(text, write, setting)}${help}</fieldset>`;
   const choices = setting.type[0] === 'boolean' ? [null, 'true', 'false'] : setting.enum;
   /** @param {string?} word */
   const option = (word) =>

@@ -2,7 +2,21 @@
 import { ask, post, query, segment, session, useRights } from './api.js';
 import { BrokerChoice, Plain, Sheet, Table, typing, usePages } from './controls.js';
 import { SettingsForm, ticks, Warnings, words } from './form.js';
-import { Command, clock, count, Fault, Field, Head, line, Nothing, Panel, plural, State, Sure, useAction } from './parts.js';
+import {
+  Command,
+  clock,
+  count,
+  Fault,
+  Field,
+  Head,
+  line,
+  Nothing,
+  Panel,
+  plural,
+  State,
+  Sure,
+  useAction,
+} from './parts.js';
 import { html, useState } from './preact.js';
 
 /**
@@ -33,7 +47,8 @@ export function Things({ kind, at, title, empty, columns, given, actions, loses 
   /** @param {any} thing */
   const tools = (thing) => {
     const lost = loses?.(thing) ?? 0;
-    const remove = () => ask(`${kind.path}/${segment(thing.name)}${lost ? '?discard=true' : ''}`, { at, method: 'DELETE' });
+    const remove = () =>
+      ask(`${kind.path}/${segment(thing.name)}${lost ? '?discard=true' : ''}`, { at, method: 'DELETE' });
     const also = lost ? ` and ${plural(lost, 'waiting message')}` : '';
     return html`<span class="tools">${actions?.(thing, action.run)}
       <${Plain} label="Settings" onClick=${() => setOpen({ thing })}/>
