@@ -74,7 +74,7 @@ def test_nothing_is_lost_when_each_end_is_killed_and_repeats_are_recognised(near
     put(near, "out", *range(100))
     await_depths(far, there=100)
     await_bridge(near, given=100)
-    far.restart(), line.cut()
+    line.down(), far.restart(), line.up()
     await_depths(near, out=0)
     await_depths(far, there=200)
     await_bridge(near, repeated_total=100)
@@ -88,7 +88,7 @@ def test_nothing_is_lost_when_each_end_is_killed_and_repeats_are_recognised(near
     for number in range(100):
         sender.send(number, id=f"m-{number}", durable=True)
     await_depths(near, **{"in": 100})
-    near.kill(), line.cut(), near.start()
+    line.down(), near.restart(), line.up()
     await_depths(far, back=0)
     await_bridge(near, duplicates_total=100, repeated_total=100)
     await_depths(near, **{"in": 100})
@@ -110,6 +110,7 @@ def test_topics_and_channels_wait_from_the_definition_on_and_go_only_with_consen
     assert near.cli("bridge", "start", "far").returncode == 0
     assert sorted(take(far, "there", 2)) == ["news", "order"]
     eventually(lambda: far.api.must("GET", "status")["named_objects"], 1)
+    await_bridge(near, waiting=0, given=0)
     assert near.cli("bridge", "stop", "far").returncode == 0
     put(far, "prices", "price"), put(near, "orders", "second")
     await_bridge(near, state="stopped", waiting=1)

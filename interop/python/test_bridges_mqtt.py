@@ -90,7 +90,7 @@ def test_nothing_is_lost_when_each_end_is_killed(broker, make_mosquitto, protoco
     sender = device(broker.mqtt_port)
     publish_all(sender, "up", bodies[:30])
     eventually(lambda: shown(broker)["given"] > 0)
-    far.kill()
+    line.down(), far.kill(), line.up()
     publish_all(sender, "up", bodies[30:])
     sender.leave()
     await_bridge(broker, waiting=60)
@@ -106,7 +106,7 @@ def test_nothing_is_lost_when_each_end_is_killed(broker, make_mosquitto, protoco
     publish_all(sender, "down", bodies)
     sender.leave()
     eventually(lambda: shown(broker)["fetched_total"] > 1)
-    broker.kill(), far.save(), far.kill(), line.cut()
+    line.down(), broker.kill(), far.save(), far.kill(), line.up()
     far.start(), broker.start()
     for name, port, wanted in [("sent", far.port, bodies), ("fetched", broker.mqtt_port, ["first", *bodies])]:
         reader = device(port, **lasting)
