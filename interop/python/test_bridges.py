@@ -153,6 +153,15 @@ def test_large_messages_for_a_full_queue_here_stay_at_the_server(near, far):
     await_depths(near, out=0), await_depths(far, full=70)
 
 
+def test_a_fetched_message_is_not_returned_to_its_reply_to(near, far):
+    near.queues("in", max_message_size="1KiB"), near.queues("payments"), far.queues("in")
+    define(near, far.url, fetch=[{"from": "in"}])
+    put(far, "in", "x" * 2_000, reply_to="payments")
+    await_depths(near, DLQ=1)
+    answer = near.api.must("POST", "dead-letters", body={"action": "return"})
+    assert (answer["resent"], len(answer["stuck"]), near.depth("payments", "queues")) == (0, 1, 0)
+
+
 def test_an_address_that_is_refused_or_full_holds_up_no_other(near, far):
     near.queues("missing", "full", "good", "tight", capacity=100), far.queues("good", "tight", "lost")
     far.queues("full", capacity=2), near.queues("tight", capacity=2)
