@@ -45,6 +45,7 @@ const TESTS: &[Lane] = &[
     &[
         stage("java", |workspace, report| interop::run(workspace, &["java".into()], report)),
         stage("activemq", activemq::ci),
+        stage("neighbours", |workspace, report| interop::neighbours(workspace, "not long", report)),
         stage("node", |workspace, report| interop::run(workspace, &["node".into()], report)),
         stage("go", |workspace, report| interop::run(workspace, &["go".into()], report)),
         stage("console", |workspace, report| interop::run(workspace, &["console".into()], report)),
@@ -66,6 +67,7 @@ const LONG: Lane = &[
     stage("releases", releases::run),
     stage("imports", interop::imports),
     stage("bridges", interop::bridges),
+    stage("mixed networks", |workspace, report| interop::neighbours(workspace, "long", report)),
     stage("many queues", interop::many_queues),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),
     stage("long soaks", soak::long),

@@ -63,6 +63,12 @@ pub(crate) fn bridges(workspace: &Workspace, report: &mut Report) -> Result<(), 
     report.suite("bridges", Runner::Pytest, &mut pytest)
 }
 
+/// Links to real ActiveMQ brokers, and their drain: the tests with these marks.
+pub(crate) fn neighbours(workspace: &Workspace, marks: &str, report: &mut Report) -> Result<(), String> {
+    let mut pytest = Suites::prepare(workspace, false)?.pytest("neighbours")?;
+    report.suite("neighbours", Runner::Pytest, pytest.args(["-m", marks]))
+}
+
 /// The tests of the JMS specification against Artemis, to compare. Where it fails is said in docs/jms.md.
 fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let data = workspace.output().join("interop").join(format!("artemis-{}", std::process::id()));

@@ -4,16 +4,19 @@ use crate::advisory::Advisories;
 use crate::connect::{Beats, Peer, Stage};
 use crate::consume::Consumers;
 use crate::fault::{Class, Fault, required};
+use crate::link::{Link, Meeting};
 use crate::send::Sending;
 use crate::temporary::Temporaries;
 use crate::transaction::Transactions;
 use crate::wildcard::is_passed_over;
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo};
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_openwire::{ConnectionError, ExceptionResponse, Frames, Head, RemoveInfo, Response, Structure};
+use postroad_openwire::{
+    ConnectionError, DecodeError, ExceptionResponse, Frames, Head, RemoveInfo, Response, Structure,
+};
 use postroad_wire::{Budget, Outgoing, Output, Share};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -91,6 +94,11 @@ pub struct Adapter {
     pub(crate) consumers: Consumers,
     pub(crate) temporaries: Temporaries,
     pub(crate) advisories: Advisories,
+    /// The handshake, if the peer is a broker, and the link once it runs.
+    pub(crate) meeting: Option<Box<Meeting>>,
+    pub(crate) link: Option<Box<Link>>,
+    /// Bytes of a neighbour's frame that are passed over, because it is too large.
+    skipping: usize,
 }
 
 impl Adapter {
@@ -118,6 +126,9 @@ impl Adapter {
             consumers: Consumers::default(),
             temporaries: Temporaries::default(),
             advisories: Advisories::default(),
+            meeting: None,
+            link: None,
+            skipping: 0,
         }
     }
 
@@ -152,17 +163,19 @@ impl Adapter {
     }
 
     fn carry_out(&mut self, frame: &Structure, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
+        if let Some(link) = &mut self.link {
+            return link.frame(frame, self.now_ms).map(|()| Progress::Asked);
+        }
         match (frame, self.stage) {
             (Structure::WireFormatInfo(info), Stage::Fresh) => self.on_format(info),
             (_, Stage::Fresh) => Err(Fault::fatal("the first frame is not WireFormatInfo")),
+            _ if self.is_call() => self.on_answer(frame, commands).map(|_| Progress::Asked),
             // A client that fails over says that it can, and may repeat responses that it made for itself.
             (Structure::KeepAliveInfo(_) | Structure::ConnectionControl(_) | Structure::Response(_), _) => {
                 Ok(Progress::Done)
             }
             (Structure::ShutdownInfo(_), _) => self.on_shutdown(commands),
-            (Structure::BrokerInfo(_), _) => Err(Fault::fatal(
-                "this broker takes no network connector of ActiveMQ: only clients can connect",
-            )),
+            (Structure::BrokerInfo(info), _) => self.on_connector(info),
             (Structure::ConnectionInfo(info), Stage::Greeted) => self.on_connection(info, commands),
             (Structure::RemoveInfo(_), Stage::Greeted) if self.peer.user.is_some() => Ok(Progress::Done),
             (other, Stage::Greeted) => {
@@ -244,6 +257,13 @@ impl Adapter {
         if self.stage == Stage::Over {
             return;
         }
+        // The state of its link shows the reason.
+        let has_link = self.is_call() || self.link.is_some();
+        if let Some(meeting) = self.meeting.as_mut().filter(|_| has_link) {
+            meeting.note_end(&fault.text);
+            self.refuse_broker(fault);
+            return self.leave(commands);
+        }
         let (peer, client) = (&self.peer.address, &self.peer.client_id);
         tracing::warn!(%peer, %client, error = fault.text, "a connection was ended");
         self.peer.is_reported = true;
@@ -311,6 +331,9 @@ impl ProtocolAdapter for Adapter {
         self.now_ms = now_ms;
         self.note_life(now_ms);
         while !matches!(self.stage, Stage::LoggingIn | Stage::Over) {
+            let skipped = self.skipping.min(bytes.len());
+            bytes.advance(skipped);
+            self.skipping -= skipped;
             let message = if self.peer.user.is_some() { self.config.max_message } else { 0 };
             match postroad_openwire::decode(bytes, message.saturating_add(BESIDE_MESSAGE)) {
                 Ok(Some(frame)) => {
@@ -318,9 +341,23 @@ impl ProtocolAdapter for Adapter {
                     self.proceed(commands);
                 }
                 Ok(None) => break,
+                // The message gets no answer, and others go on.
+                Err(DecodeError::TooLarge { size, .. }) if self.link.is_some() => {
+                    // The length, the type and the command's number come before this flag.
+                    let Some(&waits) = bytes.get(9) else { break };
+                    self.skipping = size.saturating_add(size_of::<u32>());
+                    self.link.iter_mut().for_each(|link| link.note_too_large(size, waits != 0));
+                }
+                Err(error) if self.is_call() && self.stage == Stage::Fresh => {
+                    let text = format_args!(
+                        "the server there does not speak OpenWire ({error}): correct the address, or write openwires:// for TLS"
+                    );
+                    self.fail(Reply(None), &Fault::fatal(text), commands);
+                }
                 Err(error) => self.fail(Reply(None), &error.into(), commands),
             }
         }
+        self.flush_link(commands);
         self.undecoded = bytes.len();
         self.take_share(commands);
         if self.stage == Stage::Over {
@@ -331,6 +368,12 @@ impl ProtocolAdapter for Adapter {
     fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
         if effect.conn() != Some(self.conn) || self.stage == Stage::Over {
             return;
+        }
+        if self.meeting.is_some() {
+            if let Err(fault) = self.link_effect(effect, commands) {
+                self.fail(Reply(None), &fault, commands);
+            }
+            return self.proceed(commands);
         }
         match effect {
             Effect::Deliver(delivery) => return self.on_delivery(&delivery, commands),
@@ -382,6 +425,7 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
+        self.flush_link(commands);
         if out.is_empty()
             && let Some(bytes) = self.outgoing.take_written()
             && self.stage != Stage::Over
@@ -391,11 +435,14 @@ impl ProtocolAdapter for Adapter {
         self.advisories.note_waiting(out.len() + self.answers);
         self.answers = 0;
         self.out.take().for_each(|chunk| out.push(chunk));
+        self.link.iter_mut().flat_map(|link| link.line.frames.take()).for_each(|chunk| out.push(chunk));
         self.outgoing.polled(0);
     }
 
     fn is_clogged(&self) -> bool {
-        self.answers >= CLOGGED_FROM || !self.waiting.is_empty()
+        self.answers >= CLOGGED_FROM
+            || !self.waiting.is_empty()
+            || self.link.as_ref().is_some_and(|link| link.is_clogged())
     }
 
     fn note_life(&mut self, now_ms: u64) {
@@ -405,7 +452,13 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn next_deadline(&self) -> Option<u64> {
-        let next = self.beats.next().into_iter().chain(self.consumers.next_timeout()).min();
+        let next = self
+            .beats
+            .next()
+            .into_iter()
+            .chain(self.consumers.next_timeout())
+            .chain(self.link.as_ref().map(|link| link.next_tick()))
+            .min();
         next.filter(|_| self.stage != Stage::Over)
     }
 
@@ -414,11 +467,24 @@ impl ProtocolAdapter for Adapter {
         if self.stage != Stage::Over {
             self.end_pulls(commands);
             self.beat(commands);
+            self.link.iter_mut().for_each(|link| link.tick(now_ms));
+            self.flush_link(commands);
         }
     }
 
     fn lost(&mut self, commands: &mut Vec<Command>) {
         self.leave(commands);
+    }
+
+    fn note_end(&mut self, reason: &str) {
+        self.meeting.iter_mut().for_each(|meeting| meeting.note_end(reason));
+    }
+
+    fn unanswered(&self) -> Option<String> {
+        self.meeting
+            .as_ref()
+            .filter(|_| self.is_call() && self.peer.user.is_none())
+            .map(|meeting| meeting.unanswered())
     }
 
     fn is_closed(&self) -> bool {
@@ -451,7 +517,10 @@ impl ProtocolAdapter for Adapter {
             return;
         }
         let opened = match login {
-            Login::Accepted { .. } => self.open(self.peer.login.clone().unwrap_or_default(), commands),
+            Login::Accepted { brokers } => {
+                self.peer.brokers = Arc::clone(brokers);
+                self.open(self.peer.login.clone().unwrap_or_default(), commands)
+            }
             Login::Company { user } => self.open(user.clone(), commands),
             Login::Refused => Err(Fault::login("unknown user or wrong password")),
             Login::Denied(why) | Login::Unavailable(why) => Err(Fault::login(why)),

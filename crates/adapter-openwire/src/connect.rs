@@ -51,6 +51,10 @@ pub(crate) struct Peer {
     /// Its user, once the engine knows the connection.
     pub(crate) user: Option<String>,
     pub(crate) checks_user_ids: bool,
+    /// The brokers that may log in as its user.
+    pub(crate) brokers: std::sync::Arc<[String]>,
+    /// The largest frame that it takes, in bytes.
+    pub(crate) max_frame: usize,
     /// Waits until it is signed on.
     pub(crate) reply: Reply,
     pub(crate) connection_id: String,
@@ -114,25 +118,30 @@ impl Adapter {
         if let Some(&Primitive::Long(ms @ 1..)) = option("MaxInactivityDuration") {
             self.beats.agreed = Some(ms.cast_unsigned().clamp(MIN_SILENCE_MS, MAX_SILENCE_MS));
         }
-        let long = |number: u64| Primitive::Long(i64::try_from(number).unwrap_or(i64::MAX));
-        let options = [
-            ("MaxInactivityDuration", long(MAX_SILENCE_MS)),
-            ("MaxInactivityDurationInitalDelay", long(FIRST_SILENCE_MS)),
-            ("MaxFrameSize", long(self.config.max_message.saturating_add(BESIDE_MESSAGE) as u64)),
-            ("TcpNoDelayEnabled", Primitive::Boolean(true)),
-            ("ProviderName", Primitive::String("Postroad".to_owned())),
-        ];
-        let options = Some(encode_map(&options.map(|(name, value)| (name.to_owned(), value))));
-        self.send(WireFormatInfo { magic: MAGIC, version: *VERSIONS.end(), options });
+        self.peer.max_frame = match option("MaxFrameSize") {
+            Some(&Primitive::Long(size @ 1..)) => usize::try_from(size).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        };
+        if !self.is_call() {
+            self.offer_format();
+        } else if matches!(option("ProviderName"), Some(Primitive::String(name)) if name == "Postroad") {
+            return Err(Fault::fatal(crate::link::IS_POSTROAD));
+        }
         if info.version < *VERSIONS.start() {
             let (version, first, last) = (info.version, VERSIONS.start(), VERSIONS.end());
             return Err(Fault::fatal(format_args!(
                 "the client speaks OpenWire {version}, and this broker {first} to {last}: use a newer client"
             )));
         }
-        self.introduce(self.config.broker.clone());
+        if !self.is_call() {
+            self.introduce(self.config.broker.clone());
+        }
         self.stage = Stage::Greeted;
         Ok(Progress::Done)
+    }
+
+    pub(crate) fn offer_format(&mut self) {
+        self.out.push(&format(self.config.max_message).into());
     }
 
     /// Transaction managers prepare only one of two connections whose brokers have the same id. Two brokers may have the same name,
@@ -176,9 +185,11 @@ impl Adapter {
 
     /// The login is good.
     pub(crate) fn open(&mut self, user: String, commands: &mut Vec<Command>) -> Result<(), Fault> {
-        self.peer.user = Some(user.clone());
-        self.beats.heard = self.now_ms;
-        self.beats.patience = self.beats.agreed.map(|agreed| agreed + FIRST_SILENCE_MS);
+        if self.meeting.is_some() {
+            self.meet(user, commands);
+            return Ok(());
+        }
+        self.note_login(user.clone());
         let client = Client {
             id: self.peer.client_id.clone(),
             user,
@@ -188,6 +199,12 @@ impl Adapter {
         };
         commands.push(Command::Connect { conn: self.conn, client });
         self.sign_on(commands)
+    }
+
+    pub(crate) fn note_login(&mut self, user: String) {
+        self.peer.user = Some(user);
+        self.beats.heard = self.now_ms;
+        self.beats.patience = self.beats.agreed.map(|agreed| agreed + FIRST_SILENCE_MS);
     }
 
     fn sign_on(&mut self, commands: &mut Vec<Command>) -> Result<(), Fault> {
@@ -250,6 +267,11 @@ impl Adapter {
     /// Tells the engine that the client is gone, once.
     pub(crate) fn leave(&mut self, commands: &mut Vec<Command>) {
         if self.peer.user.is_some() && self.stage != Stage::Over {
+            commands.extend(
+                self.meeting
+                    .as_ref()
+                    .map(|meeting| Command::LinkLost { conn: self.conn, reason: meeting.reason() }),
+            );
             commands.push(Command::Disconnect { conn: self.conn });
         }
         self.stage = Stage::Over;
@@ -260,6 +282,8 @@ impl Adapter {
         if self.beats.given_up_at().is_some_and(|at| at <= self.now_ms) {
             let text = match self.stage {
                 Stage::LoggingIn | Stage::SigningOn => None,
+                _ if self.link.is_some() => Some("ActiveMQ was silent for longer than was agreed"),
+                _ if self.is_call() => Some("the server there did not answer in time"),
                 _ if self.peer.user.is_none() => {
                     Some("the client did not log in within login_timeout: start its connection sooner")
                 }
@@ -275,4 +299,18 @@ impl Adapter {
             self.send(KeepAliveInfo::default());
         }
     }
+}
+
+/// Our first frame.
+pub(crate) fn format(max_message: usize) -> WireFormatInfo {
+    let long = |number: u64| Primitive::Long(i64::try_from(number).unwrap_or(i64::MAX));
+    let options = [
+        ("MaxInactivityDuration", long(MAX_SILENCE_MS)),
+        ("MaxInactivityDurationInitalDelay", long(FIRST_SILENCE_MS)),
+        ("MaxFrameSize", long(max_message.saturating_add(BESIDE_MESSAGE) as u64)),
+        ("TcpNoDelayEnabled", Primitive::Boolean(true)),
+        ("ProviderName", Primitive::String("Postroad".to_owned())),
+    ];
+    let options = Some(encode_map(&options.map(|(name, value)| (name.to_owned(), value))));
+    WireFormatInfo { magic: MAGIC, version: *VERSIONS.end(), options }
 }

@@ -8,6 +8,7 @@
 //! - `consume`: the begin and the end of consumers; `deliver`: credit, pulls and browsing; `acknowledge`: outcomes;
 //! - `destination`: names; `wildcard`: queue wildcards; `temporary`: temporary destinations; `advisory`: advisory topics;
 //! - `message`: from a client's message to a stored one, and back;
+//! - `link`: a connection whose peer is an ActiveMQ broker; `drain`: the backlog of one that is replaced;
 //! - `fault`: refusals as Java's exceptions.
 //!
 //! Frames are carried out in their order. Messages that have no credit wait in a list of their session, so that acknowledgements and
@@ -24,7 +25,9 @@ mod connect;
 mod consume;
 mod deliver;
 mod destination;
+mod drain;
 mod fault;
+mod link;
 mod message;
 mod send;
 mod temporary;
@@ -34,4 +37,6 @@ mod xa;
 
 pub use adapter::{Adapter, AdapterConfig, BESIDE_MESSAGE};
 pub use destination::{DEAD_LETTERS, other_meaning};
+pub use drain::drained;
+pub use link::{Dialled, IS_POSTROAD};
 pub use postroad_adapter::ProtocolAdapter;

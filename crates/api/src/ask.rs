@@ -243,6 +243,8 @@ table! {
         set_company_sources(sources: BTreeMap<String, Vec<String>>) => SetCompanySources(sources);
         send(address: String, message: Bytes, user: Option<String>) =>
             Console(ConsoleRequest::Send { address, message, user });
+        drain(backlog: crate::Backlog, messages: Vec<crate::Drained>) =>
+            Console(ConsoleRequest::Drain { backlog: Box::new(backlog), messages });
         close_client(number: u64, by: String) => Console(ConsoleRequest::CloseClient { number, by });
         answer_broker(number: u64, text: String) => Console(ConsoleRequest::AnswerBroker { number, text });
     }

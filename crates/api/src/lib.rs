@@ -6,6 +6,7 @@
 pub mod ask;
 mod bridges;
 mod count;
+mod drain;
 mod interest;
 mod network;
 mod overview;
@@ -21,9 +22,11 @@ mod written;
 
 pub use bridges::{BridgeCounters, BridgeFlowView, BridgeView};
 pub use count::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, StoreCount};
+pub use drain::{Backlog, Drained};
 pub use interest::{ConditionView, ExplainedInterest, InterestRequest, InterestView, InterestedView};
 pub use network::{
-    AbsentView, Disposal, LinkOrder, NetworkRequest, RestingView, Retirement, RetirementView, RouteView,
+    AT_LEAST_ONCE, AbsentView, Disposal, LinkOrder, NetworkRequest, RestingView, Retirement, RetirementView,
+    RouteView,
 };
 pub use overview::{
     Alarm, BrokerOverview, History, LinkOverview, MachineView, NetworkLink, NetworkOverview, Notice,

@@ -111,6 +111,9 @@ pub enum LinkOrder {
     },
 }
 
+/// The promise of a link to ActiveMQ, as operators read it.
+pub const AT_LEAST_ONCE: &str = "at least once (ActiveMQ)";
+
 /// A link, and what it is to messages of a queue that no consumer here takes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -124,6 +127,9 @@ pub struct RouteView {
     pub reason: String,
     /// The nearest broker behind the link that has consumers.
     pub to: Option<String>,
+    /// True if that way leads over ActiveMQ, so that messages arrive at least once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub activemq: bool,
     /// Links on the way there.
     pub hops: Option<u32>,
     /// Their cost: an ordinary link costs 1.
@@ -140,6 +146,9 @@ impl fmt::Display for RouteView {
         if let (Some(to), Some(hops), Some(priority)) = (&self.to, self.hops, self.priority) {
             let links = if hops == 1 { "link" } else { "links" };
             write!(f, ", {hops} {links} to the consumers at {to}, priority {priority}")?;
+        }
+        if self.activemq {
+            write!(f, ", {AT_LEAST_ONCE}")?;
         }
         if self.reason.is_empty() { Ok(()) } else { write!(f, ": {}", self.reason) }
     }

@@ -161,6 +161,9 @@ pub struct LinkOverview {
     pub state: Cow<'static, str>,
     /// Since when, in wall-clock milliseconds.
     pub since: WallMs,
+    /// True if the neighbour is ActiveMQ.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub activemq: bool,
     /// Why it is not running, else empty.
     pub reason: String,
     /// Messages that the neighbour confirms.
@@ -201,6 +204,9 @@ pub struct NetworkOverview {
 pub struct BrokerOverview {
     /// Whether it answers now.
     pub answers: bool,
+    /// True for a broker of ActiveMQ, which is not asked. Messages cross its links at least once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub activemq: bool,
     /// Why it does not.
     pub reason: String,
     /// When it answered last, in wall-clock milliseconds of the broker that was asked; 0: never.

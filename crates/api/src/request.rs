@@ -483,6 +483,13 @@ pub enum ConsoleRequest {
         /// The user who sends it, where users log in; `None` for the broker itself.
         user: Option<String>,
     },
+    /// Stores messages of an ActiveMQ broker that this one replaces.
+    Drain {
+        /// Their place.
+        backlog: Box<crate::Backlog>,
+        /// The messages, in their order.
+        messages: Vec<crate::Drained>,
+    },
     /// Asks which clients hold an event, and which have returned its message.
     Custody {
         /// The kind of its store.

@@ -502,6 +502,9 @@ pub struct LinkView {
     pub warning: String,
     /// The broker at the other end, or the last one that was.
     pub neighbour: Option<NeighbourView>,
+    /// `at least once (ActiveMQ)` for a link to such a broker. Empty for others, which carry each message exactly once.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub delivery: String,
     /// Messages that the neighbour has confirmed on it since this broker started.
     pub forwarded_total: u64,
     /// Messages of the neighbour that were here already, and were not stored again.
@@ -567,6 +570,9 @@ pub struct NetworkBrokerView {
     pub name: String,
     /// Its id.
     pub id: String,
+    /// True for a broker of ActiveMQ. Messages cross its links at least once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub activemq: bool,
     /// The link here on which the shortest way begins; none: links don't lead there now.
     pub via: Option<String>,
     /// The cost of that way: an ordinary link costs 1.

@@ -26,6 +26,8 @@ const KEEP_DELETED: u64 = 24 * 3_600_000;
 pub struct Config {
     /// True when the broker was started without a file: it then says so.
     pub development: bool,
+    /// `serve --isolated`: no client and no neighbour is served. No file sets it.
+    pub is_isolated: bool,
     /// The file, if the configuration was loaded from one.
     pub file: Option<PathBuf>,
     /// Where the journal and everything else that must survive lives.
@@ -106,6 +108,7 @@ impl Config {
     pub(crate) fn with_file(broker_name: &str) -> Self {
         Self {
             development: false,
+            is_isolated: false,
             file: None,
             data_dir: PathBuf::from(DEFAULT_DATA_DIR),
             broker: BrokerSettings {

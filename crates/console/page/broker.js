@@ -45,6 +45,7 @@ function Machine({ b }) {
 export function Broker({ name, network }) {
   const { data: b, error } = usePath('/overview', name);
   const clients = usePath('/clients?sort=-holds&limit=5', name).data?.items.filter(c => c.holds) ?? [];
+  if (network?.brokers.find(other => other.name === name)?.activemq) return html`<${Head} title=${name} sub="An ActiveMQ broker. Messages cross its links at least once. Its figures are in its own console."/>`;
   if (!b) return html`<${Head} title=${name} sub=${error ? 'These are not known now:' : 'Asking …'}/><${Fault} error=${error}/>`;
   const hops = network?.brokers.find(other => other.name === name)?.hops;
   const up = age(b.uptime_seconds * 1000);

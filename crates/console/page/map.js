@@ -55,8 +55,8 @@ function Link({ link, spots }) {
 const short = name => { const text = line(name); return text.length > 13 ? `${text.slice(0, 12)}…` : text };
 
 function Town({ broker: b, at, here }) {
-  const state = b.answers ? b.state : 'bad', tint = state === 'info' ? 'var(--ink2)' : `var(--${state})`;
-  const says = !b.answers ? 'does not answer' : state !== 'info' && b.waits ? `${count(b.waits)} wait, ${age(b.oldest_ms)}` : `${count(b.in_rate + b.out_rate)}/s`;
+  const state = b.activemq ? 'info' : b.answers ? b.state : 'bad', tint = state === 'info' ? 'var(--ink2)' : `var(--${state})`;
+  const says = b.activemq ? 'ActiveMQ, at least once' : !b.answers ? 'does not answer' : state !== 'info' && b.waits ? `${count(b.waits)} wait, ${age(b.oldest_ms)}` : `${count(b.in_rate + b.out_rate)}/s`;
   return html`<a class="town ${here ? 'here' : ''}" href=${to.broker(b.name)}>
     <g transform="translate(${at.x - 82} ${at.y - 28})"><rect width="164" height="56" rx="7"/>
     <${Mark} state=${state} x="11" y="12"/><text class="name" x="29" y="22">${short(b.name)}</text>
@@ -65,7 +65,7 @@ function Town({ broker: b, at, here }) {
 }
 
 function Dot({ broker: b, at, here }) {
-  const state = b.answers ? b.state : 'bad';
+  const state = b.activemq ? 'info' : b.answers ? b.state : 'bad';
   return html`<a class="town ${here ? 'here' : ''}" href=${to.broker(b.name)}>
     <g transform="translate(${at.x} ${at.y})"><${Mark} state=${state} x="-6" y="-6"/><text class="small halo" text-anchor="middle" y="20">${short(b.name)}</text></g></a>`;
 }

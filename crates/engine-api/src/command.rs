@@ -397,6 +397,13 @@ pub enum FlowEvent {
         /// The largest message that it takes, in bytes.
         limit: u64,
     },
+    /// The neighbour never takes a delivery, counted from the attach. Only ActiveMQ says so.
+    Refused {
+        /// Which delivery.
+        delivery: u64,
+        /// The reason for its dead letter.
+        refusal: Box<Refusal>,
+    },
     /// The neighbour can take no more now, or never could. The flow is not attached any more.
     Ended {
         /// The neighbour's reason.
@@ -678,6 +685,13 @@ pub enum Command {
         /// Its words.
         words: Bytes,
     },
+    /// The adapter of a link to ActiveMQ has news.
+    Foreign {
+        /// The connection.
+        conn: ConnId,
+        /// The news.
+        news: Box<crate::foreign::ForeignNews>,
+    },
     /// The connection of a link is over. `Disconnect` follows.
     LinkLost {
         /// Which connection.
@@ -726,6 +740,8 @@ pub struct Arriving {
     pub message: Incoming,
     /// Facts that came with the message.
     pub carried: Carried,
+    /// Further facts, if the neighbour is ActiveMQ.
+    pub foreign: Option<Box<crate::foreign::ForeignArrival>>,
 }
 
 /// Result of reading a message.

@@ -288,6 +288,13 @@ pub enum Effect {
         /// The link's settings: its time-outs hold from now on.
         settings: Arc<LinkSettings>,
     },
+    /// The durable subscriptions of which an ActiveMQ neighbour has told before. `Linked` follows.
+    ForeignSubscriptions {
+        /// The connection.
+        conn: ConnId,
+        /// The subscriptions.
+        subscriptions: Vec<postroad_model::transit::ForeignSubscription>,
+    },
     /// Close the connection of a link.
     HangUp {
         /// The connection.
@@ -442,6 +449,7 @@ impl Effect {
             | Self::SubscriptionFound { conn, .. }
             | Self::SubscriptionDeleted { conn, .. }
             | Self::Linked { conn, .. }
+            | Self::ForeignSubscriptions { conn, .. }
             | Self::HangUp { conn, .. }
             | Self::AttachFlow { conn, .. }
             | Self::DetachFlow { conn, .. }

@@ -5,12 +5,14 @@
 
 pub mod command;
 pub mod effect;
+pub mod foreign;
 mod session;
 mod watch;
 mod xa;
 
 pub use command::*;
 pub use effect::*;
+pub use postroad_api::{Backlog, Drained};
 pub use postroad_record::{DeadLetter, FilterOptions, HeaderValue, Will};
 pub use session::*;
 pub use watch::{Sighting, Watch};

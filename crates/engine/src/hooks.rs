@@ -60,3 +60,6 @@ pub(crate) use crate::manage::deleted::wait as keep_deleted;
 
 /// The order of the latest list of named objects, which its next pages use.
 pub(crate) use crate::manage::object_pages::ObjectOrder;
+
+// A temporary destination is made: programs at ActiveMQ brokers may answer to it.
+pub(crate) use crate::link::foreign::note_temporary;

@@ -37,6 +37,8 @@ pub struct Options {
     pub broker_name: Option<String>,
     /// Values for the placeholders `${NAME}` of an ActiveMQ configuration.
     pub properties: BTreeMap<String, String>,
+    /// The neighbours of an ActiveMQ broker may still be ActiveMQ, so its links call them over OpenWire.
+    pub has_activemq_neighbours: bool,
 }
 
 /// The result of an import.

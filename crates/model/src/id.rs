@@ -30,6 +30,45 @@ impl fmt::Display for StoreUid {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct BrokerId(pub [u8; 16]);
 
+impl BrokerId {
+    /// The beginning of each id of an ActiveMQ broker.
+    const FOREIGN: [u8; 6] = *b"\0AMQ\0\0";
+
+    /// The id of the ActiveMQ broker that calls itself `site`. Each link to it sees it under an id of its own, which `link` makes.
+    #[must_use]
+    pub fn foreign(site: &str, link: &str) -> Self {
+        let mut id = [0; 16];
+        id[..6].copy_from_slice(&Self::FOREIGN);
+        id[6..12].copy_from_slice(&digest(&[site.as_bytes()]).to_be_bytes()[..6]);
+        id[12..].copy_from_slice(&digest(&[link.as_bytes()]).to_be_bytes()[..4]);
+        Self(id)
+    }
+
+    /// Whether it is an id of an ActiveMQ broker.
+    #[must_use]
+    pub fn is_foreign(self) -> bool {
+        self.0[..6] == Self::FOREIGN
+    }
+
+    /// Whether both are ids of one ActiveMQ broker.
+    #[must_use]
+    pub fn is_same_site(self, other: Self) -> bool {
+        self.is_foreign() && self.0[..12] == other.0[..12]
+    }
+}
+
+/// A digest that is the same at every broker and in every version: FNV-1a of 128 bits, folded.
+#[must_use]
+pub fn digest(parts: &[&[u8]]) -> u64 {
+    const PRIME: u128 = (1 << 88) + 0x13b;
+    const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    let step = |hash: u128, byte: u8| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+    // No text has the byte that ends each part.
+    let hash = parts.iter().fold(BASIS, |hash, part| part.iter().copied().chain([0xff]).fold(hash, step));
+    let folded = u64::try_from((hash >> 64) ^ (hash & u128::from(u64::MAX))).unwrap_or_default();
+    folded.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
 impl fmt::Debug for BrokerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -292,6 +292,16 @@ impl Message {
         self.properties()?.subject().map(ValueRef::Text)
     }
 
+    /// Whether it came over OpenWire, and no schedule repeats it under the same id.
+    #[must_use]
+    pub fn is_single_of_openwire(&self) -> bool {
+        const REPEATED: u64 = 2;
+        let flags = self
+            .annotations()
+            .and_then(|all| postroad_amqp_codec::message::find_in_map(all, "x-opt-openwire"));
+        matches!(flags, Some(ValueRef::Uint(flags)) if flags & REPEATED == 0)
+    }
+
     /// `creation-time`.
     #[must_use]
     pub fn creation_time(&self) -> Option<ValueRef<'_>> {

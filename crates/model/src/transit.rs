@@ -113,3 +113,14 @@ pub struct FlowAnswer {
     /// The last number taken of a message that was on disk at the sender.
     pub stored: u64,
 }
+
+/// A durable subscription at an ActiveMQ neighbour, or behind it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignSubscription {
+    /// Its topic or filter, by its name in the network.
+    pub filter: String,
+    /// Its client id, a line feed, and its name.
+    pub owner: String,
+    /// The brokers behind the neighbour on the way to it, by ActiveMQ's ids.
+    pub behind: Vec<String>,
+}

@@ -130,6 +130,9 @@ pub struct Wanted {
     pub copies: Box<[Name]>,
     /// For queues: whether a consumer has credit and nothing to do.
     pub idle: bool,
+    /// For ActiveMQ: the shortest paths to its consumers. Each has a line for each broker, with the id that ActiveMQ knows it by, and
+    /// begins with the broker that has the entry.
+    pub paths: Box<[Name]>,
     /// Selectors of the consumers. Empty: every message is wanted.
     selectors: Box<[Name]>,
 }
@@ -167,6 +170,7 @@ impl Wanted {
             can_receive: true,
             copies: Box::default(),
             idle: false,
+            paths: Box::default(),
             selectors: distinct.into_iter().collect(),
         }
     }
@@ -201,7 +205,13 @@ pub(crate) fn size(key: &Key, value: Option<&Value>) -> usize {
             40 + patterns.map(|pattern| pattern.pattern.len() + 8).sum::<usize>()
         }
         Some(Value::Wanted(wanted)) => {
-            8 + wanted.selectors().iter().chain(&wanted.copies).map(|s| s.len() + 5).sum::<usize>()
+            8 + wanted
+                .selectors()
+                .iter()
+                .chain(&wanted.copies)
+                .chain(&wanted.paths)
+                .map(|s| s.len() + 5)
+                .sum::<usize>()
         }
         None => 1,
     };

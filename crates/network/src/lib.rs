@@ -52,6 +52,7 @@
 
 mod entries;
 mod entry;
+mod foreign;
 mod gate;
 mod graph;
 mod say;
@@ -65,6 +66,7 @@ pub use entry::{
     KEEPS, Key, LinkState, MAX_COPY_BYTES, MAX_QUEUE_SELECTOR_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS, Name,
     Reach, Value, Wanted,
 };
+pub use foreign::{MAX_PATHS, temporary_key, temporary_of};
 pub use say::{Changes, Control, Say, Version};
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};
 pub use ways::{NoWay, Way};
@@ -266,7 +268,8 @@ impl Network {
         destination: Option<&Key>,
     ) -> Result<Way, NoWay> {
         self.refresh();
-        self.ways.way(link, to, passed, destination)
+        let behind = if to.is_foreign() { self.links_behind(to, passed, destination)? } else { 0 };
+        self.ways.way(link, to, passed, destination, behind)
     }
 
     /// The next broker on the shortest way to `to`. The other arguments are those of [`way`](Self::way). If several neighbours
@@ -282,7 +285,7 @@ impl Network {
         let links: Vec<_> =
             self.ways.graph.own_links.iter().map(|(name, edge)| (edge.to, name.clone())).collect();
         let ways = links.into_iter().filter_map(|(neighbour, link)| {
-            let way = self.ways.way(&link, to, passed, destination).ok()?;
+            let way = self.way(&link, to, passed, destination).ok()?;
             Some(((way.cost, way.hops), neighbour))
         });
         let ways: BTreeSet<_> = ways.collect();
@@ -316,7 +319,11 @@ impl Network {
     pub fn broker(&mut self, name: &str) -> Option<BrokerId> {
         self.refresh();
         let named = self.wide.entries.brokers().filter(|(_, broker)| *broker.name == *name);
-        named.map(|(id, _)| id).find(|&id| self.ways.graph.is_joined(id))
+        let graph = &self.ways.graph;
+        // Each link to an ActiveMQ broker gives it an id.
+        let rank =
+            |id: &BrokerId| id.is_foreign().then(|| (!graph.is_reached(*id), !graph.is_neighbour(*id)));
+        named.map(|(id, _)| id).filter(|&id| graph.is_joined(id)).min_by_key(rank)
     }
 
     /// Whether links in any direction connect a broker with this one.

@@ -95,13 +95,14 @@ impl Ways {
         };
     }
 
-    /// See [`Network::way`](crate::Network::way).
+    /// See [`Network::way`](crate::Network::way). The consumer is `behind` links beyond `to`.
     pub(crate) fn way(
         &mut self,
         link: &str,
         to: BrokerId,
         passed: &[BrokerId],
         destination: Option<&Key>,
+        behind: u32,
     ) -> Result<Way, NoWay> {
         let first = *self.graph.own_links.get(link).ok_or(NoWay::Down)?;
         let to = self.graph.rank(to).ok_or(NoWay::Unlinked)?;
@@ -127,12 +128,26 @@ impl Ways {
             tree = searches.tree(graph, admitted, (first.to, group, avoid));
         }
         let (cost, hops) = tree.to(to).ok_or(NoWay::Passed)?;
-        let (cost, hops) = (cost + u32::from(first.cost), hops + 1);
+        let (cost, hops) = (cost + u32::from(first.cost) + behind, hops + 1 + behind);
         let edges = tree.back(graph, to).chain([&first]);
-        if destination.is_some() && !is_within(&graph.limits, edges, hops, passed.len()) {
+        if destination.is_some() && !is_within(&graph.limits, edges, (hops, behind), passed.len()) {
             return Err(NoWay::TooFar);
         }
         Ok(Way { hops, cost, priority: priority(&first, cost) })
+    }
+
+    /// The brokers on the shortest way over a link, from `to` back to the neighbour.
+    pub(crate) fn brokers_on_way(
+        &mut self,
+        link: &str,
+        to: BrokerId,
+        destination: Option<&Key>,
+    ) -> Option<Vec<BrokerId>> {
+        let (first, to) = (self.graph.own_links.get(link)?.to, self.graph.rank(to)?);
+        let group = destination.map_or(0, |key| self.group(key));
+        let Self { graph, searches, admitted, .. } = self;
+        let tree = searches.tree(graph, &admitted[group as usize], (first, group, Avoid::new()));
+        tree.back(graph, to).map(|edge| edge.to).chain([first]).map(|rank| graph.id(rank)).collect()
     }
 
     fn group(&mut self, destination: &Key) -> Group {
@@ -158,9 +173,14 @@ impl Ways {
 }
 
 /// Whether a way keeps the hop limits of all its links. The edges come from the last to the first.
-fn is_within<'e>(limits: &[Gate], edges: impl Iterator<Item = &'e Edge>, hops: u32, passed: usize) -> bool {
+fn is_within<'e>(
+    limits: &[Gate],
+    edges: impl Iterator<Item = &'e Edge>,
+    (hops, behind): (u32, u32),
+    passed: usize,
+) -> bool {
     let passed = u32::try_from(passed).unwrap_or(u32::MAX);
-    edges.zip(1..).all(|(edge, left)| {
+    edges.zip(1 + behind..).all(|(edge, left)| {
         let LinkLimits { message_ttl, consumer_ttl, .. } = &limits[edge.limits as usize].limits;
         let before = passed.saturating_add(hops - left);
         message_ttl.is_none_or(|ttl| before < u32::from(ttl))

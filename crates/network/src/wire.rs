@@ -373,6 +373,7 @@ fn put_wanted<B: Buffer>(wanted: &Wanted, fields: &mut FieldWriter<'_, B>) {
     fields.put_optional(Some(&Many(wanted.selectors())).filter(|_| !wanted.selectors().is_empty()));
     fields.put_optional(Some(&Many(&wanted.copies)).filter(|_| !wanted.copies.is_empty()));
     fields.put_unless(&wanted.idle, &false);
+    fields.put_optional(Some(&Many(&wanted.paths)).filter(|_| !wanted.paths.is_empty()));
 }
 
 fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {
@@ -383,5 +384,7 @@ fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {
     (wanted.durable, wanted.can_receive) = (durable, can_receive);
     let mut wanted = wanted.with_copies(fields.optional::<List<Name>>()?.unwrap_or_default().0);
     wanted.idle = fields.optional()?.unwrap_or_default();
+    wanted.paths =
+        fields.optional::<List<Name>>()?.unwrap_or_default().0.into_iter().take(crate::MAX_PATHS).collect();
     Ok(wanted)
 }

@@ -6,6 +6,8 @@ use bytes::{Buf, Bytes, BytesMut};
 
 /// Structures in one frame. A message has about ten.
 const MAX_STRUCTURES: usize = 1_024;
+/// The type of the frame that lists all durable subscriptions of a broker. Its length bounds its structures.
+const SUBSCRIPTIONS: u8 = 92;
 /// Bodies of this many bytes and more are passed on as they are.
 const SHARE_FROM: usize = 2_048;
 
@@ -24,7 +26,9 @@ pub fn decode(bytes: &mut BytesMut, limit: usize) -> Result<Option<Structure>, D
     }
     bytes.advance(size_of::<u32>());
     let frame = bytes.split_to(size).freeze();
-    let mut reader = Reader::new(&frame, MAX_STRUCTURES);
+    let is_list = frame.first() == Some(&SUBSCRIPTIONS);
+    let mut reader =
+        Reader::new(&frame, if is_list { MAX_STRUCTURES.max(size / 16) } else { MAX_STRUCTURES });
     let structure = reader.read()?;
     reader.finish()?;
     Ok(Some(structure))
@@ -38,6 +42,17 @@ pub struct Frames {
 }
 
 impl Frames {
+    /// Adds a frame, unless it has more than `limit` bytes behind its length; whether it was added.
+    pub fn push_within(&mut self, structure: &Structure, limit: usize) -> bool {
+        let mut size = 0;
+        structure.write(&mut size);
+        if size <= limit {
+            self.put_length(size);
+            structure.write(self);
+        }
+        size <= limit
+    }
+
     /// Adds a frame; its bytes.
     pub fn push(&mut self, structure: &Structure) -> usize {
         let mut size = 0;

@@ -397,6 +397,21 @@ structures! {
         result: i32,
     }
 
+    /// Keeps messages from brokers that they have passed. It is the predicate of a consumer that stands for another broker.
+    91 NetworkBridgeFilter {
+        broker: Option<BrokerId>,
+        message_ttl: i32,
+        consumer_ttl: i32,
+    }
+
+    /// The durable subscriptions of a broker.
+    92 BrokerSubscriptionInfo {
+        head: Head,
+        broker: Option<BrokerId>,
+        name: Option<String>,
+        subscriptions: Option<Vec<ConsumerInfo>>,
+    }
+
     /// The identity of a message is its producer and its number there.
     110 MessageId {
         /// The text that programs are shown instead.
@@ -486,10 +501,11 @@ impl Structure {
         let Some(kind) = MessageKind::ALL.into_iter().find(|kind| *kind as u8 == code) else {
             return Destination::read_behind(code, reader).map(Self::Destination);
         };
-        let message = reader.read()?;
+        let mut message: Box<Message> = reader.read()?;
         if kind == MessageKind::Blob {
             // Its URL, its MIME type, and whether the broker deletes it.
-            reader.read::<Option<String>>()?;
+            let url = reader.read::<Option<String>>()?;
+            message.content = url.map(|url| Bytes::from(url).into()).or(message.content);
             reader.read::<Option<String>>()?;
             reader.read::<bool>()?;
         }
@@ -506,7 +522,7 @@ pub enum MessageKind {
     Object = 26,
     Stream = 27,
     Text = 28,
-    /// Its body lies at a URL, which is not kept.
+    /// Its body lies at a URL, which is read as its content.
     Blob = 29,
 }
 

@@ -130,6 +130,9 @@ struct ServeCommand {
     /// Let other machines connect without a login; for closed networks only
     #[arg(long)]
     allow_open_remote: bool,
+    /// Serve only operators, over HTTP: no clients and no links. For 'postroad drain'
+    #[arg(long, conflicts_with = "join")]
+    isolated: bool,
     /// Open data that last ran with logins without its configuration file, to everybody on this machine
     #[arg(long)]
     without_logins: bool,
@@ -159,7 +162,7 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     ("Clients and rights", "client transaction user authority certificate"),
     ("Networks of brokers", "link bridge net broker interest alias remote broker-alias explain"),
-    ("Data", "backup restore recover upgrade journal import"),
+    ("Data", "backup restore recover upgrade journal import drain"),
     ("This program", "context manual completions"),
 ];
 
@@ -232,6 +235,7 @@ impl ServeCommand {
             listeners: self.listen,
             allow_open_remote: self.allow_open_remote,
             without_logins: self.without_logins,
+            isolated: self.isolated,
             engine_thread: self.engine_thread.unwrap_or_default(),
             join: self.join,
         };

@@ -815,6 +815,22 @@ pub enum Record {
         /// The time and the broker of the removal; `None` if the topic has a retained publication again.
         stamp: Option<StoreUid>,
     },
+    /// Messages of an ActiveMQ broker were taken, and are not taken again.
+    ForeignTaken {
+        /// The neighbour's name, or that of a drain.
+        source: String,
+        /// Their digests, oldest first.
+        digests: Vec<u64>,
+    },
+    /// An ActiveMQ neighbour has told of a durable subscription, or of its end.
+    ForeignSubscribed {
+        /// The neighbour's name.
+        neighbour: String,
+        /// The subscription.
+        subscription: Box<postroad_model::transit::ForeignSubscription>,
+        /// False if it has ended.
+        exists: bool,
+    },
 }
 
 impl Record {
@@ -833,6 +849,8 @@ impl Record {
             | Self::BrokerKnown { .. }
             | Self::FilterKept { .. }
             | Self::CompanyUser { .. }
+            | Self::ForeignSubscribed { .. }
+            | Self::ForeignTaken { .. }
             | Self::MayAnswer { .. }
             | Self::Prepared { .. }
             | Self::Repeats { .. }

@@ -73,6 +73,8 @@ pub struct ServeOptions {
     pub allow_open_remote: bool,
     /// Data that has run with logins may be opened without a configuration file.
     pub without_logins: bool,
+    /// It serves operators only: no client and no neighbour reaches it, and it calls nobody.
+    pub isolated: bool,
     /// Where the engine runs.
     pub engine_thread: EngineThread,
     /// Members of the cluster that this broker is to join: `HOST`, `HOST:PORT` or a URL. Of no account once it is a member.
@@ -335,6 +337,11 @@ pub fn configuration(options: &ServeOptions) -> Result<Config, ServeError> {
             }
         }
         config.listeners.clone_from(&options.listeners);
+    }
+    if options.isolated {
+        config.is_isolated = true;
+        config.listeners.retain(|listener| listener.protocol == postroad_config::Protocol::Http);
+        tracing::warn!("this broker is isolated: it serves no clients and no links");
     }
     Ok(config)
 }

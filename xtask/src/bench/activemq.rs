@@ -7,12 +7,16 @@ use super::{disk, raise_open_files};
 use crate::workspace::Workspace;
 use crate::{activemq, run, rust};
 
-const USAGE: &str = "say `cargo xtask bench activemq [--quick] [--program POSTROAD]`";
+const USAGE: &str = "say `cargo xtask bench activemq [link] [--quick] [--program POSTROAD]`";
 
 /// `bench activemq …`: measures, and prints the table.
 pub(super) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
     let is_quick = arguments.iter().any(|word| word == "--quick");
-    let broker = match &arguments.iter().filter(|word| *word != "--quick").collect::<Vec<_>>()[..] {
+    let broker = match &arguments
+        .iter()
+        .filter(|word| *word != "--quick" && *word != "link")
+        .collect::<Vec<_>>()[..]
+    {
         [] => rust::build(workspace, true)?.join("postroad"),
         [flag, program] if *flag == "--program" => {
             std::path::absolute(program).map_err(|e| format!("{program}: {e}"))?
@@ -35,7 +39,12 @@ pub(super) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, S
         "-cp",
     ]);
     java.arg(std::env::join_paths(places).map_err(|error| error.to_string())?);
-    java.arg("postroad.bench.Bench").arg(broker).args(if is_quick { ["1", "20"] } else { ["20", "1000"] });
+    let subject = if arguments.iter().any(|word| word == "link") {
+        "postroad.bench.Link"
+    } else {
+        "postroad.bench.Bench"
+    };
+    java.arg(subject).arg(broker).args(if is_quick { ["1", "20"] } else { ["20", "1000"] });
     // After a failure the logs stay.
     run::must(java.current_dir(&data))?;
     std::fs::remove_dir_all(&data).map(|()| true).map_err(failed)

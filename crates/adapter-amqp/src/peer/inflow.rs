@@ -152,7 +152,11 @@ impl Adapter {
                         self.large_message(no, piece.delivery, false);
                     }
                     let tag = piece.delivery;
-                    add_to_run(producer, Arriving { tag, number, stored, message, carried }, commands);
+                    add_to_run(
+                        producer,
+                        Arriving { tag, number, stored, message, carried, foreign: None },
+                        commands,
+                    );
                 }
                 Err(refusal) => self.break_off(&refusal, commands),
             },

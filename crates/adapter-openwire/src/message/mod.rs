@@ -7,7 +7,7 @@ mod schedule;
 mod values;
 mod write;
 
-pub(crate) use read::delivered;
+pub(crate) use read::{annotation, delivered};
 pub(crate) use write::Stored;
 
 use postroad_openwire::{MessageId, MessageKind, ProducerId};

@@ -76,7 +76,7 @@ pub(crate) fn delivered(
     (kind, message)
 }
 
-fn annotation<'a>(stored: &'a Stored, name: &str) -> Option<ValueRef<'a>> {
+pub(crate) fn annotation<'a>(stored: &'a Stored, name: &str) -> Option<ValueRef<'a>> {
     find_in_map(stored.annotations()?, name)
 }
 

@@ -81,6 +81,33 @@ impl Stored {
         Ok(Self { header, annotations, properties, application, body, delay, repeat, length })
     }
 
+    /// A message that does not convert. Its content and its properties are kept as they came.
+    pub(crate) fn raw(kind: MessageKind, message: &Message, config: &AdapterConfig) -> Result<Self, Fault> {
+        let bare = Message {
+            properties: None,
+            data_structure: None,
+            compressed: false,
+            reply_to: None,
+            ..message.clone()
+        };
+        let mut stored = Self::of(MessageKind::Bytes, &bare, config)?;
+        stored.annotations.push((RAW_KIND, Value::Ubyte(kind as u8)));
+        let properties = message.properties.clone().filter(|properties| properties.len() <= 1 << 16);
+        stored.annotations.extend(properties.map(|properties| (OTHER_PROPERTIES, Value::Binary(properties))));
+        Ok(stored)
+    }
+
+    pub(crate) fn with_note(mut self, name: &'static str, text: String) -> Self {
+        self.annotations.push((name, Value::String(text)));
+        self
+    }
+
+    /// The same with another reply-to, if there is one.
+    pub(crate) fn with_reply_to(mut self, address: Option<String>) -> Self {
+        self.properties.reply_to = address.or(self.properties.reply_to);
+        self
+    }
+
     /// The message as it enters the broker. It is checked as one of an AMQP client is.
     pub(crate) fn sent_to(&self, to: &Destination, config: &AdapterConfig) -> Result<Incoming, Fault> {
         let mut out = BytesMut::with_capacity(self.length + 384);

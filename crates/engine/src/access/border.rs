@@ -113,7 +113,14 @@ impl State {
     pub(crate) fn tell_link(&mut self, name: &Arc<str>) {
         let Some(link) = self.links.named(name) else { return };
         let Some(peer) = link.peer() else { return };
-        let state = LinkState::new(peer, &link.settings).with_border(self.border_of(link));
+        let mut state = LinkState::new(peer, &link.settings).with_border(self.border_of(link));
+        state.sends = link.sends();
+        if let Some((theirs, hop_priority)) = &link.terms {
+            let lower = |own: Option<u8>, theirs| own.into_iter().chain(theirs).min();
+            state.limits.message_ttl = lower(state.limits.message_ttl, theirs.message_ttl);
+            state.limits.consumer_ttl = lower(state.limits.consumer_ttl, theirs.consumer_ttl);
+            state.hop_priority &= hop_priority;
+        }
         if let Some(network) = self.links.network.as_mut() {
             network.set(Key::Link(Arc::clone(name)), Some(Value::Link(Arc::new(state))), self.now.mono);
         }

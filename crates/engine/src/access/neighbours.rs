@@ -110,6 +110,9 @@ impl State {
                 "the setting 'subscriptions' of topic objects"
             }
             Definition::Bridge(_) => "bridges",
+            Definition::Link(link) if link.address.iter().any(|address| address.starts_with("openwire")) => {
+                "links to ActiveMQ"
+            }
             Definition::Authority(entry) if entry.topic.ends_with(".>") => "rights for topics with dots",
             _ => return Ok(()),
         };

@@ -303,6 +303,7 @@ impl Broker {
         };
         let found = self.storage.state.find_object(store, &owner, name);
         if let Some(key) = found {
+            self.adopt_drained(key, conn);
             self.storage.state.check_claim(key, self.user_of(conn))?;
             if self.storage.state.same_definition(key, store, &wanted) {
                 self.take_over(key)?;
@@ -318,6 +319,22 @@ impl Broker {
         }
         self.make_way(conn, name, found)?;
         self.storage.create_object(store, owner, name, wanted, MadeBy::FirstUse).ok_or_else(connection_gone)
+    }
+
+    /// A subscription that came from another broker belongs to its first consumer's user who may have all of its topics (OW-39).
+    fn adopt_drained(&mut self, key: ObjectKey, conn: ConnId) {
+        let (state, user) = (&self.storage.state, self.user_of(conn));
+        let settings = &state.objects[&key].settings;
+        let may_have = |filter: &str| state.clearance(user, filter) == crate::access::Clearance::All;
+        if let Some(topics) = settings
+            .topics
+            .as_ref()
+            .filter(|topics| topics.user.is_empty() && !user.is_empty() && may_have(&topics.filter))
+        {
+            let settings =
+                NamedObjectSettings { topics: Some(reader_of(&topics.filter, user)), ..(**settings).clone() };
+            self.storage.record(Record::ObjectAltered { object: key, settings }, true);
+        }
     }
 
     /// The subscription that a consumer shares with others: theirs, or a new one (AM-4). Another definition replaces it only

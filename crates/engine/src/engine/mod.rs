@@ -308,6 +308,7 @@ impl Engine {
                 identity::note_refused_caller(&mut self.broker.storage.state, &caller, &refusal);
             }
             Command::LinkLost { conn, reason } => connect::link_lost(self.storage(), conn, &reason),
+            Command::Foreign { conn, news } => crate::link::foreign::hear(&mut self.broker, conn, *news),
             Command::CallFailed { call, reason } => connect::call_failed(self.storage(), &call, &reason),
             Command::OpenFlow { conn, link, request } => {
                 receiver::open_flow(&mut self.broker, conn, link, &request);

@@ -61,6 +61,10 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
             outflow.number_from(sent, told);
             storage.state.links.insert_outflow(outflow);
         }
+        Record::ForeignTaken { source, digests } => storage.state.links.foreign.apply_taken(source, &digests),
+        Record::ForeignSubscribed { neighbour, subscription, exists } => {
+            storage.state.links.foreign.apply_subscribed(neighbour, *subscription, exists);
+        }
         Record::FlowEnded { flow } => {
             if let Some(outflow) = storage.state.links.outflows.remove(&flow)
                 && let Some(line) = outflow.line

@@ -19,6 +19,7 @@
 
 pub(crate) mod apply;
 pub(crate) mod flow;
+pub(crate) mod foreign;
 pub(crate) mod owner;
 pub(crate) mod peer;
 pub(crate) mod roster;
@@ -95,6 +96,8 @@ pub(crate) struct Links {
     homes: BTreeMap<StoreKey, Home>,
     /// Channels that neighbours have subscribers of.
     pub(crate) interest: Interest,
+    /// The memory of links to ActiveMQ.
+    pub(crate) foreign: foreign::Foreign,
     /// What is remembered of each broker.
     pub(crate) rosters: roster::Rosters,
     /// Which rosters the neighbours were told.
@@ -148,6 +151,15 @@ impl Links {
         if let Some(link) = self.conns.get(&conn).and_then(|key| self.table.get_mut(key)) {
             link.forwarded += messages as u64;
         }
+    }
+
+    /// Counts a message that was here already. The flows from ActiveMQ come and go, so its link has the count.
+    pub(crate) fn count_repeat(&mut self, conn: ConnId, inflow: InflowKey) {
+        let link =
+            self.conns.get(&conn).and_then(|key| self.table.get_mut(key)).filter(|link| link.is_foreign());
+        let count =
+            link.map(|link| &mut link.repeats).or_else(|| Some(&mut self.inflows.get_mut(&inflow)?.known));
+        count.into_iter().for_each(|count| *count += 1);
     }
 
     /// Messages of a neighbour that were here already.

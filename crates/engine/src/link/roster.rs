@@ -235,7 +235,7 @@ pub(crate) fn follow_brokers(storage: &mut Storage) {
 
 /// A broker is there under this name.
 pub(super) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour: bool) {
-    if !has_rosters(&storage.state) {
+    if !has_rosters(&storage.state) || id.is_foreign() {
         return;
     }
     let links = &storage.state.links;

@@ -205,6 +205,7 @@ pub(super) fn link_view(here: &State, link: &Link) -> LinkView {
         since: link.since,
         reason: link.reason.clone(),
         warning: link.warnings.values().map(String::as_str).collect::<Vec<_>>().join("; "),
+        delivery: if link.is_foreign() { crate::admin::AT_LEAST_ONCE.to_owned() } else { String::new() },
         neighbour: link.neighbour.as_ref().map(|neighbour| NeighbourView {
             name: neighbour.hello.name.clone(),
             id: neighbour.hello.id.to_string(),
@@ -212,7 +213,7 @@ pub(super) fn link_view(here: &State, link: &Link) -> LinkView {
             lacks: lacks(here, neighbour.hello.id),
         }),
         forwarded_total: link.forwarded,
-        duplicates_total: here.links.known_from(link.peer()),
+        duplicates_total: here.links.known_from(link.peer()) + link.repeats,
         next_call_in_ms: link.next_call().map(|next| next.saturating_sub(here.now.mono)),
         waiting: flows.iter().map(|flow| flow.waiting).sum(),
         given: flows.iter().map(|flow| flow.given).sum(),
@@ -267,6 +268,9 @@ fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
         "subscriptions and retained publications of the network",
     ];
     let is_known = state.links.network.as_ref().is_some_and(|network| network.is_complete(neighbour));
-    let is_old = is_known && roster::has_rosters(state) && !state.links.rosters.keepers.contains(&neighbour);
+    let is_old = is_known
+        && !neighbour.is_foreign()
+        && roster::has_rosters(state)
+        && !state.links.rosters.keepers.contains(&neighbour);
     FEATURES.into_iter().filter(|_| is_old).map(str::to_owned).collect()
 }

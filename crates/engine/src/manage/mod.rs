@@ -7,6 +7,7 @@ mod counts;
 mod dead_letters;
 mod definitions;
 pub(crate) mod deleted;
+mod drain;
 mod excerpt;
 mod interest;
 pub(crate) mod joins;
@@ -252,6 +253,7 @@ fn serve_console(
         ConsoleRequest::Send { address, message, user } => {
             send::send(&mut engine.broker, &address, &message, user)?
         }
+        ConsoleRequest::Drain { backlog, messages } => drain::drain(&mut engine.broker, &backlog, messages)?,
         ConsoleRequest::CheckJoin { name, settings } => {
             joins::new_join(engine.storage(), name, settings)?;
             Response::Done

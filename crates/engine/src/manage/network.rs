@@ -25,8 +25,11 @@ pub(super) fn show_network(here: &mut State) -> Response {
     let name = |network: &Network, id: BrokerId| {
         network.name(id).map_or_else(|| id.to_string(), |name| name.to_string())
     };
+    let over: Vec<BrokerId> = network.brokers().filter(|id| id.is_foreign()).collect();
+    let over: Vec<BrokerId> = over.into_iter().filter(|id| !network.is_joined(*id)).collect();
     let links: Vec<NetworkLinkView> = network
         .links()
+        .filter(|(from, ..)| !over.contains(from))
         .map(|(from, link, state)| NetworkLinkView {
             broker: name(network, from),
             link: link.to_string(),
@@ -44,13 +47,19 @@ pub(super) fn show_network(here: &mut State) -> Response {
         let best: Option<(Way, _)> = ways.min_by_key(|(way, link)| (way.cost, way.hops, *link));
         brokers.push(NetworkBrokerView {
             name: name(network, id),
+            activemq: id.is_foreign(),
             id: id.to_string(),
             via: best.map(|(_, link)| link.to_string()),
             cost: best.map(|(way, _)| way.cost),
             hops: best.map(|(way, _)| way.hops),
         });
     }
-    brokers.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+    // An ActiveMQ broker has an id for each link to it and for each of its starts. Its best way is shown.
+    let order = |it: &NetworkBrokerView| {
+        (it.name.clone(), it.activemq.then(|| it.cost.unwrap_or(u32::MAX)), it.id.clone())
+    };
+    brokers.sort_by_cached_key(order);
+    brokers.dedup_by(|later, first| later.activemq && later.name == first.name);
     Response::Network { brokers, links }
 }
 
@@ -72,7 +81,13 @@ pub(super) fn list_demand(state: &State) -> Response {
         consumers: wanted.consumers,
         selectors: wanted.selectors().iter().map(|selector| selector.to_string()).collect(),
     };
-    Response::Demand { items: network.all_demand().map(view).collect() }
+    Response::Demand {
+        items: network
+            .all_demand()
+            .filter(|(key, ..)| postroad_network::temporary_of(key).is_none())
+            .map(view)
+            .collect(),
+    }
 }
 
 /// How an address is resolved (EXP-1). If it leads away, also the links that its messages wait for.
@@ -125,7 +140,9 @@ pub(super) fn links_serving(here: &State, queue: StoreKey) -> Vec<String> {
             Some(Detour::Ending) => ", finishes a detour",
             None => "",
         };
-        format!("link {}: {}{reason}{detour}", link.name, link.phase.as_str())
+        let promise =
+            if link.is_foreign() { format!(", {}", crate::admin::AT_LEAST_ONCE) } else { String::new() };
+        format!("link {}: {}{reason}{detour}{promise}", link.name, link.phase.as_str())
     };
     here.links.table.values().filter(serves).map(state).collect()
 }

@@ -95,6 +95,7 @@ fn routes_of(broker: &mut Broker, queue: StoreKey, passed: &[BrokerId]) -> Vec<R
             link: name.to_string(),
             state: "closed",
             reason: String::new(),
+            activemq: false,
             to: None,
             hops: None,
             cost: None,
@@ -108,6 +109,9 @@ fn routes_of(broker: &mut Broker, queue: StoreKey, passed: &[BrokerId]) -> Vec<R
         }
         match best_way(&mut broker.storage.state, queue, &name, passed) {
             Ok((to, way)) => {
+                let network = broker.storage.state.links.network.as_mut();
+                route.activemq =
+                    network.and_then(|network| network.broker(&to)).is_some_and(BrokerId::is_foreign);
                 route.to = Some(to);
                 (route.hops, route.cost, route.priority) =
                     (Some(way.hops), Some(way.cost), Some(way.priority));

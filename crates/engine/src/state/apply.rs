@@ -210,6 +210,8 @@ impl Storage {
             | Record::TopicWanted { .. }
             | Record::BrokerKnown { .. }
             | Record::FilterKept { .. }
+            | Record::ForeignTaken { .. }
+            | Record::ForeignSubscribed { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }
             | Record::Answered { .. }

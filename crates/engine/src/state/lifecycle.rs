@@ -111,6 +111,9 @@ impl Broker {
             self.delete_object_now(filling);
         }
         self.announce_temporary(key, false);
+        if self.storage.state.stores[key].owner.is_some() {
+            crate::link::foreign::note_temporary(&mut self.storage, key, false);
+        }
         if let Some(store) = self.storage.state.store_mut(key) {
             // The links that are thrown out now must not end a temporary queue a second time.
             store.temporary = None;

@@ -117,6 +117,7 @@ impl State {
         }
         self.topics.visit(visit);
         self.links.rosters.visit(visit);
+
         self.access.visit(visit);
         self.send_numbers.visit(visit);
         for (broker, queue) in &self.links.ways {
@@ -155,6 +156,7 @@ impl State {
 
     /// The flows to neighbours and from them. What was given may be with a neighbour, and is nobody else's.
     fn visit_flows(&self, visit: &mut dyn FnMut(Record)) {
+        self.links.foreign.visit(visit);
         for (link, key) in &self.links.names {
             if let Some((name, id)) = self.links.table[key].met.clone() {
                 visit(Record::Met { link: link.to_string(), name, id });

@@ -162,6 +162,7 @@ impl Broker {
         if let Some(state) = self.clients.conns.get_mut(&conn) {
             state.temporaries.insert(store);
         }
+        crate::hooks::note_temporary(&mut self.storage, store, true);
         Some(store)
     }
 

@@ -386,7 +386,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         report: ReportOptions::default(),
         is_unanswered: false,
     };
-    Arriving { tag, number, stored, message, carried }
+    Arriving { tag, number, stored, message, carried, foreign: None }
 }
 
 /// How far a link has come, for people.

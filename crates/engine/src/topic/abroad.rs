@@ -272,7 +272,9 @@ pub(crate) fn passes_topics(state: &State, join: &Join, event: &StoredEvent) -> 
             && settings::goes_abroad(state, topic)
             && match join.keeps_for {
                 Some(broker) => may_leave.is_some_and(|extra| kept::enters_here(state, extra, broker)),
-                None => join.interested.as_ref().is_none_or(|to| lets_topic_pass(state, to, topic)),
+                None => join.interested.as_ref().is_none_or(|to| {
+                    lets_topic_pass(state, to, topic) && !state.links.has_been_at_foreign(to, event)
+                }),
             }
     })
 }

@@ -287,12 +287,19 @@ impl Follower<'_> {
             let (name, next) =
                 (network.name(broker)?.to_string(), network.next_hop(broker, &[], Some(&key), 0));
             let via = next.and_then(|next| links.sending_link(next)?.neighbour_name().map(str::to_owned));
-            Some((name, Heard { durable, via }))
+            // Of the ids of an ActiveMQ broker that of a link here counts, unless another one knows of a durable subscription.
+            let rank = (
+                via.is_some(),
+                !broker.is_foreign(),
+                broker.is_foreign() && durable,
+                broker.is_foreign() && next == Some(broker),
+            );
+            Some((rank, (name, Heard { durable, via })))
         };
         let mut heard: Vec<_> = demand.into_iter().filter_map(words).collect();
         // A broker that was set up anew counts, and not its namesake that is gone.
-        heard.sort_by_key(|(_, heard)| heard.via.is_some());
-        heard.into_iter().collect()
+        heard.sort_by_key(|(rank, _)| *rank);
+        heard.into_iter().map(|(_, heard)| heard).collect()
     }
 
     fn fate(&mut self, way @ (broker, via): &Way, durable: bool, heard: Option<&Heard>) -> Fate {
@@ -301,6 +308,7 @@ impl Follower<'_> {
         let is_covered = || links.rosters.covers(broker, &self.filter);
         match heard {
             _ if links.rosters.is_retired(broker) => Fate::Ends,
+            _ if durable && broker == via && links.foreign.keeps(via, &self.filter) => Fate::Stays,
             _ if (is_left || links.rosters.renamed(broker).is_some()) && (!durable || is_covered()) => {
                 Fate::Ends
             }
@@ -319,7 +327,13 @@ impl Follower<'_> {
     /// The table does not have the filter of a durable way. Its broker decides, or in its absence the neighbour.
     fn fate_of_unheard(&mut self, (broker, via): &Way) -> Fate {
         let Some(network) = self.storage.state.links.network.as_mut() else { return Fate::Stays };
-        let Some(decides) = network.broker(broker).or_else(|| network.broker(via)) else {
+        // A link over which ActiveMQ only sends knows nothing of its subscribers.
+        let mut speaks = |name| {
+            network
+                .broker(name)
+                .filter(|id| !id.is_foreign() || network.next_hop(*id, &[], None, 0).is_some())
+        };
+        let Some(decides) = speaks(broker).or_else(|| speaks(via)) else {
             return Fate::Stays;
         };
         let awaiting = network.wanting(&Key::Awaited(broker.as_str().into()));
@@ -390,8 +404,22 @@ pub(super) fn make_topic_join(storage: &mut Storage, to: &str, destination: Stri
     storage.record(Record::JoinCreated { join, name, source, settings, cursor, made_by }, true);
 }
 
+/// Publications wait for a neighbour from now on, although it has not asked for them yet. [`queue_for`] makes their join.
+pub(crate) fn begin_way(storage: &mut Storage, filter: &str, neighbour: &str) {
+    storage.record(record(filter, (neighbour.to_owned(), neighbour.to_owned()), true), true);
+}
+
+/// The transmission queue of the publications for a neighbour to which a way leads.
+pub(crate) fn queue_for(storage: &mut Storage, neighbour: &str) -> Option<postroad_model::id::StoreKey> {
+    let to = Address { name: TOPICS.to_owned(), broker: Some(neighbour.to_owned()), ..Address::default() };
+    make_topic_join(storage, neighbour, to.to_string());
+    let join = *storage.state.join_names.get(&join_name(neighbour))?;
+    flow::joins::queue_of_join(storage, join, &to)
+}
+
 /// Ends the ways to a broker and over it.
 pub(crate) fn end_ways_of(storage: &mut Storage, broker: &str) {
+    crate::link::foreign::end_subscriptions(storage, broker);
     let all = storage.state.topics.distant.wanted.iter();
     let all = all.flat_map(|(filter, ways)| ways.iter().map(move |(way, used)| (filter, way, used.durable)));
     let its = all.filter(|(_, (to, via), _)| to == broker || via == broker);

@@ -228,7 +228,7 @@ impl Importer<'_> {
             let note = "no standby broker takes over from a shared store: make a cluster with 'postroad serve --join'";
             self.reading.note(shared, Fate::Missing, note);
         }
-        let note = "messages do not move: let consumers empty the old broker";
+        let note = "messages do not move by themselves: 'postroad drain activemq' moves them";
         self.reading.whole(block, Fate::Changed, note);
     }
 }

@@ -291,6 +291,8 @@ impl Importer<'_> {
             };
             let number = links.len() + 1;
             let name = if number == 1 { name.clone() } else { format!("{name}.{number}") };
+            let scheme = if self.has_activemq_neighbours { "openwire" } else { "amqp" };
+            let address = address.iter().map(|address| address.replacen("amqp", scheme, 1)).collect();
             let mut settings = LinkSettings { address, ..settings.clone() };
             settings.enabled &= !is_tls;
             // When an inner failover: gives up, static: calls it again.
@@ -325,8 +327,11 @@ impl Importer<'_> {
                 self.reading.attribute(connector, "uri", Fate::Changed, DISABLED_FOR_TLS);
             }
             Ok(_) => {
-                let note =
-                    "[[link]]: the neighbour must be a Postroad broker with an AMQP listener on this port";
+                let note = if self.has_activemq_neighbours {
+                    "[[link]]: the neighbour may be ActiveMQ or Postroad; with ActiveMQ messages cross at least once"
+                } else {
+                    "[[link]]: the neighbour must be a Postroad broker with an AMQP listener on this port"
+                };
                 self.reading.attribute(connector, "uri", Fate::Changed, note);
             }
             Err(refusal) => {

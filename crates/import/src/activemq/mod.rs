@@ -77,6 +77,7 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let document = xml::parse(&wrapped)?;
     let root = document.root_element();
     let mut importer = Importer::new(Reading::new(&wrapped, options));
+    importer.has_activemq_neighbours = options.has_activemq_neighbours;
     importer.document(root, options)?;
     let Importer { reading, out, .. } = importer;
     let account = reading.finish(root);
@@ -111,6 +112,8 @@ struct Importer<'o> {
     is_reachable: bool,
     /// ActiveMQ did not let everybody in.
     has_logins: bool,
+    /// Links call over OpenWire.
+    has_activemq_neighbours: bool,
 }
 
 impl<'o> Importer<'o> {
@@ -139,6 +142,7 @@ impl<'o> Importer<'o> {
             link_users: BTreeSet::new(),
             is_reachable: false,
             has_logins: false,
+            has_activemq_neighbours: false,
         }
     }
 

@@ -19,6 +19,8 @@ pub struct Endpoint {
     pub transport: Transport,
     /// Whether it is encrypted.
     pub tls: bool,
+    /// Whether the neighbour may be ActiveMQ: `openwire://HOST:PORT`, or `openwires://HOST:PORT` with TLS.
+    pub is_openwire: bool,
     /// Host name or IP address, without brackets.
     pub host: String,
     /// Port; without one, that of the scheme: 5672, 5671, 80 or 443.
@@ -31,6 +33,7 @@ pub struct Endpoint {
 pub(super) struct Scheme(&'static str, [u16; 2], &'static str);
 
 pub(super) const AMQP: Scheme = Scheme("amqp", [5672, 5671], "/ws/amqp");
+const OPENWIRE: Scheme = Scheme("openwire", [61616, 61617], "");
 pub(super) const MQTT: Scheme = Scheme("mqtt", [1883, 8883], "/mqtt");
 
 impl Endpoint {
@@ -39,7 +42,7 @@ impl Endpoint {
     /// # Errors
     /// `LINK_BAD_ADDRESS` with what is wrong.
     pub fn parse(address: &str) -> Result<Self, Refusal> {
-        Self::parse_for(address, &AMQP)
+        Self::parse_for(address, if address.starts_with(OPENWIRE.0) { &OPENWIRE } else { &AMQP })
     }
 
     /// `HOST:PORT`, as it is dialled and shown.
@@ -93,7 +96,8 @@ impl Endpoint {
             None => Some(port),
         };
         let port = port.ok_or_else(|| bad("the port is a number from 1 to 65535"))?;
-        Ok(Self { transport, tls, host: host.to_owned(), port, path: path.to_owned() })
+        let is_openwire = scheme.starts_with("openwire");
+        Ok(Self { transport, tls, is_openwire, host: host.to_owned(), port, path: path.to_owned() })
     }
 }
 

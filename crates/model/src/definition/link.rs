@@ -193,7 +193,7 @@ impl Backoff {
 pub struct LinkSettings {
     /// The neighbour's name. A broker with another name is refused. Blank: any broker.
     pub to: String,
-    /// Where the neighbour listens, tried in this order: amqp://HOST:PORT or wss://HOST:PORT/PATH.
+    /// Where the neighbour listens, tried in this order: amqp://HOST:PORT or wss://HOST:PORT/PATH; for ActiveMQ openwire://HOST:PORT.
     pub address: Vec<String>,
     /// The broker that calls the other one.
     pub initiate: Initiate,

@@ -251,7 +251,7 @@ fn neighbour(view: &DefinitionView<LinkSettings>) -> String {
 fn why(link: &LinkView) -> String {
     let refused = link.flows.iter().filter(|flow| !flow.refused.is_empty());
     let refused = refused.map(|flow| format!("{}: {}", flow.queue, flow.refused));
-    let said = [&link.reason, &link.warning].into_iter().filter(|text| !text.is_empty());
+    let said = [&link.delivery, &link.reason, &link.warning].into_iter().filter(|text| !text.is_empty());
     written(&said.cloned().chain(refused).collect::<Vec<_>>().join("; "))
 }
 

@@ -4,7 +4,7 @@ use super::failure::{Failure, Outcome};
 use super::{init, print};
 use clap::{Args, Subcommand};
 use postroad_import::{Account, Fault, Imported, Options};
-use std::collections::BTreeMap;
+
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,9 @@ enum Source {
         /// A file with lines NAME=VALUE for the placeholders ${NAME}
         #[arg(long, value_name = "FILE")]
         properties: Option<PathBuf>,
+        /// The make of the brokers that its network connectors call. Links to ActiveMQ go on working when it is replaced
+        #[arg(long, value_name = "MAKE", value_parser = ["postroad", "activemq"], default_value = "postroad")]
+        neighbours: String,
     },
     /// Read the exported XML of a Universal Messaging realm: its channels and queues
     Um {
@@ -71,12 +74,21 @@ impl ImportCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
         match self.source {
-            Source::Activemq { import, properties } => {
+            Source::Activemq { import, properties, neighbours } => {
                 let properties = properties.map(|file| read(&file, postroad_text::properties)).transpose()?;
-                import.run(properties.unwrap_or_default(), "ActiveMQ Classic", postroad_import::activemq)
+                let options = Options {
+                    properties: properties.unwrap_or_default(),
+                    has_activemq_neighbours: neighbours == "activemq",
+                    broker_name: None,
+                };
+                import.run(options, "ActiveMQ Classic", postroad_import::activemq)
             }
-            Source::Um { import } => import.run(BTreeMap::new(), "Universal Messaging", postroad_import::um),
-            Source::Mqsc { import } => import.run(BTreeMap::new(), "script of IBM MQ", postroad_import::mqsc),
+            Source::Um { import } => {
+                import.run(Options::default(), "Universal Messaging", postroad_import::um)
+            }
+            Source::Mqsc { import } => {
+                import.run(Options::default(), "script of IBM MQ", postroad_import::mqsc)
+            }
         }
     }
 }
@@ -84,7 +96,7 @@ impl ImportCommand {
 impl ImportArgs {
     fn run(
         self,
-        properties: BTreeMap<String, String>,
+        options: Options,
         product: &str,
         import: fn(&str, &Options) -> Result<Imported, Fault>,
     ) -> Outcome {
@@ -92,7 +104,7 @@ impl ImportArgs {
             postroad_model::name::check_broker_name(name)
                 .map_err(|refusal| Failure::usage(refusal.message))?;
         }
-        let options = Options { broker_name: self.name, properties };
+        let options = Options { broker_name: self.name, ..options };
         let text = read(&self.file, postroad_text::text)?;
         let Imported { config, account } = import(&text, &options).map_err(|fault| {
             let failure = Failure::failed(format!("{}, {fault}", self.file.display()));

@@ -15,6 +15,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod define;
 pub(crate) mod definitions;
 pub(crate) mod demo;
+pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod failure;
 pub(crate) mod flags;

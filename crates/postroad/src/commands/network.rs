@@ -206,7 +206,9 @@ enum Verb {
 }
 
 const BROKER: &[Column<NetworkBrokerView>] = &[
-    ("BROKER", |b| cell(&b.name)),
+    ("BROKER", |b| {
+        if b.activemq { format!("{}, {}", cell(&b.name), postroad_api::AT_LEAST_ONCE) } else { cell(&b.name) }
+    }),
     ("OVER LINK", |b| cell(&b.via)),
     ("HOPS", |b| cell(&b.hops)),
     ("COST", |b| cell(&b.cost)),

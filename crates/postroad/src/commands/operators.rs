@@ -10,6 +10,7 @@ use super::connected::ConnectedCommand;
 use super::contexts::ContextCommand;
 use super::dead_letters::DeadLetterCommand;
 use super::definitions::{AliasCommand, BrokerAliasCommand, LinkCommand, RemoteCommand, TemplateCommand};
+use super::drain::DrainCommand;
 use super::failure::Outcome;
 use super::import::ImportCommand;
 use super::init::InitCommand;
@@ -60,6 +61,7 @@ pub(crate) enum OperatorCommand {
     Backup(BackupCommand),
     Restore(RestoreCommand),
     Undelete(UndeleteCommand),
+    Drain(DrainCommand),
     Upgrade(UpgradeCommand),
     Journal(JournalCommand),
     Init(InitCommand),
@@ -101,6 +103,7 @@ impl OperatorCommand {
             Self::Restore(command) => command.run(),
             Self::Transaction(command) => command.run(),
             Self::Undelete(command) => command.run(),
+            Self::Drain(command) => command.run(),
             Self::Upgrade(command) => command.run(),
             Self::Journal(command) => command.run(),
             Self::Init(command) => command.run(),

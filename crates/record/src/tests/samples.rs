@@ -109,6 +109,8 @@ names! {
     Repeats,
     SubscriptionKnown,
     RetainedRemoved,
+    ForeignTaken,
+    ForeignSubscribed,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -231,6 +233,13 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::Repeats { store: STORE, number: 6, repeat: Box::new(repeat) });
     records.push(Record::SubscriptionKnown { id: "i".into(), text: Some("{}".into()) });
     records.push(Record::RetainedRemoved { topic: "t".into(), stamp: None });
+    records.push(Record::ForeignTaken { source: "A".into(), digests: vec![1, 2] });
+    let subscription = Box::new(postroad_model::transit::ForeignSubscription {
+        filter: "t".into(),
+        owner: "c\ns".into(),
+        behind: vec!["b".into()],
+    });
+    records.push(Record::ForeignSubscribed { neighbour: "A".into(), subscription, exists: true });
     records
 }
 

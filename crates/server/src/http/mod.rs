@@ -6,6 +6,7 @@
 //! `routes` is the one table of all of them. A file per noun; `settings` reads bodies, `shapes` writes answers, `guard` keeps strangers out.
 
 mod answers;
+mod backlogs;
 mod backups;
 mod body;
 mod bridges;

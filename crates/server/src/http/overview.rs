@@ -50,6 +50,7 @@ fn own(info: &ServerInfo) -> Overview {
         to: link.to().to_owned(),
         state: if link.enabled { link.view.state.as_str().into() } else { "stopped".into() },
         since: link.since,
+        activemq: !link.view.delivery.is_empty(),
         reason: link.reason.clone(),
         rate: link.forwarded.rate(),
         waits: link.view.waiting + link.view.given,
@@ -151,7 +152,7 @@ impl Network {
     /// Asks every other broker for its overview, all at once.
     async fn ask_all(&mut self, app: &App, own: &str, brokers: &[NetworkBrokerView], now: u64) {
         let mut asked = JoinSet::new();
-        for broker in brokers.iter().filter(|broker| broker.via.is_some()) {
+        for broker in brokers.iter().filter(|broker| broker.via.is_some() && !broker.activemq) {
             let (admin, own, name) = (app.admin.clone(), own.to_owned(), broker.name.clone());
             asked.spawn(async move {
                 let looked = timeout(WITHIN, remote::look(&admin, &own, name.clone(), "/overview")).await;
@@ -167,8 +168,9 @@ impl Network {
         for broker in brokers {
             let known = self.brokers.entry(broker.name.clone()).or_default();
             known.overview.name.clone_from(&broker.name);
-            known.hops = broker.hops;
-            known.reason = "no links lead there now".to_owned();
+            (known.hops, known.activemq) = (broker.hops, broker.activemq);
+            known.reason =
+                if broker.activemq { "it is ActiveMQ" } else { "no links lead there now" }.to_owned();
         }
         // A broker that is gone for good is not mentioned by any other.
         let linked =
@@ -246,7 +248,12 @@ fn merged(
         }
     }
     alarms.extend(cut.into_values());
-    alarms.extend(brokers.values().filter(|broker| !broker.answers).map(|broker| silent(broker, now)));
+    alarms.extend(
+        brokers
+            .values()
+            .filter(|broker| !broker.answers && !broker.activemq)
+            .map(|broker| silent(broker, now)),
+    );
     alarms.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
     let answering = brokers.values().filter(|broker| broker.answers);
     let mut changes: Vec<Notice> = answering.flat_map(|broker| broker.overview.changes.clone()).collect();

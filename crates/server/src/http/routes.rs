@@ -97,11 +97,11 @@ pub(super) fn table(app: &App) -> Vec<Route> {
             delete(clients::close),
         ),
         change("POST", "/messages", "Send a message", post(send::send)),
+        of_drain(),
         look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
         change("POST", "/dead-letters", "Send dead letters again", post(dead_letters::resend)),
     ];
-    routes.extend(of_statistics());
-    routes.extend(of_network());
+    routes.extend(of_statistics().into_iter().chain(of_network()));
     routes.extend(of_files());
     routes.extend(of_transactions());
     routes.extend(of_links());
@@ -507,6 +507,16 @@ fn of_named_objects() -> Vec<Route> {
     ];
     let of_channel = of_channel.into_iter().map(|route| route.about(Subject::Channel));
     of_channel.chain(of_clients.map(|route| route.about(Subject::Subscription))).collect()
+}
+
+fn of_drain() -> Route {
+    let limit = axum::extract::DefaultBodyLimit::max(super::backlogs::MAX_BYTES);
+    change(
+        "POST",
+        "/drain",
+        "Store messages of an ActiveMQ broker",
+        post(super::backlogs::drain).layer(limit),
+    )
 }
 
 fn of_definitions<S: Plain + Send>(plural: &str) -> [Route; 5] {

@@ -10,6 +10,7 @@ use crate::reactor::{Adapter, Reactor, connection, websocket};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_adapter_amqp::{Adapter as Caller, Dialled};
+use postroad_adapter_openwire as openwire;
 use postroad_amqp::InitiateSasl;
 use postroad_config::{Password, ProxySettings};
 use postroad_durable::Dial;
@@ -53,19 +54,25 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     for address in &dial.settings.address {
         let mut stop = reactor.stop.clone();
         let access = Access { ca: &link.ca, auth: link.auth.as_ref(), subprotocol: "amqp" };
-        let connecting = async {
-            connect(Endpoint::parse(address).map_err(|refusal| refusal.message)?, access, reactor).await
-        };
-        let connected = tokio::select! {
-            connected = connecting => connected,
-            _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
-        };
-        let ended = match connected {
-            Ok((peer, connected)) => {
-                connected.serve(|conn| caller(conn, peer, dial, login.clone(), reactor), reactor).await
+        let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
+        let mut ended = None;
+        // The broker at an address of ActiveMQ may have been replaced. Its port serves AMQP then.
+        for is_foreign in [true, false].into_iter().skip(usize::from(!endpoint.is_openwire)) {
+            let connected = tokio::select! {
+                connected = connect(endpoint.clone(), access, reactor) => connected,
+                _ = stop.wait_for(|stop| *stop) => return Err("the broker is stopping".into()),
+            };
+            let adapter = if is_foreign { caller_of_activemq } else { caller };
+            ended = match connected {
+                Ok((peer, connected)) => {
+                    connected.serve(|conn| adapter(conn, peer, dial, login.clone(), reactor), reactor).await
+                }
+                Err(reason) => Some(reason),
+            };
+            if ended.as_deref() != Some(openwire::IS_POSTROAD) {
+                break;
             }
-            Err(reason) => Some(reason),
-        };
+        }
         match ended {
             // An alert of TLS, as the reason shows bytes.
             Some(reason) if reason.contains(r"starts with \x15\x03") => {
@@ -90,6 +97,22 @@ fn caller(
     let dialled = Dialled { call, hello, settings, host, login };
     let config = Arc::clone(&reactor.adapters.links);
     Box::new(Caller::call(conn, config, dialled, address, reactor.clock.mono()))
+}
+
+/// The same where the neighbour may be ActiveMQ.
+fn caller_of_activemq(
+    conn: ConnId,
+    peer: Peer,
+    dial: &Dial,
+    login: InitiateSasl,
+    reactor: &Reactor,
+) -> Adapter {
+    let Dial { call, settings, hello } = dial.clone();
+    let login =
+        if let InitiateSasl::Plain { user, password, .. } = login { Some((user, password)) } else { None };
+    let (config, dialled) =
+        (Arc::clone(&reactor.adapters.foreign_links), openwire::Dialled { call, hello, settings, login });
+    Box::new(openwire::Adapter::call(conn, config, dialled, peer.address, reactor.clock.mono()))
 }
 
 /// A connection that this broker has made.
@@ -143,9 +166,12 @@ pub(super) async fn connect(
     access: Access<'_>,
     reactor: &Reactor,
 ) -> Result<(Peer, Connected), String> {
+    if reactor.is_isolated {
+        return Err("this broker was started with --isolated".into());
+    }
     let connecting = async {
         let authority = endpoint.authority();
-        let Endpoint { transport, tls, host, port, path } = endpoint;
+        let Endpoint { transport, tls, host, port, path, .. } = endpoint;
         let proxy =
             reactor.proxy.as_ref().filter(|proxy| transport == Transport::WebSocket && proxy.serves(&host));
         let stream = match proxy {

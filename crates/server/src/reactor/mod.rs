@@ -52,6 +52,8 @@ pub(crate) struct Reactor {
     /// Secrets of accepted invitations.
     link_files: Arc<LinkFiles>,
     proxy: Option<postroad_config::ProxySettings>,
+    /// It takes no connection and makes no call.
+    is_isolated: bool,
     logins: Logins,
     pub(crate) certificates: Certificates,
     /// Knows the other members, if this is one of a cluster.
@@ -82,6 +84,7 @@ impl Reactor {
             patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
             link_files: Arc::new(LinkFiles::of(config)),
             proxy: config.proxy.clone(),
+            is_isolated: config.is_isolated,
             logins,
             certificates,
             transport,
@@ -107,7 +110,11 @@ impl Reactor {
                 tasks.spawn_local(listener::accept(Rc::clone(&reactor), row, bound));
             }
         }
-        tasks.spawn_local(websocket::accept(Rc::clone(&reactor), upgraded));
+        if reactor.is_isolated {
+            drop(upgraded);
+        } else {
+            tasks.spawn_local(websocket::accept(Rc::clone(&reactor), upgraded));
+        }
         tasks.spawn_local(bridges::run(Rc::clone(&reactor), home));
         tasks.spawn_local(dial::answer_dials(reactor, dials));
         while let Some(ended) = tasks.join_next().await {

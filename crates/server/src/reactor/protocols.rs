@@ -100,6 +100,8 @@ type Factory = Box<dyn Fn(Accepted<'_>) -> Box<dyn ProtocolAdapter> + Send>;
 pub(crate) struct Adapters {
     /// The settings for calls to neighbours.
     pub(crate) links: Arc<AdapterConfig>,
+    /// The same for calls to ActiveMQ.
+    pub(crate) foreign_links: Arc<openwire::AdapterConfig>,
     factories: std::collections::BTreeMap<Protocol, Factory>,
 }
 
@@ -108,7 +110,7 @@ impl Adapters {
     pub(crate) fn new(config: &Config) -> Self {
         let links = Arc::new(adapter_config(config));
         let factories = PROTOCOLS.iter().map(|row| (row.protocol, (row.configure)(config, &links))).collect();
-        Self { links, factories }
+        Self { links, foreign_links: Arc::new(openwire_config(config)), factories }
     }
 
     /// The adapter for a client.

@@ -489,6 +489,7 @@ mod tests {
                 state: LinkState::Running,
                 since: 0,
                 reason: String::new(),
+                delivery: String::new(),
                 warning: String::new(),
                 neighbour: None,
                 forwarded_total: 0,

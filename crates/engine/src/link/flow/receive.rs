@@ -12,6 +12,7 @@ use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
 use crate::link::flow::{parked, receiver, transit};
+use crate::link::foreign;
 use crate::link::owner::home;
 use crate::link::peer::connect;
 use crate::link::peer::connect::Concern;
@@ -29,6 +30,7 @@ use crate::topic::heir::Early;
 use crate::topic::kept::{kept_for, repeated_for};
 use crate::topic::mark::Mark;
 use crate::topic::{copy, heir, kept, network, publish, retained};
+use postroad_engine_api::foreign::ForeignArrival;
 use postroad_model::address::Options;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{EventId, InflowKey, Origin, StoreKey, StoreUid};
@@ -71,6 +73,8 @@ struct Intake<'a> {
     on_demand: bool,
     /// The neighbour has the present message on disk.
     is_stored: bool,
+    /// The present publication came before its subscribers, and is taken again when it is repeated.
+    came_early: bool,
     /// The facts that the latest message brought, and its way. No definition or right changes within a run.
     latest: Option<(Arc<Transit>, Way)>,
 }
@@ -86,7 +90,17 @@ pub(crate) fn take(engine: &mut Engine, key: ProducerKey, messages: Vec<Arriving
     };
     let (conn, link, target, on_demand) =
         (producer.conn(), producer.link(), producer.store(), producer.is_on_demand());
-    let mut intake = Intake { broker, conn, link, inflow, target, on_demand, is_stored: false, latest: None };
+    let mut intake = Intake {
+        broker,
+        conn,
+        link,
+        inflow,
+        target,
+        on_demand,
+        is_stored: false,
+        came_early: false,
+        latest: None,
+    };
     let mut after = Step(0);
     for arriving in messages {
         intake.broker.storage.work.commit();
@@ -113,19 +127,25 @@ impl Intake<'_> {
 
     /// Takes one message; the step for which its answer waits.
     fn take(&mut self, arriving: Arriving) -> Result<Step, Stop> {
-        let Arriving { tag, number, stored, message, mut carried } = arriving;
+        let Arriving { tag, number, stored, mut message, mut carried, foreign } = arriving;
         self.check_claims(number, &carried)?;
         self.is_stored = stored;
         carried.report = self.state().reports_of_neighbour(self.conn, carried.report, &message.message);
         let size = message.message.len() as u64;
         self.broker.storage.state.charge_neighbour(self.conn, size, stored).map_err(Stop::Refused)?;
-        let taken = match self.way(&carried) {
+        let (digest, unusable) = if self.state().links.foreign.is_near {
+            self.read_foreign(&mut message, &carried, foreign)
+        } else {
+            (None, None)
+        };
+        let taken = match unusable.map_or_else(|| self.way(&carried), |refusal| Err(*refusal)) {
             // A copy that the link's filters stop is no dead letter: its original stays where it was published.
             _ if self.is_filtered(&carried) => Ok(()),
             Ok(way) if is_sent_again(self.state(), way.store, &message, &carried) => {
                 self.broker.storage.state.count(way.store, |c| c.deduplicated_total += 1);
                 Ok(())
             }
+            Ok(way) if self.state().links.foreign.is_near => self.take_once(way, message, carried, digest),
             Ok(way) => self.take_into(way, message, carried),
             // It has a queue here as soon as there is room for one.
             Err(refusal) if refusal.code == Code::LimitReached && home::is_returning(&carried.path) => {
@@ -142,6 +162,64 @@ impl Intake<'_> {
             storage.state.note_arrival(target);
         }
         Ok(after)
+    }
+
+    /// The digest of a message in a network with ActiveMQ, and the reason if it is of no use.
+    #[cold]
+    fn read_foreign(
+        &self,
+        message: &mut Incoming,
+        carried: &Carried,
+        facts: Option<Box<ForeignArrival>>,
+    ) -> (Option<u64>, Option<Box<Refusal>>) {
+        if let Some(end) =
+            message.absolute_expiry.filter(|_| self.state().links.inflows[&self.inflow].peer.is_foreign())
+        {
+            // ActiveMQ names the end, and not the time that is left.
+            message.ttl_ms =
+                Some(u32::try_from(end.saturating_sub(self.state().now.wall)).unwrap_or(u32::MAX));
+        }
+        match facts.map(|facts| *facts) {
+            Some(ForeignArrival::Digest(digest)) => (Some(digest), None),
+            Some(ForeignArrival::Unusable(refusal)) => (None, Some(Box::new(refusal))),
+            None => (foreign::digest_of_publication(message, carried), None),
+        }
+    }
+
+    /// Takes a message in a network with ActiveMQ, unless it has come before.
+    fn take_once(
+        &mut self,
+        way: Way,
+        message: Incoming,
+        carried: Carried,
+        digest: Option<u64>,
+    ) -> Result<(), Refusal> {
+        let (state, store) = (self.state(), way.store);
+        let is_publication = state.fanout.log == Some(store);
+        // A publication that only passes on its way to one broker must go on.
+        let digest = digest.filter(|_| is_publication || carried.topic.is_none());
+        let is_back = |transit: &Arc<Transit>| {
+            state.is_on_path(transit) && transit.path.iter().any(|id| id.is_foreign())
+        };
+        let is_back =
+            is_publication && !is_addressed(&carried) && carried.transit.as_ref().is_some_and(is_back);
+        if !is_back && digest.is_none_or(|digest| !state.links.foreign.has(digest)) {
+            self.came_early = false;
+            self.take_into(way, message, carried)?;
+            if let Some(digest) = digest.filter(|_| !self.came_early) {
+                let source = foreign::source_of(self.state(), self.conn);
+                foreign::note_taken(&mut self.broker.storage, source, digest, self.is_stored);
+            }
+            return Ok(());
+        }
+        if let Some(origin) = carried.origin.filter(|_| is_publication) {
+            // Its broker may ask for a receipt.
+            self.broker
+                .storage
+                .record(Record::OriginTaken { store, origin, at: self.state().now.wall }, true);
+        }
+        self.broker.storage.state.links.count_repeat(self.conn, self.inflow);
+        Ok(())
     }
 
     /// Whether it is a publication that `include` and `exclude` keep out.
@@ -251,6 +329,7 @@ impl Intake<'_> {
         }
         let (store, mut event) = publish::place_by_topic(self.state(), store, event);
         let early = heir::comes_early(self.state(), self.conn, store, &event);
+        self.came_early = early.is_some();
         if matches!(early, Some(Early::Unwanted)) {
             // Its origin stays unknown: this broker takes it when its subscriber is back.
             self.broker.storage.state.bodies.release(event.body, false);
@@ -311,9 +390,7 @@ impl Intake<'_> {
         match arrival {
             Arrival::Stored(_) => Ok(()),
             Arrival::Known { .. } => {
-                if let Some(inflow) = self.broker.storage.state.links.inflows.get_mut(&self.inflow) {
-                    inflow.known += 1;
-                }
+                self.broker.storage.state.links.count_repeat(self.conn, self.inflow);
                 Ok(())
             }
             Arrival::NoRoom(refusal) if is_for_channel && self.may_wait_for_channel() => Err(refusal),

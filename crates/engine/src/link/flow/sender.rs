@@ -73,9 +73,24 @@ pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, 
         (FlowEvent::TooLarge { delivery, limit }, Some((base, _))) => {
             too_large_for_neighbour(&mut engine.broker, key, base.saturating_add(delivery), limit);
         }
+        (FlowEvent::Refused { delivery, refusal }, Some((base, _))) => {
+            let (flow, number) =
+                (&mut engine.broker.storage.state.links.outflows[key], base.saturating_add(delivery));
+            let Some(&event) = flow.given_between(number, number).first() else { return };
+            flow.forget(event, false);
+            let queue = flow.queue;
+            tracing::warn!(to = %flow.to, reason = %refusal.message, "a neighbour refuses a message, which is dead-lettered");
+            engine.broker.dead_letter_from_queue(queue, event, refusal.code, &refusal.message);
+        }
         (FlowEvent::Ended { reason }, _) => flow_refused(&mut engine.broker, key, reason),
         // Nothing comes before the attach is answered, and it is answered once.
-        (FlowEvent::Credit(_) | FlowEvent::Accepted { .. } | FlowEvent::TooLarge { .. }, None)
+        (
+            FlowEvent::Credit(_)
+            | FlowEvent::Accepted { .. }
+            | FlowEvent::TooLarge { .. }
+            | FlowEvent::Refused { .. },
+            None,
+        )
         | (FlowEvent::Attached { .. }, Some(_)) => {}
     }
 }
@@ -122,10 +137,13 @@ fn flow_attached(engine: &mut Engine, key: FlowKey, conn: ConnId, answer: FlowAn
     let incarnation = engine.state().links.of_conn(conn).and_then(|link| link.neighbour.as_ref());
     let incarnation = incarnation.map(|neighbour| neighbour.hello.incarnation);
     let flow = &engine.state().links.outflows[key];
+    // ActiveMQ can't say what it has, so it gets again all that it has not confirmed.
+    let is_foreign =
+        engine.state().links.of_conn(conn).is_some_and(crate::link::peer::connect::Link::is_foreign);
     if answer.stored > flow.sent || answer.seen.saturating_sub(flow.next) > MAX_SKIPPED {
         return begin_anew(engine.storage(), key, conn, answer.seen.max(answer.stored));
     }
-    if answer.stored < flow.told {
+    if answer.stored < flow.told && !is_foreign {
         neighbour_regressed(engine.storage(), key, conn, answer.stored);
     }
     let flow = &engine.state().links.outflows[key];
@@ -135,7 +153,7 @@ fn flow_attached(engine: &mut Engine, key: FlowKey, conn: ConnId, answer: FlowAn
     let mut gone: Vec<EventId> = flow.given.iter().filter(has).map(|given| given.event).collect();
     // Messages that were not on disk and went to an earlier start of the neighbour may have been consumed there:
     // they are not sent again. A crash may lose them, and nothing is ever doubled.
-    let lost = |given: &&Given| is_new_start && !given.durable && !has(given);
+    let lost = |given: &&Given| is_new_start && !is_foreign && !given.durable && !has(given);
     let before = gone.len();
     gone.extend(flow.given.iter().filter(lost).map(|given| given.event));
     if gone.len() > before {

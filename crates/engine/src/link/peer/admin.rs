@@ -104,7 +104,17 @@ fn pass_on(storage: &mut Storage, asker: Asker, mut errand: Errand, screen: Opti
     let is_here = errand.to == own;
     let conn = if is_here { None } else { storage.state.next_to(&errand.to) };
     let (to, text) = (errand.to.clone(), &errand.text);
-    let refused = if !is_here && (conn.is_none() || errand.passed.contains(&own)) {
+    let is_foreign = !is_here
+        && storage
+            .state
+            .links
+            .network
+            .as_mut()
+            .and_then(|network| network.broker(&to))
+            .is_some_and(|id| id.is_foreign());
+    let refused = if is_foreign {
+        Some((Code::NotSupported, format!("broker {to} is ActiveMQ: ask it with its own tools")))
+    } else if !is_here && (conn.is_none() || errand.passed.contains(&own)) {
         Some((Code::BrokerUnreachable, format!("no links lead from {own} to broker {to} now")))
     } else if text.len() > MAX_TEXT || storage.state.links.remote.open.len() >= MAX_OPEN {
         let text = "too much is asked of other brokers at once: try again, or ask for less";

@@ -68,6 +68,8 @@ pub(crate) enum Concern {
     Origin,
     /// This broker was restored from an old copy.
     OldCopy,
+    /// Messages from ActiveMQ or for it wait.
+    Foreign,
     /// The neighbour was, and lacks messages of this queue.
     Lacks(postroad_model::id::StoreKey),
 }
@@ -96,6 +98,8 @@ pub(crate) struct Link {
     pub(crate) settings: Arc<LinkSettings>,
     /// Their limits.
     pub(crate) limits: LinkLimits,
+    /// The hop limits of the ActiveMQ connector that has called, and whether longer ways have a lower priority there.
+    pub(crate) terms: Option<(LinkLimits, bool)>,
     /// How far it has come.
     pub(crate) phase: Phase,
     /// Since when, in wall-clock milliseconds.
@@ -118,6 +122,8 @@ pub(crate) struct Link {
     pub(crate) next_call: u64,
     /// Messages that the neighbour has confirmed on it.
     pub(crate) forwarded: u64,
+    /// Messages from ActiveMQ that were here already.
+    pub(crate) repeats: u64,
     /// The settings with which the latest call was made.
     called_with: Option<Arc<LinkSettings>>,
     /// The settings with which the present connection was made.
@@ -140,6 +146,7 @@ impl Link {
             name,
             limits: settings.limits(),
             settings,
+            terms: None,
             phase: Phase::Retrying,
             since: 0,
             reason: String::new(),
@@ -151,6 +158,7 @@ impl Link {
             login: None,
             next_call: 0,
             forwarded: 0,
+            repeats: 0,
             called_with: None,
             connected_with: None,
             connected_at: 0,
@@ -178,7 +186,9 @@ impl Link {
 
     /// Whether messages go to the neighbour over it.
     pub(crate) fn sends(&self) -> bool {
-        self.settings.direction != Direction::In
+        // A connector of ActiveMQ without `duplex` takes no messages.
+        let only_gives = |it: &Neighbour| it.hello.direction == Direction::Out && it.hello.id.is_foreign();
+        self.settings.direction != Direction::In && !self.neighbour.as_ref().is_some_and(only_gives)
     }
 
     /// Whether messages may come over it: one of the two ends must define it so (NET-101).
@@ -349,12 +359,13 @@ fn connect_link(engine: &mut Engine, key: LinkKey, conn: ConnId, neighbour: Neig
         id: neighbour.hello.name.clone(),
         user: neighbour.user.clone(),
         address: neighbour.address.clone(),
-        protocol: "amqp",
+        protocol: if neighbour.hello.id.is_foreign() { "openwire" } else { "amqp" },
         sole: false,
     };
     engine.broker.clients.admit(conn, Conn::of_neighbour(client));
     let hello = hello(engine.state(), &neighbour.hello.link, direction);
     let clock = identity::clock_difference(engine.state(), &neighbour);
+    crate::link::foreign::meet(engine.storage(), conn, &neighbour);
     identity::remember_neighbour(engine.storage(), key, &neighbour);
     let Some(link) = engine.broker.storage.state.links.table.get_mut(&key) else { return };
     let settings = Arc::clone(&link.settings);
@@ -364,6 +375,8 @@ fn connect_link(engine: &mut Engine, key: LinkKey, conn: ConnId, neighbour: Neig
     (link.connected_at, link.given_up) = (now, false);
     link.neighbour = Some(neighbour);
     link.note(Concern::Clock, clock);
+    link.note(Concern::Foreign, None);
+    link.terms = None;
     let (name, peer) = (Arc::clone(&link.name), link.peer());
     engine.broker.storage.state.links.connect(key, conn);
     engine
@@ -380,6 +393,7 @@ fn connect_link(engine: &mut Engine, key: LinkKey, conn: ConnId, neighbour: Neig
 
 /// Ends the connection of a link that is about to be deleted.
 pub(crate) fn hang_up_deleted(engine: &mut Engine, name: &str) {
+    crate::link::foreign::note_deleted(engine.storage(), name);
     let link = engine.state().links.named(name);
     if let Some((key, conn)) = link.and_then(|link| Some((link.key, link.conn?))) {
         hang_up(engine, key, conn, "it was deleted");

@@ -126,6 +126,10 @@ fn trace_on(storage: &mut Storage, asker: Asker, explanation: &Explanation, mut 
     else {
         return answer_trace(storage, asker, vec![own]);
     };
+    if storage.state.links.of_conn(conn).is_some_and(crate::link::peer::connect::Link::is_foreign) {
+        let text = format!("{queue} at ActiveMQ broker {to}, at least once\n");
+        return answer_trace(storage, asker, vec![own, json!({ "at": to, "text": text, "notes": [] })]);
+    }
     trace.passed.push(name);
     let text = json!({
         "queue": queue, "broker": broker, "verbose": trace.verbose,

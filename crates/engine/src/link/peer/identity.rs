@@ -75,6 +75,9 @@ pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> R
         check_login(neighbour, storage.state.may_link(&neighbour.user))?;
     }
     check_neighbour(&storage.state, &neighbour.hello)?;
+    if neighbour.hello.id.is_foreign() {
+        crate::link::foreign::check_level(&storage.state, &neighbour.hello.name)?;
+    }
     if !storage.state.knows_users() && neighbour.speaks_for.is_none() {
         check_not_copied(&mut storage.state, &neighbour.hello)?;
     }
@@ -225,7 +228,8 @@ fn check_neighbour(state: &State, hello: &Hello) -> Result<(), Refusal> {
     }
     let live = state.links.table.values().filter(|link| link.conn.is_some());
     let mut live = live.filter_map(|link| link.neighbour.as_ref());
-    match live.find(|other| other.hello.name == hello.name && other.hello.id != hello.id) {
+    let is_another = |id: BrokerId| id != hello.id && !id.is_same_site(hello.id);
+    match live.find(|other| other.hello.name == hello.name && is_another(other.hello.id)) {
         Some(other) => {
             let text = format!(
                 "another broker named '{}' is connected from {}: give one of them another name",
@@ -295,7 +299,7 @@ pub(crate) fn note_refused_caller(state: &mut State, caller: &Caller, refusal: &
 pub(super) fn clock_difference(state: &State, neighbour: &Neighbour) -> Option<String> {
     let (theirs, own) = (neighbour.hello.time, state.now.wall);
     let minutes = theirs.abs_diff(own) / 60_000;
-    if theirs.abs_diff(own) < CLOCKS_MS {
+    if theirs.abs_diff(own) < CLOCKS_MS || neighbour.hello.id.is_foreign() {
         return None;
     }
     let (name, way) = (&neighbour.hello.name, if theirs > own { "ahead of" } else { "behind" });

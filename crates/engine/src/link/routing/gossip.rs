@@ -162,6 +162,10 @@ pub(crate) fn withdraw_link(storage: &mut Storage, link: &Arc<str>, peer: Broker
 
 /// Links have changed: other brokers may be reached over other neighbours now.
 pub(super) fn learn_ways(storage: &mut Storage) {
+    if storage.state.links.network.as_ref().is_some_and(|network| network.brokers().any(BrokerId::is_foreign))
+    {
+        crate::link::foreign::note_near(&mut storage.state);
+    }
     let links = &mut storage.state.links;
     let Some(network) = links.network.as_mut() else { return };
     let ends = network.links().flat_map(|(from, _, state)| [from, state.to]);
@@ -172,8 +176,20 @@ pub(super) fn learn_ways(storage: &mut Storage) {
     for broker in brokers {
         // Some brokers are known by their id alone yet.
         let Some(name) = network.name(broker).filter(|name| !name.is_empty()).cloned() else { continue };
+        // An ActiveMQ broker has an id for each link to it, and its successor has its name.
+        if broker.is_foreign()
+            && (network.broker(&name) != Some(broker) || *name == *storage.state.settings.name)
+        {
+            continue;
+        }
+        if links.named_brokers.get(&name).is_some_and(|first| first.is_foreign() || broker.is_foreign()) {
+            links.named_brokers.remove(&name);
+        }
         let neighbour = links.table.values().filter(|link| link.conn.is_some());
-        let neighbour = neighbour.filter(|link| link.neighbour_name() == Some(&name)).find_map(Link::peer);
+        let neighbour = neighbour
+            .filter(|link| link.neighbour_name() == Some(&name))
+            .find_map(Link::peer)
+            .filter(|peer| !peer.is_foreign() && !broker.is_foreign());
         let first = *links.named_brokers.entry(Arc::clone(&name)).or_insert(broker);
         if *name == *storage.state.settings.name || neighbour.unwrap_or(first) != broker {
             if links.namesakes.insert(broker) {

@@ -44,7 +44,7 @@ pub(crate) struct Resting {
 /// Lets messages begin anew that have rested long enough.
 pub(super) fn wake_resting(broker: &mut Broker) {
     let now = broker.storage.state.now.mono;
-    if broker.storage.state.links.inflows.is_empty() {
+    if broker.storage.state.links.inflows.is_empty() && !broker.storage.state.links.foreign.is_near {
         return;
     }
     let queues: Vec<StoreKey> = broker

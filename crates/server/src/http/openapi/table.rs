@@ -138,6 +138,9 @@ fn of_broker(method: &str, path: &[&str], types: &mut Types) -> Option<Shape> {
             answers(types.of::<Resent>())
                 .body(object(&[&texts[..], &[("from", "integer"), ("to", "integer")]].concat()))
         }
+        (_, ["drain"]) => {
+            answers(object(&[("messages", "integer")])).body(types.of::<crate::http::backlogs::Batch>())
+        }
         (_, ["config", "diff"]) => answers(types.of::<ConfigDiff>()),
         (_, ["config", "reload"]) => answers(types.of::<Reload>()),
         (_, ["backups", _, "segments", _]) => answers(Value::Null).query::<backups::ReadParams>(),

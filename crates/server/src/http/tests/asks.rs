@@ -42,6 +42,7 @@ impl Asker {
         let page = || Page { after: None, limit: 5 };
         self.ask(ask::put_queue(q(), QueueSettings::default(), false));
         self.ask(ask::send(q(), encoded("now").into(), None));
+        self.ask(ask::drain(postroad_api::Backlog::Queue { name: q() }, Vec::new()));
         self.ask(ask::show_store(kind, q()));
         self.ask(ask::list_stores(kind, None, 5));
         self.ask(ask::browse_store(kind, q(), all(), page()));

@@ -1,0 +1,49 @@
+//! The backlog of an ActiveMQ broker, as `postroad drain` brings it (OW-39).
+
+use postroad_model::message::Incoming;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The place that messages had at the old broker, and get here. Topics are written as ActiveMQ writes them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Backlog {
+    /// A queue.
+    Queue {
+        /// Its name.
+        name: String,
+    },
+    /// A client's durable subscription. It is made if it is not there.
+    Subscription {
+        /// The client id.
+        client: String,
+        /// Its name.
+        name: String,
+        /// Its topic, or topics with wildcards.
+        topic: String,
+        /// Its selector.
+        selector: Option<String>,
+        /// True if it leaves out the publications of its own client.
+        no_local: bool,
+    },
+    /// The publications that wait for durable subscribers behind a neighbour. Later ones wait for it, too.
+    Neighbour {
+        /// The neighbour's name.
+        name: String,
+        /// The topic, or topics with wildcards.
+        topic: String,
+    },
+}
+
+/// One message of a backlog.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Drained {
+    /// The digest by which it is known when it comes again.
+    pub digest: u64,
+    /// The message. Its `to` is its queue or topic.
+    pub message: Incoming,
+    /// The brokers that it has passed, by ActiveMQ's ids.
+    pub passed: Vec<String>,
+    /// Why it does not convert. It becomes a dead letter then.
+    pub unusable: Option<String>,
+}

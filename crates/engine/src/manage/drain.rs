@@ -1,0 +1,179 @@
+//! The backlog of an ActiveMQ broker that this one replaces (OW-39). Each message is stored in one step with its digest.
+
+use crate::admin::{Backlog, Drained, Response};
+use crate::broker::Broker;
+use crate::client::consume::parse_selector;
+use crate::client::place::Placed;
+use crate::ingest::client::Sent;
+use crate::ingest::event::Facts;
+use crate::ingest::{Body, Candidate, Source};
+use crate::link::foreign;
+use crate::store::dead_letter::Cause;
+use crate::topic::{distant, settings, subscribe};
+use postroad_model::address::{Address, Kind, Options};
+use postroad_model::id::{BrokerId, StoreKey};
+use postroad_model::message::Message;
+use postroad_model::name::{check_broker_name, check_object_name, shorten};
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::NamedObjectSettings;
+use postroad_model::transit::{ForeignSubscription, Transit};
+use postroad_record::{Extra, MadeBy, Owner};
+use postroad_resolver::Intent;
+use std::sync::Arc;
+
+/// The source of the digests.
+const SOURCE: &str = "$drain";
+
+/// Makes the place of a backlog, and stores the messages that it has not had. Topics have their names in the network.
+pub(super) fn drain(
+    broker: &mut Broker,
+    backlog: &Backlog,
+    messages: Vec<Drained>,
+) -> Result<Response, Refusal> {
+    foreign::check_level(&broker.storage.state, "drain")?;
+    broker.storage.state.check_disk("drain")?;
+    let store = prepare(broker, backlog)?;
+    for Drained { digest, message, passed, unusable } in messages {
+        if broker.storage.state.links.foreign.has(digest) {
+            continue;
+        }
+        let state = &broker.storage.state;
+        let facts = state.facts(&state.stores[store], &Options::default(), &message);
+        let to = message.to.unwrap_or_default();
+        let topic = Some(Arc::from(to.as_str()));
+        let candidate = Candidate::new(Body::New(&message.message), &facts);
+        match (backlog, unusable) {
+            (_, Some(text)) => dead_letter(broker, store, (message.message, &facts), &to, text)?,
+            (Backlog::Queue { name }, _) => {
+                let placed = place(broker, name)?;
+                broker.post(placed, Sent::New(message.message), &facts, Extra::default())?;
+            }
+            (Backlog::Subscription { .. }, _) => {
+                let log = broker.storage.topic_log();
+                broker.admit(log, Source::Broker, &candidate)?;
+                keep_for_subscription(broker, store, Sent::New(message.message), &facts, topic);
+            }
+            (Backlog::Neighbour { .. }, _) => {
+                broker.admit(store, Source::Broker, &candidate)?;
+                let path = passed.iter().map(|site| BrokerId::foreign(site, "")).collect();
+                let transit = Some(Arc::new(Transit { path, ..Transit::default() }));
+                broker.storage.prove_identity(store);
+                let body = broker.storage.state.bodies.take_in(Sent::New(message.message));
+                broker.store_event(
+                    store,
+                    body,
+                    &facts,
+                    Some(Arc::new(Extra { topic, transit, ..Extra::default() })),
+                );
+            }
+        }
+        foreign::note_taken(&mut broker.storage, Some(SOURCE.to_owned()), digest, facts.durable);
+        broker.storage.work.end_long_step();
+    }
+    Ok(Response::Done)
+}
+
+/// The store for the messages of a backlog.
+fn prepare(broker: &mut Broker, backlog: &Backlog) -> Result<StoreKey, Refusal> {
+    match backlog {
+        Backlog::Queue { name } => Ok(place(broker, name)?.store),
+        Backlog::Subscription { client, name, topic, selector, no_local } => {
+            check_object_name(name)?;
+            settings::topics_to_subscribe(&broker.storage.state, topic)?;
+            let selector = parse_selector(selector.as_deref())?.map(|selector| selector.source().to_owned());
+            // Its first consumer gives it a user.
+            let wanted = NamedObjectSettings {
+                selector,
+                no_local: *no_local,
+                topics: Some(subscribe::reader_of(topic, "")),
+                ..NamedObjectSettings::default()
+            };
+            let (log, owner) = (broker.storage.topic_log(), Owner::Client(client.clone()));
+            let found = broker.storage.state.find_durable(&owner, name);
+            let key =
+                found.or_else(|| broker.storage.create_object(log, owner, name, wanted, MadeBy::FirstUse));
+            let state = &broker.storage.state;
+            let has_topic = |key: &_| {
+                state.objects[key].settings.topics.as_ref().is_some_and(|topics| topics.filter == *topic)
+            };
+            key.filter(has_topic).and_then(|key| state.backlogs.get(&key).copied()).ok_or_else(|| {
+                let text = format!("the client '{}' has made the subscription '{name}' here already: let it read the old broker, or delete the subscription here", shorten(client));
+                Refusal::new(Code::ObjectKindConflict, name, text)
+            })
+        }
+        Backlog::Neighbour { name, topic } => {
+            check_broker_name(name)?;
+            settings::topics_to_subscribe(&broker.storage.state, topic)?;
+            if !broker.storage.state.links.foreign.keeps(name, topic) {
+                let subscription = ForeignSubscription {
+                    filter: topic.clone(),
+                    owner: SOURCE.to_owned(),
+                    behind: Vec::new(),
+                };
+                foreign::note_subscription(&mut broker.storage, name, subscription, true);
+                distant::begin_way(&mut broker.storage, topic, name);
+            }
+            distant::queue_for(&mut broker.storage, name).ok_or_else(|| {
+                Refusal::new(
+                    Code::UnknownBroker,
+                    name,
+                    format!("no publications can wait for broker '{name}'"),
+                )
+            })
+        }
+    }
+}
+
+/// ActiveMQ's dead letters join those here, unless a queue has the name of their queue.
+fn place(broker: &mut Broker, queue: &str) -> Result<Placed, Refusal> {
+    if queue == "ActiveMQ.DLQ" && !broker.storage.state.queues.contains_key(queue) {
+        return Ok(Placed::here(broker.storage.dead_letter_queue()));
+    }
+    broker.storage.place(&Address::parse(queue, Some(Kind::Queue))?, Intent::Put)
+}
+
+fn dead_letter(
+    broker: &mut Broker,
+    store: StoreKey,
+    (message, facts): (Message, &Facts),
+    to: &str,
+    text: String,
+) -> Result<(), Refusal> {
+    let queue = broker.storage.dead_letter_queue();
+    let state = &mut broker.storage.state;
+    let body = state.bodies.next_id();
+    state.bodies.insert(body, message);
+    state.bodies.hold(body, false);
+    let event = state.event(0, body, facts, None);
+    let cause = Cause {
+        code: Code::BadMessage,
+        text,
+        component: "drain".to_owned(),
+        named_object: None,
+        annotations: None,
+    };
+    let is_stored = broker.store_dead_letter(queue, store, &event, to, &cause);
+    broker.storage.state.bodies.release(body, false);
+    is_stored.then_some(()).ok_or_else(|| {
+        Refusal::new(Code::QueueFull, to, "a message does not convert, and the dead-letter queue has no room")
+    })
+}
+
+/// A subscription's messages have the ids of publications. So the message is published under a topic that no filter matches.
+fn keep_for_subscription(
+    broker: &mut Broker,
+    queue: StoreKey,
+    sent: Sent,
+    facts: &Facts,
+    topic: Option<Arc<str>>,
+) {
+    let hidden = Extra { topic: Some(SOURCE.into()), is_local: true, ..Extra::default() };
+    let log = broker.storage.topic_log();
+    broker.storage.prove_identity(log);
+    let body = broker.storage.state.bodies.take_in(sent);
+    let id = broker.store_event(log, body, facts, Some(Arc::new(hidden)));
+    let event =
+        broker.storage.state.event(id, body, facts, Some(Arc::new(Extra { topic, ..Extra::default() })));
+    let after = broker.storage.work.step_under_way();
+    broker.storage.copy_into(queue, event, after, facts.durable);
+}

@@ -1,0 +1,97 @@
+"""`postroad drain activemq` against a real broker that was killed with a backlog."""
+
+import os
+import subprocess
+
+from harness import Line, proves
+from harness.broker import BINARY
+from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered, send, send_blob, subscribe_durably, take_until, until
+
+
+def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_path_factory, stack, at, monkeypatch):
+    old, neighbour = ActiveMq("old"), Postroad(tmp_path_factory.mktemp("far"), "far")
+    new = Postroad(tmp_path_factory.mktemp("old"), "old", '[[user]]\nname = "root"\npassword = "r"\n')
+    new.login, new.api.login = {"user": "root", "password": "r"}, ("root", "r")
+    monkeypatch.setenv("POSTROAD_USER", "root")
+    monkeypatch.setenv("POSTROAD_PASSWORD", "r")
+    stack.callback(new.end)
+    stack.callback(neighbour.end)
+    to_neighbour, to_api = Line(neighbour.port), Line(new.http_port)
+    stack.callback(to_neighbour.close)
+    stack.callback(to_api.close)
+    other = Postroad(tmp_path_factory.mktemp("other"), "other")
+    stack.callback(other.end)
+    to_other = Line(other.port)
+    stack.callback(to_other.close)
+    old.connectors = connector(to_neighbour.port, "old_to_far", duplex="true") + connector(to_other.port, duplex="true")
+    jvm = Jvm(tmp_path_factory.mktemp("activemq"), old)
+    stack.callback(jvm.kill)
+    jvm.start()
+    neighbour.start()
+    other.start()
+    jvm.await_ready()
+
+    producer, orders, news = at(old), numbered("order", 1_200), numbered("news", 20)
+    far = subscribe_durably(at, neighbour, "/topic/NEWS.EU", "far")
+    await_way(producer, "/topic/NEWS.EU", far)
+    near = subscribe_durably(at, other, "/topic/NEWS.EU", "near")
+    await_way(producer, "/topic/NEWS.EU", near)
+    to_neighbour.down()
+    leave(subscribe_durably(at, old, "/topic/NEWS.EU", "early"))
+    send(producer, "/topic/NEWS.EU", news[:10])
+    assert take_until(near, news[9]) == news[:10]
+    # Those that ActiveMQ has not seen confirmed come again, and the neighbour knows them.
+    to_other.down()
+    leave(subscribe_durably(at, old, "/topic/NEWS.>", "late"))
+    send(producer, "/topic/NEWS.EU", news[10:])
+    send_blob(old, "orders", "file:/blob")
+    send(producer, "/queue/orders", orders)
+    jvm.kill()
+    old.connectors = ""
+    jvm.start()
+    new.arguments = ["--isolated"]
+    new.start()
+    jvm.await_ready()
+
+    # The first batch is stored, and the command never hears of it.
+    command = ["drain", "activemq", f"tcp://127.0.0.1:{old.port}"]
+    assert "--neighbour NAME" in new.cli(*command).stderr
+    command += ["--neighbour", "far"]
+    forward = to_api._forward
+
+    class Sink:
+        def __init__(self, socket):
+            self.socket, self.close = socket, socket.close
+
+        def sendall(self, data):
+            if b'"messages":500' not in data.replace(b" ", b""):
+                self.socket.sendall(data)
+
+    to_api._forward = lambda direction, source, sink: forward(direction, source, Sink(sink))
+    first = subprocess.Popen([BINARY, *command], env={**os.environ, "POSTROAD_URL": f"http://127.0.0.1:{to_api.port}"})
+    stack.callback(first.kill)
+    until(lambda: new.api.raw("GET", "/api/v1/queues/orders").status == 200 and new.depth("orders", "queues") > 0)
+    first.kill()
+    first.wait()
+    new.restart()
+    second = new.cli(*command)
+    assert second.returncode == 0, second.stdout + second.stderr
+    assert "Scheduled messages" in second.stdout
+    assert new.cli(*command).stdout.splitlines()[-1].startswith("0 messages moved")
+
+    new.arguments = []
+    new.restart("stop")
+    send(at(new), "/topic/NEWS.EU", ["last"])
+    send(at(new), "/queue/orders", ["last"])
+    consumer = at(new)
+    consumer.subscribe("/queue/orders")
+    assert take_until(consumer, "last") == [*orders, "last"]
+    assert take_until(subscribe_durably(at, new, "/topic/NEWS.EU", "early"), "last") == [*news, "last"]
+    late = new.connect("late", **new.login).receiver("topic://+/$dots/NEWS.>", credit=20, name="kept", durable=True)
+    assert [message.body for message in late.take(11)] == [*news[10:], "last"]
+    new.call("far", neighbour.port)
+    assert take_until(far, "last") == [*news, "last"]
+    new.call("other", other.port)
+    assert take_until(near, "last") == [*news[10:], "last"]
+    until(lambda: "BAD_MESSAGE" in str(new.api.must("GET", "dead-letters")))
+    proves("OW-39")
