@@ -1,5 +1,6 @@
 //! Where a broker is: `amqp://user:password@host:port`, or `amqps://` with TLS.
 
+use postroad_model::url::{UrlParts, join_address, split_address};
 use std::fmt;
 use std::str::FromStr;
 
@@ -44,11 +45,7 @@ impl Url {
     /// Host and port, as they are dialled and shown.
     #[must_use]
     pub fn authority(&self) -> String {
-        if self.host.contains(':') {
-            format!("[{}]:{}", self.host, self.port)
-        } else {
-            format!("{}:{}", self.host, self.port)
-        }
+        join_address(&self.host, self.port)
     }
 }
 
@@ -57,44 +54,21 @@ impl FromStr for Url {
 
     /// The scheme may be left out; a path is passed over.
     fn from_str(text: &str) -> Result<Self, UrlError> {
-        let (tls, rest) = match text.split_once("://") {
-            Some(("amqp", rest)) => (false, rest),
-            Some(("amqps", rest)) => (true, rest),
-            Some((scheme, _)) => return Err(UrlError::Scheme(scheme.to_owned())),
-            None => (false, text),
+        let UrlParts { scheme, login, address, .. } = UrlParts::of(text);
+        let (tls, usual_port) = match scheme {
+            Some("amqp") | None => (false, PORT),
+            Some("amqps") => (true, TLS_PORT),
+            Some(scheme) => return Err(UrlError::Scheme(scheme.to_owned())),
         };
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        let (login, place) = match authority.rsplit_once('@') {
-            Some((login, place)) => (Some(login), place),
-            None => (None, authority),
-        };
-        let (host, port) = split_place(place, if tls { TLS_PORT } else { PORT })?;
+        let (host, port) = split_address(address).ok().filter(|(host, _)| !host.is_empty()).ok_or(UrlError::NoHost)?;
+        let number = |port: &str| port.parse().ok().filter(|port| *port != 0).ok_or_else(|| UrlError::Port(port.to_owned()));
+        let port = port.map_or(Ok(usual_port), number)?;
         let (user, password) = match login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (Some(decode(user)?), Some(decode(password)?)),
             None => (None, None),
         };
-        Ok(Self { tls, host, port, user, password })
+        Ok(Self { tls, host: decode(host)?, port, user, password })
     }
-}
-
-fn split_place(place: &str, default_port: u16) -> Result<(String, u16), UrlError> {
-    let (host, port) = match place.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((host, rest)) => (host, rest.strip_prefix(':')),
-        None => match place.rsplit_once(':') {
-            Some((host, port)) => (host, Some(port)),
-            None => (place, None),
-        },
-    };
-    if host.is_empty() {
-        return Err(UrlError::NoHost);
-    }
-    let port = match port {
-        Some(port) => {
-            port.parse().ok().filter(|port| *port != 0).ok_or_else(|| UrlError::Port(port.to_owned()))?
-        }
-        None => default_port,
-    };
-    Ok((decode(host)?, port))
 }
 
 /// Undoes percent-encoding.

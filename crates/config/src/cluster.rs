@@ -1,6 +1,7 @@
 //! `[cluster]`: the settings of one machine of a cluster.
 
 use crate::config::{Listener, Protocol};
+use postroad_model::url::UrlParts;
 use serde::Serialize;
 
 /// `[cluster]`. A cluster needs none of them.
@@ -20,14 +21,17 @@ pub struct ClusterSettings {
 /// # Errors
 /// One sentence that says what is wrong.
 pub fn member_url(text: &str, tls: bool, port: u16) -> Result<String, String> {
-    let (scheme, address) = text.split_once("://").unwrap_or((if tls { "https" } else { "http" }, text));
+    let UrlParts { scheme, address, path, .. } = UrlParts::of(text);
+    let scheme = scheme.unwrap_or(if tls { "https" } else { "http" });
     if !matches!(scheme, "http" | "https") {
         return Err("members reach each other at their HTTP listeners: write http:// or https://".to_owned());
     }
-    if address.contains('@') {
+    if text.contains('@') {
         return Err("a login does not belong here: set POSTROAD_USER and POSTROAD_PASSWORD".to_owned());
     }
-    let address = address.trim_end_matches('/');
+    if !path.trim_matches('/').is_empty() {
+        return Err("the URL of a member has no path".to_owned());
+    }
     let mut listener = Listener::parse(Protocol::Http, tls, address)?;
     if !address.ends_with(&format!(":{}", listener.port)) {
         listener.port = port;
@@ -44,7 +48,7 @@ mod tests {
         let url = |text| member_url(text, true, 7).ok();
         assert_eq!(url("a.example").as_deref(), Some("https://a.example:7"));
         assert_eq!(url("http://[::1]:99/").as_deref(), Some("http://[::1]:99"));
-        for bad in ["", "amqp://a", "a:70000", "jo:secret@a"] {
+        for bad in ["", "amqp://a", "a:70000", "jo:secret@a", "a/b"] {
             assert_eq!(url(bad), None, "{bad}");
         }
     }

@@ -7,6 +7,7 @@ use postroad_api::Written;
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
+use postroad_model::url::{UrlParts, is_host_name, join_address, split_address};
 use postroad_resolver::{Explanation, Intent};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -386,14 +387,13 @@ impl Listener {
     /// # Errors
     /// One sentence that says what is wrong.
     pub fn parse(protocol: Protocol, tls: bool, address: &str) -> Result<Self, String> {
-        let (host, port) = split_address(address)?;
+        let is_ip = |host: &str| host.parse::<IpAddr>().is_ok();
+        let (host, port) = if is_ip(address) { (address, None) } else { split_address(address)? };
         let port = match port {
             Some(port) => port.parse().map_err(|_| String::from("the port is a number from 0 to 65535"))?,
             None => protocol.default_port(tls),
         };
-        let is_ip = host.parse::<IpAddr>().is_ok();
-        let name_like = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        if !is_ip && (host.is_empty() || host.len() > 253 || !host.chars().all(name_like)) {
+        if !is_ip(host) && !is_host_name(host) {
             return Err(String::from("the host is an IP address or a host name"));
         }
         Ok(Self { protocol, host: host.to_owned(), port, tls, options: ListenerOptions::default() })
@@ -404,20 +404,18 @@ impl Listener {
     /// # Errors
     /// One sentence that says what is wrong.
     pub fn of_url(url: &str) -> Result<Self, String> {
-        let (scheme, address) = url.split_once("://").unwrap_or_default();
-        let (protocol, tls) = Protocol::of_scheme(scheme)
+        let UrlParts { scheme, login, address, path } = UrlParts::of(url);
+        let (protocol, tls) = scheme
+            .filter(|_| login.is_none() && path.trim_matches('/').is_empty())
+            .and_then(Protocol::of_scheme)
             .ok_or("write amqp://HOST:PORT, or mqtt, stomp, openwire or http instead of amqp")?;
-        Self::parse(protocol, tls, address.trim_end_matches('/'))
+        Self::parse(protocol, tls, address)
     }
 
     /// `HOST:PORT`, with brackets round an IPv6 address, as sockets are opened.
     #[must_use]
     pub fn address(&self) -> String {
-        if self.host.contains(':') {
-            format!("[{}]:{}", self.host, self.port)
-        } else {
-            format!("{}:{}", self.host, self.port)
-        }
+        join_address(&self.host, self.port)
     }
 
     /// Whether only programs on this machine can connect. A host name other than `localhost` counts as reachable.
@@ -437,24 +435,6 @@ impl Listener {
         let same_host = self.host.eq_ignore_ascii_case(&other.host) || everywhere(self) || everywhere(other);
         self.port != 0 && self.port == other.port && same_host
     }
-}
-
-fn split_address(address: &str) -> Result<(&str, Option<&str>), String> {
-    if let Some(rest) = address.strip_prefix('[') {
-        let (host, after) = rest.split_once(']').ok_or("an IPv6 address in brackets ends with ]")?;
-        return match after.strip_prefix(':') {
-            Some(port) => Ok((host, Some(port))),
-            None if after.is_empty() => Ok((host, None)),
-            None => Err(String::from("after ] comes :PORT")),
-        };
-    }
-    if address.parse::<IpAddr>().is_ok() {
-        return Ok((address, None));
-    }
-    Ok(match address.rsplit_once(':') {
-        Some((host, port)) => (host, Some(port)),
-        None => (address, None),
-    })
 }
 
 /// A thing that the file defines, and where.

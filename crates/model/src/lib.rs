@@ -19,3 +19,4 @@ pub mod settings;
 pub mod small;
 pub mod suggest;
 pub mod transit;
+pub mod url;

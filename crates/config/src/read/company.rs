@@ -1,5 +1,6 @@
 //! The company's services: `[ldap]`, `[oauth]` and `[proxy]`.
 
+use postroad_model::url::UrlParts;
 use super::broker::at_least_one;
 use super::set;
 use crate::company::{LdapSettings, OauthSettings, Provider};
@@ -170,9 +171,9 @@ fn base(table: &mut Table<'_>, key: &'static str) -> Option<String> {
 
 /// The scheme, the server and the path of a URL.
 fn server_of(url: &str) -> Option<(&str, Listener, &str)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let (server, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    Some((scheme, Listener::parse(Protocol::Http, false, server).ok()?, path))
+    let UrlParts { scheme, login: None, address, path } = UrlParts::of(url) else { return None };
+    let server = Listener::parse(Protocol::Http, false, address).ok()?;
+    Some((scheme?, server, path)).filter(|_| !path.starts_with(['?', '#']))
 }
 
 fn text(table: &mut Table<'_>, key: &'static str) -> Option<String> {

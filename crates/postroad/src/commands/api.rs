@@ -6,6 +6,7 @@ use clap::Args;
 use postroad_api::{Items, Problem, Session};
 use postroad_client::{Url, UrlError};
 use postroad_model::percent::percent_encoded;
+use postroad_model::url::{UrlParts, join_address, split_address};
 use postroad_tls::{Trust, read_pem};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -170,10 +171,9 @@ impl Place {
             Failure::usage(format!("'{url}' is no URL of a broker: {why}"))
                 .with_advice("write --url http://HOST:PORT, or set POSTROAD_URL")
         };
-        let (scheme, rest) = url.split_once("://").ok_or_else(|| bad("it has no scheme"))?;
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-        let (name, port) = split_port(host);
+        let UrlParts { scheme, login, address, path } = UrlParts::of(url);
+        let scheme = scheme.ok_or_else(|| bad("it has no scheme"))?;
+        let (name, port) = split_address(address).map_err(bad)?;
         let port = port
             .map_or(Ok(DEFAULT_PORT), str::parse)
             .map_err(|_| bad("the port is no number up to 65535"))?;
@@ -185,24 +185,17 @@ impl Place {
                 return Err(bad("operators' commands know the paths themselves"));
             }
             // A proxy may serve the broker below a prefix.
-            "http" | "https" => format!("{scheme}://{name}:{port}/{path}").trim_end_matches('/').to_owned(),
+            "http" | "https" => format!("{scheme}://{}{path}", join_address(name, port)).trim_end_matches('/').to_owned(),
             // Set for clients; the broker's HTTP listener is on the same host.
-            "amqp" => format!("http://{name}:{DEFAULT_PORT}"),
-            "amqps" => format!("https://{name}:{DEFAULT_PORT}"),
+            "amqp" => format!("http://{}", join_address(name, DEFAULT_PORT)),
+            "amqps" => format!("https://{}", join_address(name, DEFAULT_PORT)),
             _ => return Err(bad("the scheme must be http or https")),
         };
         // Read as clients' commands read it.
+        let server = login.map_or_else(|| address.to_owned(), |login| format!("{login}@{address}"));
         let Url { user, password, .. } =
-            authority.parse().map_err(|error: UrlError| bad(&error.to_string()))?;
+            server.parse().map_err(|error: UrlError| bad(&error.to_string()))?;
         Ok(Self { root, user, password })
-    }
-}
-
-/// Host and port; the colons of an IPv6 address in brackets are no separators.
-fn split_port(host: &str) -> (&str, Option<&str>) {
-    match host.rsplit_once(':') {
-        Some((name, port)) if !port.contains(']') => (name, Some(port)),
-        _ => (host, None),
     }
 }
 
