@@ -108,6 +108,7 @@ def test_spans_are_sent_again_or_counted_as_the_collector_says(make_broker, monk
             self.wfile.write(text.encode())
 
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "x-key=a%20b")
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "x-key=other,s3cret")
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Collector) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         broker = make_broker(f'[traces]\nendpoint = "http://127.0.0.1:{server.server_port}"\n', auto_create=True)
@@ -118,6 +119,8 @@ def test_spans_are_sent_again_or_counted_as_the_collector_says(make_broker, monk
         server.shutdown()
     assert [key for key, _ in requests] == ["a b"] * 3
     assert requests[0] == requests[1]
+    eventually(lambda: "OTEL_EXPORTER_OTLP_TRACES_HEADERS" in broker.tail())
+    assert "s3cret" not in broker.tail()
     proves("MON-8")
 
 

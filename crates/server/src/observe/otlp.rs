@@ -44,7 +44,7 @@ pub(super) struct Exporter {
 impl Exporter {
     pub(super) fn start(endpoint: &str, broker: &str, timings: Arc<Timings>) -> std::io::Result<Self> {
         let (spans, ended) = sync_channel(WAITING);
-        let (collector, counted) = (Collector::new(endpoint, broker)?, Arc::clone(&timings));
+        let (collector, counted) = (Collector::new(endpoint, broker), Arc::clone(&timings));
         let send = move || collector.send_all(&ended, &counted);
         std::thread::Builder::new().name("postroad-traces".to_owned()).spawn(send)?;
         Ok(Self { spans, timings })
@@ -72,33 +72,20 @@ struct Collector {
 
 impl Collector {
     /// Reads OpenTelemetry's variables of the environment, too.
-    fn new(endpoint: &str, broker: &str) -> std::io::Result<Self> {
+    fn new(endpoint: &str, broker: &str) -> Self {
         let (base, query) = endpoint.split_at(endpoint.find('?').unwrap_or(endpoint.len()));
         let url = format!("{}{PATH}{query}", base.trim_end_matches('/').trim_end_matches(PATH));
-        let pairs = |name: &str| {
-            let text = std::env::var(name).unwrap_or_default();
-            let pair = |pair: &str| {
-                pair.split_once('=')
-                    .map(|(key, value)| (key.trim().to_owned(), percent_decoded(value.trim())))
-            };
-            let all: Option<Vec<_>> =
-                text.split(',').filter(|pair| !pair.trim().is_empty()).map(pair).collect();
-            all.ok_or_else(|| std::io::Error::other(format!("{name} must be a list of KEY=VALUE")))
-        };
-        let mut headers = HeaderMap::new();
+        let header = |name: String, value: String| HeaderName::try_from(name).ok().zip(value.try_into().ok());
+        let mut headers = HeaderMap::<HeaderValue>::new();
         for variable in ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"] {
-            for (name, value) in pairs(variable)? {
-                let header = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(value).ok());
-                // The text may be a credential, so the error does not show it.
-                let (name, value) = header
-                    .ok_or_else(|| std::io::Error::other(format!("an entry of {variable} is no header")))?;
+            for (name, value) in pairs(variable, header) {
                 headers.insert(name, value);
             }
         }
         let own = [("service.namespace", "postroad"), ("service.name", broker)];
         let mut resource = BTreeMap::from(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        resource.extend(pairs("OTEL_RESOURCE_ATTRIBUTES")?);
-        Ok(Self { url, headers, resource })
+        resource.extend(pairs("OTEL_RESOURCE_ATTRIBUTES", |key, value| Some((key, value))));
+        Self { url, headers, resource }
     }
 
     fn send_all(&self, ended: &Receiver<Ended>, timings: &Timings) {
@@ -160,6 +147,21 @@ impl Collector {
         json!({ "resourceSpans": [{ "resource": { "attributes": resource }, "scopeSpans": scopes }] })
             .to_string()
     }
+}
+
+/// The entries of a variable with a list of KEY=VALUE. One that can't be read is left out whole, as OpenTelemetry asks.
+fn pairs<T>(variable: &str, read: impl Fn(String, String) -> Option<T>) -> Vec<T> {
+    let text = std::env::var(variable).unwrap_or_default();
+    let entry = |pair: &str| {
+        let (key, value) = pair.split_once('=')?;
+        read(key.trim().to_owned(), percent_decoded(value.trim()))
+    };
+    let all: Option<_> = text.split(',').filter(|pair| !pair.trim().is_empty()).map(entry).collect();
+    all.unwrap_or_else(|| {
+        // The text may be a credential, so the log does not show it.
+        tracing::warn!(variable, "a variable is not used: it must be a list of KEY=VALUE");
+        Vec::new()
+    })
 }
 
 /// The spans that a partial success has rejected, and its reason. JSON may write a number of 64 bits as text.
