@@ -75,10 +75,13 @@ const LONG: Lane = &[
 ];
 
 /// The end of one stage.
+#[derive(Default)]
 struct Outcome {
     name: &'static str,
     totals: Totals,
     took: Duration,
+    /// The lines of its output that say what failed.
+    failures: String,
 }
 
 /// `ci [--long]`, or `ci --only STAGE`.
@@ -104,7 +107,7 @@ fn all(workspace: &Workspace, long: bool, report: &mut Report) -> Result<(), Str
     let began = Instant::now();
     let runner = Runner::new(workspace, report)?;
     setup::run()?;
-    let mut outcomes = vec![Outcome { name: "set-up", totals: Totals::default(), took: began.elapsed() }];
+    let mut outcomes = vec![Outcome { name: "set-up", took: began.elapsed(), ..Outcome::default() }];
     outcomes.extend(runner.lanes(PREPARE, &[], false));
     if outcomes.iter().any(|outcome| outcome.name == "build" && outcome.totals.failed > 0) {
         println!("\nthe workspace does not compile: no test was run");
@@ -112,8 +115,11 @@ fn all(workspace: &Workspace, long: bool, report: &mut Report) -> Result<(), Str
         outcomes.extend(runner.lanes(TESTS, BACKGROUND, true));
         outcomes.extend(runner.lanes(if long { &[LONG] } else { &[] }, &[], true));
     }
+    for Outcome { name, failures, .. } in outcomes.iter().filter(|outcome| outcome.totals.failed > 0) {
+        println!("\n==== failed in {name}:\n{failures}");
+    }
     println!("\n{:<14}{:>8}{:>8}{:>8}", "stage", "time", "passed", "failed");
-    for Outcome { name, totals, took } in outcomes {
+    for Outcome { name, totals, took, .. } in outcomes {
         println!("{name:<14}{:>8}{:>8}{:>8}", minutes(took), totals.passed, totals.failed);
         report.add(name, totals);
     }
@@ -174,7 +180,7 @@ impl Runner {
         totals.failed = totals.failed.max((!succeeded).into());
         let took = began.elapsed();
         println!("\n==== {name}: {}\n{}", minutes(took), Totals::without_line(&output));
-        Outcome { name, totals, took }
+        Outcome { name, totals, took, failures: failures(&output) }
     }
 }
 
@@ -183,6 +189,20 @@ fn logged(command: &mut Command, log: &Path) -> std::io::Result<(bool, String)> 
     let file = File::create(log)?;
     let status = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).status()?;
     Ok((status.success(), String::from_utf8_lossy(&std::fs::read(log)?).into_owned()))
+}
+
+/// The first lines of the first failures in the output of any runner.
+fn failures(output: &str) -> String {
+    const BEGINNINGS: [&str; 7] = ["not ok ", "FAILED ", "ERROR ", "[ERROR] ", "--- FAIL", "---- ", "error"];
+    const LINES_OF_EACH: usize = 14;
+    const LINES: usize = 42;
+    let mut left = 0;
+    let is_shown = |line: &&str| {
+        let begins = BEGINNINGS.iter().any(|beginning| line.trim_start().starts_with(beginning));
+        left = if begins { LINES_OF_EACH } else { left.max(1) - 1 };
+        left > 0
+    };
+    output.lines().filter(is_shown).take(LINES).collect::<Vec<_>>().join("\n")
 }
 
 fn minutes(time: Duration) -> String {
