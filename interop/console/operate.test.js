@@ -196,6 +196,7 @@ test(
     await see('Saved.');
     const { capacity, paused, depth } = await site.rest('GET', '/queues/a%2Fb%25c');
     assert.deepEqual([capacity, paused, depth], [7, true, 1]);
+    assert.deepEqual(faults, []);
     client.close();
     await press('Delete …');
     await page.getByLabel(/^Delete its/).check();
@@ -203,7 +204,11 @@ test(
     await see('Bring it back');
     await page.getByRole('link', { name: '..', exact: true }).click();
     await see('correlation_id');
-    assert.deepEqual(faults, []);
+    // The page looks at its queue every other second, and a look may cross the deletion.
+    assert.deepEqual(
+      faults.filter((fault) => !/status of 404 .*\/a%2Fb%25c\b/.test(fault)),
+      [],
+    );
   },
 );
 

@@ -5,7 +5,7 @@ use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
-use crate::stats::{PERIOD, StoreLine, Table};
+use crate::stats::{StoreLine, Table};
 use axum::Json;
 use postroad_api::{History, Severity, StoreKind, StoreRow};
 use postroad_model::refusal::Code;
@@ -125,7 +125,7 @@ pub(super) async fn show(
 ) -> ApiResult<Json<Value>> {
     if app.info.statistics.table().store(kind, &name).is_none() {
         // One that was just made is in the next round.
-        tokio::time::sleep(PERIOD).await;
+        app.info.statistics.next_round().await;
     }
     let table = app.info.statistics.table();
     let line = table.store(kind, &name).ok_or_else(|| unknown(&app, kind, &name))?;

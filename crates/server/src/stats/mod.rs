@@ -80,6 +80,14 @@ impl Statistics {
         self.clock.now().wall
     }
 
+    /// Waits for a round that begins after this call. A member without a leader has none, so the wait is bounded.
+    pub(crate) async fn next_round(&self) {
+        let (asked, patience) = (self.now(), tokio::time::Instant::now() + 3 * PERIOD);
+        while self.table().at() <= asked && tokio::time::Instant::now() < patience {
+            tokio::time::sleep(PERIOD / 20).await;
+        }
+    }
+
     /// Keeps the table up to date until the broker stops.
     pub(crate) async fn keep(
         self,
