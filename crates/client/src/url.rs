@@ -60,8 +60,11 @@ impl FromStr for Url {
             Some("amqps") => (true, TLS_PORT),
             Some(scheme) => return Err(UrlError::Scheme(scheme.to_owned())),
         };
-        let (host, port) = split_address(address).ok().filter(|(host, _)| !host.is_empty()).ok_or(UrlError::NoHost)?;
-        let number = |port: &str| port.parse().ok().filter(|port| *port != 0).ok_or_else(|| UrlError::Port(port.to_owned()));
+        let (host, port) =
+            split_address(address).ok().filter(|(host, _)| !host.is_empty()).ok_or(UrlError::NoHost)?;
+        let number = |port: &str| {
+            port.parse().ok().filter(|port| *port != 0).ok_or_else(|| UrlError::Port(port.to_owned()))
+        };
         let port = port.map_or(Ok(usual_port), number)?;
         let (user, password) = match login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (Some(decode(user)?), Some(decode(password)?)),

@@ -1,6 +1,5 @@
 //! The company's services: `[ldap]`, `[oauth]` and `[proxy]`.
 
-use postroad_model::url::UrlParts;
 use super::broker::at_least_one;
 use super::set;
 use crate::company::{LdapSettings, OauthSettings, Provider};
@@ -9,6 +8,7 @@ use crate::proxy::ProxySettings;
 use crate::table::Table;
 use crate::value::quote;
 use postroad_model::refusal::Code;
+use postroad_model::url::UrlParts;
 use std::path::PathBuf;
 
 /// Reads `[ldap]`.

@@ -185,7 +185,9 @@ impl Place {
                 return Err(bad("operators' commands know the paths themselves"));
             }
             // A proxy may serve the broker below a prefix.
-            "http" | "https" => format!("{scheme}://{}{path}", join_address(name, port)).trim_end_matches('/').to_owned(),
+            "http" | "https" => {
+                format!("{scheme}://{}{path}", join_address(name, port)).trim_end_matches('/').to_owned()
+            }
             // Set for clients; the broker's HTTP listener is on the same host.
             "amqp" => format!("http://{}", join_address(name, DEFAULT_PORT)),
             "amqps" => format!("https://{}", join_address(name, DEFAULT_PORT)),
@@ -193,8 +195,7 @@ impl Place {
         };
         // Read as clients' commands read it.
         let server = login.map_or_else(|| address.to_owned(), |login| format!("{login}@{address}"));
-        let Url { user, password, .. } =
-            server.parse().map_err(|error: UrlError| bad(&error.to_string()))?;
+        let Url { user, password, .. } = server.parse().map_err(|error: UrlError| bad(&error.to_string()))?;
         Ok(Self { root, user, password })
     }
 }
