@@ -2,6 +2,7 @@
 
 import json
 import pty
+import signal
 import subprocess
 import uuid
 
@@ -30,6 +31,7 @@ def test_a_paused_queue_takes_messages_and_gives_none_until_it_is_resumed(broker
     client.round_trip()
     jobs = broker.show("queues", "jobs")
     assert (jobs["paused"], jobs["depth"], jobs["in_delivery"]) == (True, 1, 0)
+    eventually(lambda: [n for name, n in broker.metrics().items() if "_paused" in name and '"jobs"' in name], [1])
     must(broker, "queue", "resume", "jobs")
     assert receiver.accept(1) == ["first"]
 
@@ -90,6 +92,54 @@ def test_an_export_is_json_and_its_import_keeps_every_type(broker):
     again = [json.loads(line) for line in must(broker, "queue", "export", "to").split("\n")[:-1]]
     assert [line["amqp"] for line in again] == [line["amqp"] for line in lines]
     assert broker.connect().receiver("to").accept(3) == bodies
+
+
+def test_an_edited_line_keeps_the_types_of_what_was_not_edited(broker):
+    broker.queues("from", "to")
+    sender = broker.connect().sender("from")
+    for body in ("text", bytes(range(256))):
+        sender.send(body, id=7, properties={"small": proton.short(3), "region": "EU", "gone": 1})
+    text, binary = map(json.loads, must(broker, "queue", "export", "from", "-").splitlines())
+    file = broker.folder / "edited.jsonl"
+
+    def imported(line):
+        file.write_text(json.dumps(line))
+        return broker.cli("queue", "import", "to", str(file))
+
+    assert imported({**text, "body": "edited", "properties": {"small": 3, "region": "US"}}).returncode == 0
+    message = broker.connect().receiver("to").receive()
+    assert (message.body, message.wire.id, message.properties) == ("edited", 7, {"small": 3, "region": "US"})
+    assert isinstance(message.properties["small"], proton.short)
+    assert "only a body that is text" in imported({**binary, "body": "00"}).stderr
+    del binary["amqp"]
+    assert "needs its member 'amqp'" in imported(binary).stderr
+
+
+def test_a_move_and_an_export_count_what_they_leave_out(broker):
+    broker.queues("from", "to")
+    must(broker, "send", "from", "later", "--delay", "1h")
+    must(broker, "send", "from", "held")
+    broker.connect().receiver("from").receive()
+    assert "scheduled are left out: 1" in broker.cli("queue", "export", "from").stderr
+    notes = broker.cli("queue", "move", "from", "to", "--all").stderr
+    assert "scheduled are left out: 1" in notes and "hold are left out: 1" in notes
+
+
+def test_an_interrupted_import_names_the_line_at_which_to_go_on(broker):
+    broker.queues("jobs")
+    command = [BINARY, "queue", "import", "jobs", "-", "--url", broker.api.root]
+    with (
+        subprocess.Popen(["yes", '{"body": "x"}'], stdout=subprocess.PIPE) as endless,
+        subprocess.Popen(command, stdin=endless.stdout, stderr=subprocess.PIPE, text=True) as importing,
+    ):
+        try:
+            eventually(lambda: broker.depth("jobs", "queues") > 0)
+            importing.send_signal(signal.SIGINT)
+            said = importing.communicate(timeout=60)[1]
+        finally:
+            importing.kill()
+            endless.kill()
+    assert f"from line {broker.depth('jobs', 'queues') + 1} on" in said
 
 
 def test_a_message_can_be_sent_for_later(broker):

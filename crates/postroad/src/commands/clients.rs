@@ -4,6 +4,7 @@ mod bench;
 mod browse;
 mod connect;
 mod failure;
+mod json_line;
 mod parse;
 mod receive;
 mod send;

@@ -167,7 +167,12 @@ pub(super) fn resend(
     let path = Path::of("dead-letters");
     let (mut resent, mut stuck) = (0, Vec::new());
     loop {
-        let answer: Resent<Value> = read(&api.post(&path, body.clone())?.body)?;
+        let so_far = |failure: Failure| match resent {
+            0 => failure,
+            _ => failure
+                .and(&format!(". At least {resent} were sent on: run the command again for the others")),
+        };
+        let answer: Resent<Value> = read(&api.post(&path, body.clone()).map_err(so_far)?.body)?;
         resent += answer.resent;
         progress.set_position(resent);
         stuck.extend(answer.stuck);

@@ -238,7 +238,10 @@ impl QueueCommand {
         let (name, paused) = match self.verb {
             QueueVerb::Common(verb) => return verb.run(self.api, &QUEUE),
             QueueVerb::Move { from, to, which } => {
-                return resend(&self.api.connect()?, from, "forward", Some(to), which);
+                let (api, path) = (self.api.connect()?, Path::of("queues").name(&from));
+                resend(&api, from, "forward", Some(to), which)?;
+                note_left_out(&api.get(&path), &[HELD, SCHEDULED]);
+                return Ok(());
             }
             QueueVerb::Pause(name) => (name, true),
             QueueVerb::Resume(name) => (name, false),
@@ -271,7 +274,12 @@ impl<S: Said> Verb<S> {
             Self::Purge { name, which, .. } => {
                 which.run_if_wanted(api, &path(&name).word("purge"), &name.name)
             }
-            Self::Export(export) => export.run(args, kind.word),
+            Self::Export(export) => {
+                let path = path(&Name { name: export.name.clone() });
+                export.run(args, kind.word)?;
+                note_left_out(&api.get(&path), &[SCHEDULED]);
+                Ok(())
+            }
             Self::Import(import) => import.run(args, kind.word),
             Self::Browse { name, which } => which.run(api, path(&name).word("browse")),
             Self::Scheduled { name, which } => which.run(api, &path(&name).word("scheduled")),
@@ -307,6 +315,25 @@ impl Deletion {
             }
             format!("{} '{}' deleted", kind.word, cell(&deleted.name))
         })
+    }
+}
+
+/// A count of a store's messages that a command leaves out, and what they are.
+type LeftOut = (&'static str, &'static str);
+
+const HELD: LeftOut = ("in_delivery", "that consumers hold");
+const SCHEDULED: LeftOut = ("scheduled", "that are scheduled");
+
+/// Says on standard error how many messages of a store a command has left out. Its work is done, so it does not fail.
+fn note_left_out(store: &Outcome<serde_json::Value>, kinds: &[LeftOut]) {
+    for (member, which) in kinds {
+        match store.as_ref().map(|store| store[member].as_u64().unwrap_or_default()) {
+            Ok(0) => {}
+            Ok(count) => eprintln!("note: messages {which} are left out: {count}"),
+            Err(failure) => {
+                eprintln!("note: messages {which} are left out, and not counted: {}", failure.what())
+            }
+        }
     }
 }
 

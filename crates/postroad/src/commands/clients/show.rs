@@ -182,10 +182,12 @@ fn body_text(body: &Body) -> String {
 }
 
 fn bytes_text(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => text.to_owned(),
-        _ => hex(bytes),
-    }
+    as_text(bytes).map_or_else(|| hex(bytes), str::to_owned)
+}
+
+/// Bytes that are shown as text.
+pub(super) fn as_text(bytes: &[u8]) -> Option<&str> {
+    std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }
 
 fn hex(bytes: &[u8]) -> String {
