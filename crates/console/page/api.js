@@ -22,6 +22,9 @@ export class Refused extends Error {
   }
 }
 
+/** @param {Error} [error] */
+export const isForbidden = (error) => error instanceof Refused && error.status === 403;
+
 export const enc = encodeURIComponent;
 
 /**
@@ -134,5 +137,5 @@ export async function askAll(brokers, path) {
  */
 export function useRights(at, kind, name) {
   const { data, error } = usePath(query('/rights', { [kind === 'queue' ? 'queue' : 'topic']: name }), at, 30_000);
-  return data ?? (error ? { manage: true, browse: true } : {});
+  return data ?? (error && !isForbidden(error) ? { manage: true, browse: true } : {});
 }

@@ -1,6 +1,6 @@
 // Which page, which theme, which keys.
 import { html, render, useEffect, useRef, useState } from './preact.js';
-import { ask, enc, session, useLive } from './api.js';
+import { ask, enc, isForbidden, session, useLive } from './api.js';
 import { count, line, Mark, plural, to } from './parts.js';
 import { Network } from './network.js';
 import { Broker } from './broker.js';
@@ -71,7 +71,7 @@ function Console() {
     <header class="bar"><a class="mark" href="#/network" aria-label="Postroad, the network"><${Sign}/><b>Postroad</b></a>
       <nav id="crumbs" aria-label="Where you are">${crumbs.map(([name, href], i) => html`${i > 0 && html`<span>/</span>`}<a href=${href}>${line(name)}</a>`)}</nav>
       <form class="find" role="search" onSubmit=${search}><input ref=${find} aria-label="Find a queue, channel or client" placeholder="Find a queue, channel or client" autocomplete="off"/><kbd>/</kbd></form>
-      <span class="live ${error ? 'lost' : ''}" title="Figures come every 2 s"><i></i>${error ? 'no answer' : 'live'}</span>
+      <span class="live ${error ? 'lost' : ''}" title="Figures come every 2 s"><i></i>${isForbidden(error) ? 'no right' : error ? 'no answer' : 'live'}</span>
       <button class="quiet" type="button" onClick=${turn}>${theme === 'dark' ? 'Light' : 'Dark'}</button>
       ${session.user && html`<button class="quiet user" type="button" title="Log out" onClick=${leave}>${session.user}</button>`}</header>
     <nav class="side" aria-label="Pages and brokers">

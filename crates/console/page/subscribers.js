@@ -46,10 +46,12 @@ function List({ at, list, title, channel, wanted }) {
     ['Consumers', Consumers],
     ['Last read', (s) => ago(s.last_read_time), 'num wide'],
   ];
-  if (channel && !data?.items.length && !pager) return null;
+  // Subscriptions are named objects, too, and have their own list.
+  const rows = data?.items.filter((/** @type {any} */ s) => list === '/subscriptions' || s.owner === 'native');
+  if (channel && !rows?.length && !pager) return null;
   return html`<${Panel} title=${title} class="sending">${action.said}<${Fault} error=${error}/>
-    <${Table} columns=${manage ? [...columns, ['', tools, 'num']] : columns} rows=${data?.items ?? []} id=${pathOf}/>
-    ${data?.items.length === 0 && html`<${Nothing}>There is none${wanted && ' of that name'}.</${Nothing}>`}${pager}</${Panel}>`;
+    <${Table} columns=${manage ? [...columns, ['', tools, 'num']] : columns} rows=${rows ?? []} id=${pathOf}/>
+    ${rows?.length === 0 && !pager && html`<${Nothing}>There is none${wanted && ' of that name'}.</${Nothing}>`}${pager}</${Panel}>`;
 }
 
 /**

@@ -33,6 +33,7 @@ const STORES: &[Family<StoreCount>] = &[
     ("store_consumers", false, "Consumers attached", |s| s.consumers as i128),
     ("store_in_delivery", false, "Deliveries without outcome", |s| s.in_delivery.into()),
     ("store_scheduled", false, "Messages that wait for their delivery time", |s| s.scheduled.into()),
+    ("store_paused", false, "1 while a queue is paused", |s| s.paused.into()),
     ("store_last_event_id", false, "Newest event id given", |s| s.last_event_id.into()),
     ("store_stored", true, "Events stored", |s| s.counters.stored_total.into()),
     ("store_delivered", true, "Deliveries sent", |s| s.counters.delivered_total.into()),

@@ -210,7 +210,9 @@ fn merged(
     now: u64,
 ) -> NetworkOverview {
     let mut links: BTreeMap<Ends, NetworkLink> = BTreeMap::new();
-    for link in known {
+    // A broker that answers names its links itself. The last word of its neighbour may name one that is deleted.
+    let answers = |name: &str| brokers.get(name).is_some_and(|broker| broker.answers);
+    for link in known.iter().filter(|link| !answers(&link.broker) && !answers(&link.to)) {
         let (a, b) = ends(&link.broker, &link.to);
         let link =
             NetworkLink { a: a.clone(), b: b.clone(), state: "running".into(), ..NetworkLink::default() };
@@ -228,6 +230,9 @@ fn merged(
         }
     }
     let other_way = mark_detours(&mut links);
+    let is_linked = |name: &String| links.keys().any(|(a, b)| a == name || b == name);
+    let shown: Vec<&BrokerOverview> =
+        brokers.values().filter(|broker| broker.answers || is_linked(&broker.overview.name)).collect();
     let mut alarms: Vec<Alarm> = Vec::new();
     let mut cut: BTreeMap<Ends, Alarm> = BTreeMap::new();
     for broker in brokers.values().filter(|broker| broker.answers) {
@@ -248,12 +253,8 @@ fn merged(
         }
     }
     alarms.extend(cut.into_values());
-    alarms.extend(
-        brokers
-            .values()
-            .filter(|broker| !broker.answers && !broker.activemq)
-            .map(|broker| silent(broker, now)),
-    );
+    let silent_ones = shown.iter().filter(|broker| !broker.answers && !broker.activemq);
+    alarms.extend(silent_ones.map(|broker| silent(broker, now)));
     alarms.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
     let answering = brokers.values().filter(|broker| broker.answers);
     let mut changes: Vec<Notice> = answering.flat_map(|broker| broker.overview.changes.clone()).collect();
@@ -271,7 +272,7 @@ fn merged(
     NetworkOverview {
         name: own.to_owned(),
         headline: headline(&alarms, Situation { well: "Everything flows.", other_way }),
-        brokers: brokers.values().map(bare).collect(),
+        brokers: shown.into_iter().map(bare).collect(),
         links: links.into_values().collect(),
         alarms,
         changes,
@@ -418,6 +419,15 @@ mod tests {
         assert_eq!(network.alarms[0].what, "Link a – b is cut");
         let detours = network.links.iter().filter(|link| link.detour.is_some());
         assert_eq!(detours.map(|link| link.a.as_str()).collect::<Vec<_>>(), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_deleted_link_is_gone_with_the_broker_behind_it() {
+        let (name, mut former) = broker("b", &[("a", "running")]);
+        former.answers = false;
+        let last_word = NetworkLinkView { broker: "b".into(), to: "a".into(), ..NetworkLinkView::default() };
+        let network = merged("a", &BTreeMap::from([broker("a", &[]), (name, former)]), &[last_word], 9);
+        assert_eq!((network.brokers.len(), network.links.len(), network.alarms.len()), (1, 0, 0));
     }
 
     #[test]

@@ -99,7 +99,12 @@ pub(super) fn table(app: &App) -> Vec<Route> {
         change("POST", "/messages", "Send a message", post(send::send)),
         of_drain(),
         look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
-        change("POST", "/dead-letters", "Send dead letters again", post(dead_letters::resend)),
+        change(
+            "POST",
+            "/dead-letters",
+            "Move messages, or send dead letters again",
+            post(dead_letters::resend),
+        ),
     ];
     routes.extend(of_statistics().into_iter().chain(of_network()));
     routes.extend(of_files());

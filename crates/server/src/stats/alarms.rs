@@ -430,11 +430,13 @@ fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
         });
     }
     // An archive is there to be filled.
-    let is_left = count.consumers == 0 && now.saturating_sub(since) >= STILL && !table.is_archive(&name);
+    let is_left = (count.consumers == 0 || count.paused)
+        && now.saturating_sub(since) >= STILL
+        && !table.is_archive(&name);
     is_left.then(|| Alarm {
         code: "QUEUE_UNATTENDED".into(),
         since,
-        what: format!("Nobody takes from {name}"),
+        what: if count.paused { format!("{name} is paused") } else { format!("Nobody takes from {name}") },
         why: format!("{}, the oldest for {}.", waiting_messages(count.depth), age(now.saturating_sub(since))),
         count: count.depth,
         ..alarm
