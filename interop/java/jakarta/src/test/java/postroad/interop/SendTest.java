@@ -185,7 +185,7 @@ class SendTest extends Conformance {
         MessageConsumer subscriber = session.createConsumer(topic);
         MessageProducer producer = session.createProducer(null);
         for (jakarta.jms.Destination destination : List.of(queue, topic)) {
-            producer.setDeliveryDelay(400);
+            producer.setDeliveryDelay(2_500);
             producer.send(destination, session.createTextMessage("late"));
             producer.setDeliveryDelay(0);
             producer.send(destination, session.createTextMessage("at once"));
