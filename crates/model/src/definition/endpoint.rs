@@ -2,6 +2,7 @@
 
 use crate::name::shorten;
 use crate::refusal::{Code, Refusal};
+use crate::url::{UrlParts, is_host_name, join_address, split_address};
 
 /// The transport of a link's AMQP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +49,7 @@ impl Endpoint {
     /// `HOST:PORT`, as it is dialled and shown.
     #[must_use]
     pub fn authority(&self) -> String {
-        let Self { host, port, .. } = self;
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        join_address(&self.host, self.port)
     }
 
     pub(super) fn parse_for(
@@ -64,8 +64,8 @@ impl Endpoint {
             let text = format!("'{shown}' is no address of a broker: {why}");
             Refusal::new(Code::LinkBadAddress, shown, text)
         };
-        let (scheme, rest) =
-            address.split_once("://").ok_or_else(|| bad(&format!("write {own}://HOST:PORT")))?;
+        let UrlParts { scheme, login, address: server, path } = UrlParts::of(address);
+        let scheme = scheme.ok_or_else(|| bad(&format!("write {own}://HOST:PORT")))?;
         let (transport, tls, port) = match scheme {
             _ if scheme == own => (Transport::Tcp, false, ports[0]),
             _ if scheme.strip_suffix('s') == Some(own) => (Transport::Tcp, true, ports[1]),
@@ -73,11 +73,7 @@ impl Endpoint {
             "wss" => (Transport::WebSocket, true, 443),
             _ => return Err(bad(&format!("it begins with {own}://, {own}s://, ws:// or wss://"))),
         };
-        let (authority, path) = match rest.find('/') {
-            Some(at) => rest.split_at(at),
-            None => (rest, ""),
-        };
-        if authority.contains('@') {
+        if login.is_some() {
             return Err(bad("a login belongs in the setting 'auth'"));
         }
         let path = match (transport, path) {
@@ -89,8 +85,12 @@ impl Endpoint {
         if !path.bytes().all(|b| b.is_ascii_graphic() && b != b'#') {
             return Err(bad("the path holds a character that must be written as %HH"));
         }
-        let (host, written) =
-            split_port(authority).ok_or_else(|| bad("write HOST, HOST:PORT or [IPV6]:PORT"))?;
+        let is_host = |host: &str| match server.starts_with('[') {
+            true => host.parse::<std::net::Ipv6Addr>().is_ok(),
+            false => is_host_name(host),
+        };
+        let split = split_address(server).ok().filter(|(host, _)| is_host(host) && !path.starts_with('?'));
+        let (host, written) = split.ok_or_else(|| bad("write HOST, HOST:PORT or [IPV6]:PORT"))?;
         let port = match written {
             Some(port) => port.parse().ok().filter(|&port| port > 0),
             None => Some(port),
@@ -99,24 +99,6 @@ impl Endpoint {
         let is_openwire = scheme.starts_with("openwire");
         Ok(Self { transport, tls, is_openwire, host: host.to_owned(), port, path: path.to_owned() })
     }
-}
-
-/// Splits host and port. `None` if the host is malformed.
-fn split_port(authority: &str) -> Option<(&str, Option<&str>)> {
-    if let Some(rest) = authority.strip_prefix('[') {
-        let (host, after) = rest.split_once(']')?;
-        host.parse::<std::net::Ipv6Addr>().ok()?;
-        return match after.strip_prefix(':') {
-            Some(port) => Some((host, Some(port))),
-            None => after.is_empty().then_some((host, None)),
-        };
-    }
-    let (host, port) = match authority.split_once(':') {
-        Some((host, port)) => (host, Some(port)),
-        None => (authority, None),
-    };
-    let name_like = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_');
-    ((1..=253).contains(&host.len()) && host.bytes().all(name_like)).then_some((host, port))
 }
 
 #[cfg(test)]
