@@ -18,7 +18,10 @@ test('an operator creates, changes, stops and deletes a bridge', options, async 
   const see = (text) => page.getByText(text).first().waitFor();
   const confirm = () => page.locator('.sure .danger').click();
   const publish = () => near.rest('POST', '/messages', { to: 'channel://orders', body: 'x' });
-  const arrives = (queue) => eventually(queue, async () => (await far.rest('GET', `/queues/${queue}`)).depth === 1);
+  async function arrives(queue) {
+    await eventually(queue, async () => (await far.rest('GET', `/queues/${queue}`)).depth === 1);
+    await eventually('its confirmation', async () => (await near.rest('GET', '/bridges/erp')).given === 0);
+  }
 
   await page.goto(`${near.url}/#/bridges`);
   await press('New bridge');
