@@ -326,10 +326,11 @@ impl Broker {
         let (state, user) = (&self.storage.state, self.user_of(conn));
         let settings = &state.objects[&key].settings;
         let may_have = |filter: &str| state.clearance(user, filter) == crate::access::Clearance::All;
-        if let Some(topics) = settings
-            .topics
-            .as_ref()
-            .filter(|topics| topics.user.is_empty() && !user.is_empty() && may_have(&topics.filter))
+        // A subscription of the network names no user either, and fills a queue.
+        if let Some(topics) = &settings.topics
+            && *topics == reader_of(&topics.filter, "")
+            && !user.is_empty()
+            && may_have(&topics.filter)
         {
             let settings =
                 NamedObjectSettings { topics: Some(reader_of(&topics.filter, user)), ..(**settings).clone() };
