@@ -14,8 +14,8 @@ from harness.waiting import PATIENCE_S
 
 
 class Patient(paho.Client):
-    """Paho 2.1 publishes a message again that it has released, if an attempt to reconnect fails: then it comes twice, and no
-    broker can tell. This client tries only when somebody listens."""
+    """Paho 2.1 publishes a message again that it has released, if an attempt to reconnect ends before its CONNACK: then it comes
+    twice, and no broker can tell. This client remembers what it has released, and tries only when somebody listens."""
 
     made = []
 
@@ -24,6 +24,13 @@ class Patient(paho.Client):
         """Stop all clients: else they would go on calling ports that later tests use."""
         while cls.made:
             cls.made.pop()._thread_terminate = True
+
+    def _messages_reconnect_reset_out(self):
+        with self._out_message_mutex:
+            for message in self._out_messages.values():
+                if message.state == paho.mqtt_ms_resend_pubrel:
+                    message.state = paho.mqtt_ms_wait_for_pubcomp
+            super()._messages_reconnect_reset_out()
 
     def reconnect(self):
         """Connect again, once that is possible."""
