@@ -230,9 +230,9 @@ fn merged(
         }
     }
     let other_way = mark_detours(&mut links);
-    let is_linked = |name: &String| links.keys().any(|(a, b)| a == name || b == name);
-    let shown: Vec<&BrokerOverview> =
-        brokers.values().filter(|broker| broker.answers || is_linked(&broker.overview.name)).collect();
+    let joined = joined(brokers, &links);
+    links.retain(|(a, _), _| joined.contains(a));
+    let shown: Vec<&BrokerOverview> = joined.iter().filter_map(|name| brokers.get(name)).collect();
     let mut alarms: Vec<Alarm> = Vec::new();
     let mut cut: BTreeMap<Ends, Alarm> = BTreeMap::new();
     for broker in brokers.values().filter(|broker| broker.answers) {
@@ -277,6 +277,23 @@ fn merged(
         alarms,
         changes,
     }
+}
+
+/// The brokers that answer, and those to which links lead from them, also by the last word of a silent one.
+fn joined(
+    brokers: &BTreeMap<String, BrokerOverview>,
+    links: &BTreeMap<Ends, NetworkLink>,
+) -> BTreeSet<String> {
+    let mut waiting: Vec<&String> =
+        brokers.iter().filter(|(_, broker)| broker.answers).map(|(name, _)| name).collect();
+    let mut joined = BTreeSet::new();
+    while let Some(name) = waiting.pop() {
+        if joined.insert(name.clone()) {
+            waiting.extend(links.keys().filter(|(a, b)| a == name || b == name).flat_map(|(a, b)| [a, b]));
+            waiting.extend(brokers.get(name).iter().flat_map(|it| &it.overview.links).map(|link| &link.to));
+        }
+    }
+    joined
 }
 
 /// Adds what the broker at one end says of a link.
@@ -422,12 +439,22 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_link_is_gone_with_the_broker_behind_it() {
-        let (name, mut former) = broker("b", &[("a", "running")]);
-        former.answers = false;
-        let last_word = NetworkLinkView { broker: "b".into(), to: "a".into(), ..NetworkLinkView::default() };
-        let network = merged("a", &BTreeMap::from([broker("a", &[]), (name, former)]), &[last_word], 9);
-        assert_eq!((network.brokers.len(), network.links.len(), network.alarms.len()), (1, 0, 0));
+    fn silent_brokers_are_shown_while_a_link_leads_to_them() {
+        let silent = |(name, broker)| (name, BrokerOverview { answers: false, ..broker });
+        let shown = |own: &[(&str, &'static str)], last_words: &[(&str, &str)]| {
+            let (b, c) =
+                (broker("b", &[("a", "running"), ("c", "running")]), broker("c", &[("b", "running")]));
+            let brokers = BTreeMap::from([broker("a", own), silent(b), silent(c)]);
+            let link = |&(broker, to): &(&str, &str)| NetworkLinkView {
+                broker: broker.into(),
+                to: to.into(),
+                ..NetworkLinkView::default()
+            };
+            let network = merged("a", &brokers, &Vec::from_iter(last_words.iter().map(link)), 9);
+            (network.brokers.len(), network.links.len(), network.alarms.len())
+        };
+        assert_eq!(shown(&[], &[("b", "a"), ("b", "c")]), (1, 0, 0), "the link was deleted");
+        assert_eq!(shown(&[("b", "retrying")], &[]), (3, 1, 3));
     }
 
     #[test]
