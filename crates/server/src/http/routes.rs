@@ -96,17 +96,10 @@ pub(super) fn table(app: &App) -> Vec<Route> {
             "Close the connection of client {number}",
             delete(clients::close),
         ),
-        change("POST", "/messages", "Send a message", post(send::send)),
-        of_drain(),
-        look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
-        change(
-            "POST",
-            "/dead-letters",
-            "Move messages, or send dead letters again",
-            post(dead_letters::resend),
-        ),
     ];
-    routes.extend(of_statistics().into_iter().chain(of_network()));
+    routes.extend(of_messages());
+    routes.extend(of_statistics());
+    routes.extend(of_network());
     routes.extend(of_files());
     routes.extend(of_transactions());
     routes.extend(of_links());
@@ -514,14 +507,25 @@ fn of_named_objects() -> Vec<Route> {
     of_channel.chain(of_clients.map(|route| route.about(Subject::Subscription))).collect()
 }
 
-fn of_drain() -> Route {
+/// Routes that store messages, and those of dead letters.
+fn of_messages() -> Vec<Route> {
     let limit = axum::extract::DefaultBodyLimit::max(super::backlogs::MAX_BYTES);
-    change(
-        "POST",
-        "/drain",
-        "Store messages of an ActiveMQ broker",
-        post(super::backlogs::drain).layer(limit),
-    )
+    vec![
+        change("POST", "/messages", "Send a message", post(send::send)),
+        change(
+            "POST",
+            "/drain",
+            "Store messages of an ActiveMQ broker",
+            post(super::backlogs::drain).layer(limit),
+        ),
+        look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
+        change(
+            "POST",
+            "/dead-letters",
+            "Move messages, or send dead letters again",
+            post(dead_letters::resend),
+        ),
+    ]
 }
 
 fn of_definitions<S: Plain + Send>(plural: &str) -> [Route; 5] {
