@@ -98,7 +98,7 @@ def test_an_edited_line_keeps_the_types_of_what_was_not_edited(broker):
     broker.queues("from", "to")
     sender = broker.connect().sender("from")
     for body in ("text", bytes(range(256))):
-        sender.send(body, id=7, properties={"small": proton.short(3), "region": "EU", "gone": 1})
+        sender.send(body, id=7, properties={"small": proton.short(3), "big": 2**53 + 1, "region": "EU", "gone": 1})
     text, binary = map(json.loads, must(broker, "queue", "export", "from", "-").splitlines())
     file = broker.folder / "edited.jsonl"
 
@@ -106,10 +106,12 @@ def test_an_edited_line_keeps_the_types_of_what_was_not_edited(broker):
         file.write_text(json.dumps(line))
         return broker.cli("queue", "import", "to", str(file))
 
-    assert imported({**text, "body": "edited", "properties": {"small": 3, "region": "US"}}).returncode == 0
+    edited = {"small": 4, "big": 2**53, "region": "US"}
+    assert imported({**text, "body": "edited", "properties": edited}).returncode == 0
     message = broker.connect().receiver("to").receive()
-    assert (message.body, message.wire.id, message.properties) == ("edited", 7, {"small": 3, "region": "US"})
+    assert (message.body, message.wire.id, message.properties) == ("edited", 7, {**edited, "big": 2**53 + 1})
     assert isinstance(message.properties["small"], proton.short)
+    assert "keeps its type" in imported({**text, "properties": {"small": 70_000}}).stderr
     assert "only a body that is text" in imported({**binary, "body": "00"}).stderr
     del binary["amqp"]
     assert "needs its member 'amqp'" in imported(binary).stderr
@@ -127,18 +129,16 @@ def test_a_move_and_an_export_count_what_they_leave_out(broker):
 
 def test_an_interrupted_import_names_the_line_at_which_to_go_on(broker):
     broker.queues("jobs")
-    command = [BINARY, "queue", "import", "jobs", "-", "--url", broker.api.root]
-    with (
-        subprocess.Popen(["yes", '{"body": "x"}'], stdout=subprocess.PIPE) as endless,
-        subprocess.Popen(command, stdin=endless.stdout, stderr=subprocess.PIPE, text=True) as importing,
-    ):
+    file = broker.folder / "many.jsonl"
+    file.write_text('{"body": "x"}\n' * 1_000_000)
+    command = [BINARY, "queue", "import", "jobs", file, "--url", broker.api.root]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as importing:
         try:
             eventually(lambda: broker.depth("jobs", "queues") > 0)
             importing.send_signal(signal.SIGINT)
             said = importing.communicate(timeout=60)[1]
         finally:
             importing.kill()
-            endless.kill()
     assert f"from line {broker.depth('jobs', 'queues') + 1} on" in said
 
 

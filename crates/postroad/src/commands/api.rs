@@ -168,11 +168,16 @@ struct Place {
 impl Place {
     fn parse(url: &str) -> Outcome<Self> {
         let bad = |why: &str| {
+            // A password may stand before the last `@`.
+            let url = url.rsplit_once('@').map_or_else(|| url.to_owned(), |(_, rest)| format!("…@{rest}"));
             Failure::usage(format!("'{url}' is no URL of a broker: {why}"))
                 .with_advice("write --url http://HOST:PORT, or set POSTROAD_URL")
         };
         let UrlParts { scheme, login, address, path } = UrlParts::of(url);
         let scheme = scheme.ok_or_else(|| bad("it has no scheme"))?;
+        if path.starts_with(['?', '#']) && path.contains('@') {
+            return Err(bad("write ? and # in a password as %3F and %23"));
+        }
         let (name, port) = split_address(address).map_err(bad)?;
         let port = port
             .map_or(Ok(DEFAULT_PORT), str::parse)
@@ -509,6 +514,9 @@ mod tests {
             ("http://broker/api/v1", None),
         ] {
             assert_eq!(root(url).as_deref(), expected, "{url}");
+        }
+        for url in ["http://jo:s3cret@b:99999", "amqp://jo:123#s3cret@b"] {
+            assert!(!Place::parse(url).unwrap_err().what().contains("s3cret"), "{url}");
         }
         let place = Place::parse("http://jo:s3c:ret%40@broker").unwrap();
         assert_eq!((place.user.as_deref(), place.password.as_deref()), (Some("jo"), Some("s3c:ret@")));

@@ -331,7 +331,7 @@ fn note_left_out(store: &Outcome<serde_json::Value>, kinds: &[LeftOut]) {
             Ok(0) => {}
             Ok(count) => eprintln!("note: messages {which} are left out: {count}"),
             Err(failure) => {
-                eprintln!("note: messages {which} are left out, and not counted: {}", failure.what())
+                eprintln!("note: messages {which} are left out, and not counted: {}", failure.what());
             }
         }
     }

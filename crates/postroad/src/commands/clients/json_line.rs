@@ -86,7 +86,7 @@ struct Written {
     properties: Option<Members>,
 }
 
-/// Gives a message these members. A property that is as `shown` keeps its type.
+/// Gives a message these members. A property that is as `shown` keeps its value, and each keeps its type.
 fn edit(mut message: Message, members: Members, shown: &Json) -> Result<Message, String> {
     let written: Written = serde_json::from_value(members.into()).map_err(|error| error.to_string())?;
     let header = message.header.get_or_insert_default();
@@ -105,8 +105,13 @@ fn edit(mut message: Message, members: Members, shown: &Json) -> Result<Message,
     if let Some(members) = written.properties {
         let (old, mut new) = (message.application_properties.take().unwrap_or_default(), Map::new());
         for (name, value) in members {
-            let kept = old.iter().find(|(key, _)| key.as_str() == Some(&name) && shown[&name] == value);
-            let value = kept.map_or_else(|| property(&name, value), |(_, kept)| Ok(kept.clone()))?;
+            let value = match old.iter().find(|(key, _)| key.as_str() == Some(&name)) {
+                Some((_, old)) if is_same(&shown[&name], &value) => old.clone(),
+                Some((_, old)) => like(old, &value).ok_or_else(|| {
+                    format!("property '{name}' keeps its type, and {value} does not fit it")
+                })?,
+                None => property(&name, value)?,
+            };
             new.insert(name.as_str(), value);
         }
         message.application_properties = Some(new).filter(|all| !all.is_empty());
@@ -119,6 +124,27 @@ fn edit(mut message: Message, members: Members, shown: &Json) -> Result<Message,
         };
     }
     Ok(message)
+}
+
+/// Programs such as `jq` write every number as a double would be written.
+fn is_same(shown: &Json, written: &Json) -> bool {
+    let as_doubles = shown.as_f64().zip(written.as_f64());
+    let is_rounded = |(shown, written): (f64, f64)| shown.to_bits() == written.to_bits();
+    shown == written || as_doubles.is_some_and(is_rounded)
+}
+
+/// A new value of the old one's type, for the types of JMS but `float`.
+fn like(old: &Value, new: &Json) -> Option<Value> {
+    Some(match old {
+        Value::Bool(_) => new.as_bool()?.into(),
+        Value::String(_) => new.as_str()?.into(),
+        Value::Byte(_) => Value::Byte(new.as_i64()?.try_into().ok()?),
+        Value::Short(_) => Value::Short(new.as_i64()?.try_into().ok()?),
+        Value::Int(_) => Value::Int(new.as_i64()?.try_into().ok()?),
+        Value::Long(_) => Value::Long(new.as_i64()?),
+        Value::Double(_) => Value::Double(new.as_f64()?),
+        _ => return None,
+    })
 }
 
 fn property(name: &str, value: Json) -> Result<Value, String> {

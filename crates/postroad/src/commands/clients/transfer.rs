@@ -1,7 +1,7 @@
 //! `export` and `import` of a queue or channel: its messages as [JSON Lines](super::json_line).
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -11,6 +11,7 @@ use postroad_client::codec::performative::SenderSettleMode;
 use postroad_client::codec::state::Outcome;
 use postroad_client::{Credit, Outcomes, Receiver, ReceiverOptions, Sender, SenderOptions};
 use serde_json::json;
+use tokio::signal::ctrl_c;
 
 use super::connect::ConnectArgs;
 use super::failure::{Failure, failed};
@@ -73,16 +74,20 @@ impl ExportArgs {
 /// Writes `FILE.part`, and gives it its name when it is whole.
 async fn write_file(receiver: &Receiver, path: &Path) -> Result<u64, Failure> {
     let taken = |path: &Path, error: io::Error| unwritable(path, &error).with_advice("name a new file");
-    if path.symlink_metadata().is_ok() {
-        return Err(taken(path, io::ErrorKind::AlreadyExists.into()));
-    }
+    let check_free = || match path.symlink_metadata() {
+        Ok(_) => Err(taken(path, io::ErrorKind::AlreadyExists.into())),
+        Err(_) => Ok(()),
+    };
+    check_free()?;
     let mut part = path.to_owned();
     part.as_mut_os_string().push(".part");
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part);
     let file = file.map_err(|error| taken(&part, error))?;
     let incomplete = format!(". {} is incomplete", part.display());
     let count = write_all(receiver, &file).await.map_err(|failure| failure.and(&incomplete))?;
-    file.sync_all().and_then(|()| std::fs::rename(&part, path)).map_err(|error| unwritable(path, &error))?;
+    file.sync_all().map_err(|error| unwritable(&part, &error))?;
+    check_free().map_err(|failure| failure.and(&format!(". The export is in {}", part.display())))?;
+    std::fs::rename(&part, path).map_err(|error| unwritable(path, &error))?;
     Ok(count)
 }
 
@@ -117,18 +122,21 @@ impl ImportArgs {
             let client = connect.connect().await?;
             let sender = client.sender(&format!("{kind}://{}", self.name), SenderOptions::default()).await?;
             let mut tally = Tally::default();
-            // A read from a terminal does not end by itself, so there Ctrl-C ends the program as usual.
-            let is_typed = self.file == Path::new("-") && io::stdin().is_terminal();
+            // A read from a pipe or a terminal can block this thread, so there Ctrl-C ends the program as usual.
+            let is_file = self.file != Path::new("-") && self.file.is_file();
             let sent = tokio::select! {
                 biased;
-                Ok(()) = tokio::signal::ctrl_c(), if !is_typed => None,
+                Ok(()) = ctrl_c(), if is_file => None,
                 sent = tally.send_all(&sender, input) => Some(sent),
             };
             let sent = sent.unwrap_or_else(|| {
                 let next = tally.lines.last().map_or(1, |(_, line)| line + 1);
                 Err(failed("interrupted", format!("import the file from line {next} on")))
             });
-            let answered = tally.await_rest(&sender).await;
+            let answered = tokio::select! {
+                Ok(()) = ctrl_c(), if is_file => Err(Failure::failed("interrupted")),
+                answered = tally.await_rest(&sender) => answered,
+            };
             let imported = show::messages(tally.accepted);
             if let Err(failure) = tally.refusal.take().map_or(sent.and(answered), Err) {
                 let unknown = tally.lines.len() as u64 - tally.answered;
