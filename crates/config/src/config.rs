@@ -357,6 +357,8 @@ pub struct ListenerOptions {
     pub proxy_protocol: bool,
     /// Messages whose `user-id` is not the user of their login are refused.
     pub check_user_id: bool,
+    /// The way in which its clients write names. That of an `http` listener holds for clients over WebSocket.
+    pub dialect: postroad_model::dialect::Dialect,
 }
 
 impl Listener {

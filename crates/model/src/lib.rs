@@ -7,6 +7,7 @@
 pub mod address;
 pub mod annotations;
 pub mod definition;
+pub mod dialect;
 pub mod fields;
 pub mod id;
 pub mod login;

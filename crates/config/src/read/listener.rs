@@ -30,6 +30,7 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
     let options = ListenerOptions {
         proxy_protocol: table.boolean("proxy_protocol").unwrap_or_default(),
         check_user_id: table.boolean("check_user_id").unwrap_or_default(),
+        dialect: table.word("dialect").unwrap_or_default(),
     };
     table.unsupported(&["address_style", "allow_anonymous"]);
     let value = protocol.and_then(|protocol| {

@@ -26,7 +26,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
-use postroad_config::{Config, Protocol};
+use postroad_config::{Config, ListenerOptions, Protocol};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -103,11 +103,11 @@ impl Relay {
                 continue;
             };
             let Some((seat, arrival)) = self.places.arrive(Via { protocol, peer }).await else { continue };
-            let (relay, checks_user_id) = (self.clone(), listener.options.check_user_id);
+            let (relay, options) = (self.clone(), listener.options);
             tokio::task::spawn_local(async move {
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
-                relay.pass_on(stream, (protocol, tls), checks_user_id, arrival).await;
+                relay.pass_on(stream, (protocol, tls), options, arrival).await;
                 drop(seat);
             });
         }
@@ -118,7 +118,7 @@ impl Relay {
         &self,
         stream: TcpStream,
         (protocol, tls): (Protocol, bool),
-        checks_user_id: bool,
+        options: ListenerOptions,
         mut arrival: Arrival,
     ) {
         let peer = arrival.via.peer;
@@ -127,7 +127,7 @@ impl Relay {
             () = arrival.give_way.told() => return,
         };
         let Ok(client) = accepted.map_err(|error| tls::report(peer, &error)) else { return };
-        let origin = Origin::new(peer, tls, client.certified(Some(&self.certificates)), checks_user_id);
+        let origin = Origin::new(peer, tls, client.certified(Some(&self.certificates)), options);
         let headers = || {
             let secrets = &self.transport.common().secrets;
             [(SECRET, secrets.shown()), (SPEAKS, protocol.as_str().to_owned()), origin.header(secrets)]

@@ -5,6 +5,8 @@ use crate::auth::login::Certified;
 use crate::cluster::{Secrets, Transport};
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
+use postroad_config::ListenerOptions;
+use postroad_model::dialect::Dialect;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -22,6 +24,9 @@ pub(crate) struct Origin {
     /// Its listener refuses a `user-id` that is not the user's.
     #[serde(default)]
     pub(crate) checks_user_id: bool,
+    /// The dialect of its listener.
+    #[serde(default)]
+    pub(crate) dialect: Dialect,
 }
 
 const HEADER: HeaderName = HeaderName::from_static("postroad-client");
@@ -31,10 +36,11 @@ impl Origin {
         peer: SocketAddr,
         tls: bool,
         certified: Option<Certified>,
-        checks_user_id: bool,
+        options: ListenerOptions,
     ) -> Self {
         let (certified, path) = certified.map(|Certified { name, path }| (name, path)).unzip();
-        Self { peer, tls, certified, path: path.unwrap_or_default(), checks_user_id }
+        let (checks_user_id, dialect) = (options.check_user_id, options.dialect);
+        Self { peer, tls, certified, path: path.unwrap_or_default(), checks_user_id, dialect }
     }
 
     /// The client's certificate.
@@ -44,7 +50,7 @@ impl Origin {
 
     /// The origin of a request. One that came over no socket has the address 0.0.0.0.
     pub(super) fn of(request: &Request) -> Self {
-        let nowhere = Self::new(([0, 0, 0, 0], 0).into(), false, None, false);
+        let nowhere = Self::new(([0, 0, 0, 0], 0).into(), false, None, ListenerOptions::default());
         request.extensions().get().cloned().unwrap_or(nowhere)
     }
 

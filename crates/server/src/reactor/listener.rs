@@ -157,6 +157,7 @@ pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound
             peer: peer.to_string(),
             now_ms: reactor.clock.mono(),
             checks_user_id: options.check_user_id,
+            dialect: options.dialect,
             is_websocket: false,
             members: &|| reactor.members(tls),
         };

@@ -89,6 +89,8 @@ pub(crate) struct Accepted<'a> {
     pub(crate) now_ms: u64,
     /// Its listener refuses a message that names another sender than the login.
     pub(crate) checks_user_id: bool,
+    /// The dialect of its listener.
+    pub(crate) dialect: postroad_model::dialect::Dialect,
     pub(crate) is_websocket: bool,
     /// The listeners of the cluster's members that are like its own, if it is to be told of them.
     pub(crate) members: &'a dyn Fn() -> Option<Vec<(String, u16)>>,

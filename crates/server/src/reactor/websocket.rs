@@ -75,6 +75,7 @@ pub(super) async fn accept(reactor: Rc<Reactor>, mut upgraded: mpsc::UnboundedRe
                 peer: peer.to_string(),
                 now_ms: reactor.clock.mono(),
                 checks_user_id: origin.checks_user_id,
+                dialect: origin.dialect,
                 is_websocket: !relayed,
                 members: &|| reactor.members(origin.tls).filter(|_| relayed),
             };
