@@ -238,6 +238,7 @@ table! {
     () = Response::Done => (), {
         applying(begins: bool) => Applying(begins);
         check_join(name: Option<String>, settings: JoinSettings) => Console(ConsoleRequest::CheckJoin { name, settings });
+        publish_figures(figures: Vec<(String, String)>) => Topic(TopicRequest::Figures(figures));
         disk_low(is_low: bool) => DiskLow(is_low);
         admit_company_user(user: String, groups: Vec<String>, issued: u64) => AdmitCompanyUser { user, groups, issued };
         set_company_sources(sources: BTreeMap<String, Vec<String>>) => SetCompanySources(sources);

@@ -30,6 +30,8 @@ pub enum TopicRequest {
         /// A topic, or a filter for several.
         topic: String,
     },
+    /// Publishes the broker's figures below `$SYS/broker` (MQTT-16): these names and values, and the engine's own.
+    Figures(Vec<(String, String)>),
 }
 
 /// A setting of a topic, and the topic object that sets it.

@@ -12,6 +12,7 @@ pub mod fields;
 pub mod id;
 pub mod login;
 pub mod message;
+pub mod message_id;
 pub mod name;
 pub mod percent;
 pub mod refusal;

@@ -20,7 +20,7 @@ const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 /// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapter of OpenWire takes them out (QU-10).
 const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
-const RETAINS: [&str; 2] = ["retain_publication", "JMS_IBM_Retain"];
+const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
 
 /// The annotation in which JMS clients write the kind of a message, and its value for bytes.
 const JMS_TYPE: &str = "x-opt-jms-msg-type";

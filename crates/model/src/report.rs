@@ -158,6 +158,16 @@ impl ReportOptions {
         self.0 & 3 != 0 || ReportOn::ALL.into_iter().any(|on| self.asks(on).is_some())
     }
 
+    /// Whether a command gets its answer: always, unless `pan` asks only for those of success, or `nan` only for those of failure.
+    #[must_use]
+    pub const fn wants_answer(self, some_done: bool, some_failed: bool) -> bool {
+        match self.0 & 3 {
+            1 => some_done,
+            2 => some_failed,
+            _ => true,
+        }
+    }
+
     /// Whether a message that can't be delivered is dropped instead of dead-lettered (ARR-9).
     #[must_use]
     pub const fn discards(self) -> bool {

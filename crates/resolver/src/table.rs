@@ -213,7 +213,8 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             return Ok(Place::Topic(name.into_owned()));
         }
         let created = settings.auto_create_channels.iter().any(|p| topic_pattern_matches(p, &name));
-        let needs_no_channel = is_topic && self.ask.intent == Intent::Get && !name.starts_with('$');
+        let is_public = !name.starts_with('$') || name.starts_with("$SYS/");
+        let needs_no_channel = is_topic && self.ask.intent == Intent::Get && is_public;
         if needs_no_channel && (!created || name.len() > MAX_NAME_BYTES) {
             self.log.tried(Row::L2, &name, false);
             self.ruled(Row::Topic, &name);

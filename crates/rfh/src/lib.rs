@@ -7,11 +7,13 @@
 //!
 //! What it must never know: what a command does.
 
+mod content;
 mod read;
 #[cfg(test)]
 mod tests;
 mod write;
 
+pub use content::{Content, Description, Property};
 pub use read::read;
 pub use write::{Failure, command, publication, response};
 
@@ -20,17 +22,28 @@ const MARK: &[u8; 4] = b"RFH ";
 /// The format of data that is another header of version 2.
 const CHAINED: &[u8; 8] = b"MQHRF2  ";
 
+/// The character set of UTF-8.
+const UTF_8: u32 = 1208;
+
+/// Whether the text of a folder begins with this name.
+fn is_folder(text: &str, name: &str) -> bool {
+    text.strip_prefix('<')
+        .and_then(|rest| rest.strip_prefix(name))
+        .is_some_and(|rest| rest.starts_with(['>', ' ']))
+}
+
 /// The version of a header.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Version {
     /// MQRFH: names and values.
     One,
     /// MQRFH2: folders of XML.
+    #[default]
     Two,
 }
 
 /// A command message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Command {
     /// The version of its header, in which the answer is written.
     pub version: Version,
@@ -40,6 +53,12 @@ pub struct Command {
     pub fields: Vec<(String, String)>,
     /// Where the data of the publication begins.
     pub data: usize,
+    /// The form of that data.
+    pub description: Description,
+    /// The folders of version 2 besides `psc`, as they were written.
+    pub folders: Vec<String>,
+    /// A fault in the folders behind `psc`. The folders from there on are missing.
+    pub damage: Option<Fault>,
 }
 
 impl Command {

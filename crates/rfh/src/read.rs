@@ -1,13 +1,12 @@
 //! Reading headers, of either byte order.
 
-use crate::{CHAINED, Command, Fault, MARK, NAMES, Version};
+use crate::{CHAINED, Command, Description, Fault, MARK, NAMES, UTF_8, Version, is_folder};
 
 /// Bytes of a header of version 1 before its text.
 const FIXED_1: usize = 32;
 /// Bytes of a header of version 2 before its folders.
 const FIXED_2: usize = 36;
-/// Charsets of UTF-8, and of UTF-16 in the header's byte order.
-const UTF_8: u32 = 1208;
+/// Charsets of UTF-16 in the header's byte order.
 const UTF_16: [u32; 3] = [1200, 13488, 17584];
 
 /// Bytes that the text of a command may have.
@@ -26,15 +25,20 @@ pub fn read(message: &[u8]) -> Result<Option<Command>, Fault> {
         check_length(header.end, 0)?;
         return read_version_1(message, &header);
     }
-    let mut command = None;
+    let (mut command, mut folders, mut damage) = (None, Vec::new(), None);
     loop {
-        if command.is_none() {
-            command = header.command(message)?;
+        match header.read_folders(message, &mut command, &mut folders) {
+            Err(fault) if command.is_none() => return Err(fault),
+            read => damage = damage.or(read.err()),
         }
-        let next = if header.is_followed { Header::read(message, header.end)? } else { None };
+        let next =
+            if header.description.format == *CHAINED { Header::read(message, header.end)? } else { None };
         match next {
             Some(next) if next.version == Version::Two => header = next,
-            _ => return Ok(command.map(|command| Command { data: header.end, ..command })),
+            _ => {
+                let Header { end: data, description, .. } = header;
+                return Ok(command.map(|command| Command { data, description, folders, damage, ..command }));
+            }
         }
     }
 }
@@ -53,8 +57,8 @@ struct Header {
     /// Where it begins in the message, and where what follows it begins.
     at: usize,
     end: usize,
-    /// What follows is said to be another header of version 2.
-    is_followed: bool,
+    /// The form of the bytes behind it.
+    description: Description,
 }
 
 impl Header {
@@ -87,12 +91,22 @@ impl Header {
         if version == Version::Two && !length.is_multiple_of(4) {
             return Err(Fault::structure(at + 8, format!("the length {length} is no multiple of 4")));
         }
-        let is_followed = bytes.get(20..28) == Some(&CHAINED[..]);
-        Ok(Some(Self { version, is_little, at, end: at + length, is_followed }))
+        let format = bytes[20..].first_chunk().copied().unwrap_or_default();
+        let description = Description {
+            encoding: number(bytes, 12, is_little),
+            charset: number(bytes, 16, is_little),
+            format,
+        };
+        Ok(Some(Self { version, is_little, at, end: at + length, description }))
     }
 
-    /// The command in the `psc` folder of a header of version 2.
-    fn command(&self, message: &[u8]) -> Result<Option<Command>, Fault> {
+    /// Reads the folders of a header of version 2: the first `psc` is the command.
+    fn read_folders(
+        &self,
+        message: &[u8],
+        command: &mut Option<Command>,
+        others: &mut Vec<String>,
+    ) -> Result<(), Fault> {
         let charset = number(message, self.at + 32, self.is_little);
         let mut at = self.at + FIXED_2;
         while at < self.end {
@@ -107,12 +121,15 @@ impl Header {
                     Fault::structure(self.at + 32, format!("the charset {charset} can't be read"))
                 })?
                 .map_err(|()| Fault::text(begin, "a folder is no text of its charset"))?;
-            if let Some(command) = read_folder(&text, begin)? {
-                return Ok(Some(command));
+            let text = text.trim_matches(' ');
+            if !is_folder(text, "psc") {
+                others.extend(Some(text.to_owned()).filter(|text| !text.is_empty()));
+            } else if command.is_none() {
+                *command = Some(read_command(text, begin)?);
             }
             at = begin + length;
         }
-        Ok(None)
+        Ok(())
     }
 }
 
@@ -122,26 +139,27 @@ fn number(bytes: &[u8], at: usize, is_little: bool) -> u32 {
     if is_little { u32::from_le_bytes(four) } else { u32::from_be_bytes(four) }
 }
 
+/// A NUL ends a text, and the bytes behind it mean nothing.
+fn before_nul(bytes: &[u8]) -> &[u8] {
+    bytes.split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
 /// `None` for a charset that is unknown.
 fn decode(bytes: &[u8], charset: u32, is_little: bool) -> Option<Result<String, ()>> {
     if charset == UTF_8 || charset == 0 {
-        return Some(String::from_utf8(bytes.to_vec()).map_err(|_| ()));
+        return Some(String::from_utf8(before_nul(bytes).to_vec()).map_err(|_| ()));
     }
     UTF_16.contains(&charset).then(|| {
         let pairs = bytes.chunks_exact(2).map(|pair| {
             let pair = [pair[0], pair[1]];
             if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) }
         });
-        char::decode_utf16(pairs).collect::<Result<String, _>>().map_err(|_| ())
+        char::decode_utf16(pairs.take_while(|unit| *unit != 0)).collect::<Result<String, _>>().map_err(|_| ())
     })
 }
 
-/// Reads a folder if it is `psc`.
-fn read_folder(text: &str, at: usize) -> Result<Option<Command>, Fault> {
-    let text = text.trim_matches([' ', '\0']);
-    if !text.starts_with("<psc>") && !text.starts_with("<psc ") {
-        return Ok(None);
-    }
+/// Reads the folder `psc`.
+fn read_command(text: &str, at: usize) -> Result<Command, Fault> {
     check_length(text.len(), at)?;
     let document = roxmltree::Document::parse(text)
         .map_err(|error| Fault::text(at, format!("the folder psc is no XML ({error})")))?;
@@ -153,15 +171,15 @@ fn read_folder(text: &str, at: usize) -> Result<Option<Command>, Fault> {
         return Err(Fault { reason: 2339, at, what: "the folder psc has no Command".to_owned() });
     };
     let (_, name) = fields.remove(command);
-    Ok(Some(Command { version: Version::Two, name, fields, data: 0 }))
+    Ok(Command { name, fields, ..Command::default() })
 }
 
 fn read_version_1(message: &[u8], header: &Header) -> Result<Option<Command>, Fault> {
     let begin = header.at + FIXED_1;
-    let bytes = message.get(begin..header.end).unwrap_or_default();
+    let bytes = before_nul(message.get(begin..header.end).unwrap_or_default());
     let text = std::str::from_utf8(bytes)
         .map_err(|error| Fault::text(begin + error.valid_up_to(), "the names and values are no UTF-8"))?;
-    let mut tokens = Tokens { text: text.trim_end_matches('\0'), at: 0, begin };
+    let mut tokens = Tokens { text, at: 0, begin };
     let mut fields = Vec::new();
     while let Some((at, name)) = tokens.next()? {
         let known = NAMES.iter().find(|(old, _)| *old == name);
@@ -175,7 +193,14 @@ fn read_version_1(message: &[u8], header: &Header) -> Result<Option<Command>, Fa
         return Ok(None);
     }
     let (_, name) = fields.remove(0);
-    Ok(Some(Command { version: Version::One, name, fields, data: header.end }))
+    Ok(Some(Command {
+        version: Version::One,
+        name,
+        fields,
+        data: header.end,
+        description: header.description,
+        ..Command::default()
+    }))
 }
 
 /// Names and values, separated by blanks; in quotes if there are blanks in them.
@@ -190,13 +215,13 @@ impl Tokens<'_> {
     /// The next one, with its place in the message.
     fn next(&mut self) -> Result<Option<(usize, String)>, Fault> {
         let rest = self.text.get(self.at..).unwrap_or_default();
-        let token = rest.trim_start_matches([' ', '\0']);
+        let token = rest.trim_start_matches(' ');
         let start = self.at + rest.len() - token.len();
         if token.is_empty() {
             return Ok(None);
         }
         let Some(quoted) = token.strip_prefix('"') else {
-            let end = token.find([' ', '\0']).unwrap_or(token.len());
+            let end = token.find(' ').unwrap_or(token.len());
             self.at = start + end;
             return Ok(Some((self.begin + start, token[..end].to_owned())));
         };
@@ -212,7 +237,7 @@ impl Tokens<'_> {
                 from += 1;
                 continue;
             }
-            if !quoted[from..].is_empty() && !quoted[from..].starts_with([' ', '\0']) {
+            if !quoted[from..].is_empty() && !quoted[from..].starts_with(' ') {
                 return Err(Fault::text(
                     self.begin + start + 1 + from,
                     "a blank must follow a closing quote",

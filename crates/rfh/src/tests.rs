@@ -1,6 +1,6 @@
 //! Headers byte for byte as the page shows them, and headers that are damaged in every way.
 
-use crate::{Command, Failure, Version, publication, read, response};
+use crate::{Command, Content, Failure, Property, Version, publication, read, response};
 use postroad_testkit::proves;
 use proptest::prelude::*;
 
@@ -64,7 +64,7 @@ fn version_1_has_names_values_and_quotes() {
 fn what_has_no_header_or_no_command_is_none() {
     assert_eq!(read(b"").unwrap(), None);
     assert_eq!(read(b"hello").unwrap(), None);
-    let other = publication(Version::Two, "t", &[], true)
+    let other = publication(Version::Two, "t", &Content::default())
         .iter()
         .map(|b| if *b == b'p' { b'q' } else { *b })
         .collect::<Vec<_>>();
@@ -88,12 +88,28 @@ fn a_header_that_is_cut_anywhere_is_refused_with_the_place() {
 
 #[test]
 fn chained_headers_are_one_and_the_first_command_counts() {
-    let mut first = publication(Version::Two, "first", &[], false);
+    let mut first = publication(Version::Two, "first", &Content::default());
     first[20..28].copy_from_slice(b"MQHRF2  ");
-    let second = publication(Version::Two, "second", &[], false);
+    let second = publication(Version::Two, "second", &Content::default());
     let bytes = [first, second, b"data".to_vec()].concat();
     let command = read(&bytes).unwrap().unwrap();
     assert_eq!((command.first("Topic"), &bytes[command.data..]), (Some("first"), &b"data"[..]));
+}
+
+#[test]
+fn folders_around_the_command_are_content_and_a_damaged_one_behind_it_refuses_nothing() {
+    let usr =
+        r#"<usr><n dt="i4">7</n><on dt="boolean">1</on><odd dt="i4">x</odd><group><in>1</in></group></usr>"#;
+    let mut content = Content { folders: vec![usr.into(), "<mcd></mcd>".into()], ..Content::default() };
+    content.date(1_700_000_000_129);
+    let mut bytes = publication(Version::Two, "t", &content);
+    assert_eq!(Content::of(read(&bytes).unwrap().unwrap()), content);
+    assert_eq!(content.fields, [("PubTime".into(), "2023111422132012".into())]);
+    let values: Vec<_> = content.properties().into_iter().map(|(_, value)| value).collect();
+    assert_eq!(values, [Property::Int(7), Property::Bool(true), Property::Text("x".into())]);
+    *bytes.last_mut().unwrap() = 0xff;
+    let command = read(&bytes).unwrap().unwrap();
+    assert_eq!((command.folders, command.damage.unwrap().reason), (vec![usr.to_owned()], 2335));
 }
 
 #[test]
@@ -122,14 +138,15 @@ fn answers_say_what_came_of_a_command() {
         text(&answer)
             .contains("<Completion>warning</Completion><Response><Reason>3081</Reason><Topic>a&lt;b</Topic>")
     );
-    assert_eq!(read(&answer).unwrap().unwrap(), Command { data: answer.len(), ..command });
+    let Command { name, fields, data, .. } = read(&answer).unwrap().unwrap();
+    assert_eq!((name, fields, data), (command.name, command.fields, answer.len()));
 }
 
 proptest! {
     #[test]
     fn publications_read_back(topic in "[ -~]{1,20}", data in any::<Vec<u8>>(), one in any::<bool>()) {
         let version = if one { Version::One } else { Version::Two };
-        let mut bytes = publication(version, &topic, &[("PubTime", "12")], false);
+        let mut bytes = publication(version, &topic, &Content { fields: vec![("PubTime".into(), "12".into())], ..Content::default() });
         let length = bytes.len();
         bytes.extend_from_slice(&data);
         let command = read(&bytes).unwrap().unwrap();

@@ -1,14 +1,8 @@
 //! Writing headers: publications for queued subscribers, and answers to commands (QC-11, QC-14).
 
-use crate::{Command, MARK, NAMES, Version};
+use crate::content::is_own;
+use crate::{Command, Content, Description, MARK, NAMES, UTF_8, Version};
 use std::fmt::Write as _;
-
-/// Big-endian numbers, as the header says itself.
-const ENCODING: u32 = 273;
-const UTF_8: u32 = 1208;
-/// The format of data that is text, and of data of which nothing is known.
-const TEXT: &[u8; 8] = b"MQSTR   ";
-const PLAIN: &[u8; 8] = b"        ";
 
 /// Why a command, or a part of it, was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,24 +15,35 @@ pub struct Failure {
     pub text: String,
 }
 
-/// The header of a publication, to be put before its data. `topic` is the one that the subscriber knows, and `is_text` says of
-/// the data that it is UTF-8.
+/// The header of a publication, to be put before its data. `topic` is the one that the subscriber knows. Version 1 has no place for
+/// folders, and version 2 none for a program's own names.
 #[must_use]
-pub fn publication(version: Version, topic: &str, further: &[(&str, &str)], is_text: bool) -> Vec<u8> {
-    let fields: Vec<(&str, &str)> =
-        std::iter::once(("Topic", topic)).chain(further.iter().copied()).collect();
-    command(version, "Publish", &fields, is_text)
+pub fn publication(version: Version, topic: &str, content: &Content) -> Vec<u8> {
+    let further = content.fields.iter().filter(|(name, _)| version == Version::One || !is_own(name));
+    let further = further.map(|(name, value)| (name.as_str(), value.as_str()));
+    let mut texts = vec![command_text(version, "Publish", std::iter::once(("Topic", topic)).chain(further))];
+    if version == Version::Two {
+        texts.extend_from_slice(&content.folders);
+    }
+    header(version, &texts, content.description)
 }
 
 /// The header of a command message, to be put before its data.
 #[must_use]
 pub fn command(version: Version, name: &str, fields: &[(&str, &str)], is_text: bool) -> Vec<u8> {
-    let fields = std::iter::once(("Command", name)).chain(fields.iter().copied());
-    let text = match version {
+    header(version, &[command_text(version, name, fields.iter().copied())], Description::of(is_text))
+}
+
+fn command_text<'f>(
+    version: Version,
+    name: &'f str,
+    fields: impl Iterator<Item = (&'f str, &'f str)>,
+) -> String {
+    let fields = std::iter::once(("Command", name)).chain(fields);
+    match version {
         Version::One => pairs(fields),
         Version::Two => format!("<psc>{}</psc>", elements(fields)),
-    };
-    header(version, &[text], if is_text { TEXT } else { PLAIN })
+    }
 }
 
 /// The answer to a command: `ok` without failures, `warning` if only a part failed, else `error`.
@@ -64,7 +69,7 @@ pub fn response(command: &Command, failures: &[Failure], some_done: bool) -> Vec
             }
             let original = pairs(original);
             let separator = if original.is_empty() { "" } else { " " };
-            header(Version::One, &[format!("{text}{separator}{original}")], PLAIN)
+            header(Version::One, &[format!("{text}{separator}{original}")], Description::default())
         }
         Version::Two => {
             let mut text = format!("<pscr><Completion>{}</Completion>", completion.0);
@@ -81,7 +86,7 @@ pub fn response(command: &Command, failures: &[Failure], some_done: bool) -> Vec
             if !original.is_empty() {
                 folders.push(format!("<psc>{original}</psc>"));
             }
-            header(Version::Two, &folders, PLAIN)
+            header(Version::Two, &folders, Description::default())
         }
     }
 }
@@ -92,7 +97,7 @@ fn pairs<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> String {
     for (name, value) in fields {
         let name = NAMES.iter().find(|(_, new)| *new == name).map_or(name, |(old, _)| old);
         let separator = if text.is_empty() { "" } else { " " };
-        let _ = write!(text, "{separator}{name} {}", quoted(value));
+        let _ = write!(text, "{separator}{} {}", quoted(name), quoted(value));
     }
     text
 }
@@ -117,7 +122,7 @@ fn escaped(value: &str) -> String {
 }
 
 /// A whole header, big-endian.
-fn header(version: Version, texts: &[String], format: &[u8; 8]) -> Vec<u8> {
+fn header(version: Version, texts: &[String], data: Description) -> Vec<u8> {
     let mut behind = Vec::new();
     if version == Version::Two {
         behind.extend_from_slice(&UTF_8.to_be_bytes());
@@ -134,10 +139,10 @@ fn header(version: Version, texts: &[String], format: &[u8; 8]) -> Vec<u8> {
     let length = u32::try_from(32 + behind.len()).unwrap_or(u32::MAX);
     let mut bytes = Vec::with_capacity(32 + behind.len());
     bytes.extend_from_slice(MARK);
-    for field in [number, length, ENCODING, UTF_8] {
+    for field in [number, length, data.encoding, data.charset] {
         bytes.extend_from_slice(&field.to_be_bytes());
     }
-    bytes.extend_from_slice(format);
+    bytes.extend_from_slice(&data.format);
     bytes.extend_from_slice(&[0; 4]);
     bytes.extend_from_slice(&behind);
     bytes

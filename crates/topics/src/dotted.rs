@@ -19,6 +19,14 @@ pub(crate) fn filter(filter: &str) -> Option<String> {
     filter.strip_prefix(DOTTED).map(with_slashes)
 }
 
+/// The beginning of all topics that a dotted filter matches; `None` if the filter is not dotted.
+#[must_use]
+pub fn dotted_stem(filter: &str) -> Option<&str> {
+    let dotted = filter.strip_prefix(DOTTED)?;
+    let levels = dotted.split('.').take_while(|level| !matches!(*level, "*" | ">"));
+    dotted.get(..levels.map(|level| level.len() + 1).sum::<usize>().saturating_sub(1))
+}
+
 fn with_slashes(dotted: &str) -> String {
     let mut levels = Vec::new();
     for level in dotted.split('.') {

@@ -16,7 +16,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-pub use dotted::DOTTED;
+pub use dotted::{DOTTED, dotted_stem};
 pub use filters::Filters;
 pub use map::FilterMap;
 pub use shapes::effort;

@@ -210,3 +210,11 @@ fn filters_with_dots_match_as_in_activemq() {
         assert!(index.remove(&filter, &1) && index.is_empty());
     }
 }
+
+#[test]
+fn the_stem_of_a_dotted_filter_ends_before_its_first_wildcard() {
+    for (filter, stem) in [("a.b.>", "a.b"), ("a/b.*.c", "a/b"), ("*.a", ""), (".>", "")] {
+        assert_eq!(crate::dotted_stem(&format!("{}{filter}", crate::DOTTED)), Some(stem));
+    }
+    assert_eq!(crate::dotted_stem("a/+"), None);
+}

@@ -4,10 +4,11 @@ use super::json::json;
 use super::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::decode::Decode;
-use postroad_amqp_codec::message::{MessageId, ValueRef, find_in_map, map_entries};
+use postroad_amqp_codec::message::{ValueRef, find_in_map, map_entries};
 use postroad_amqp_codec::{Reader, Value};
 use postroad_model::message::Message;
-use std::fmt::Write as _;
+use postroad_model::message_id::hex;
+pub use postroad_model::message_id::{id_of, id_text};
 
 /// What JMS programs say of the kind of a reply-to: queues are 0 and 2.
 const REPLY_KINDS: [&str; 2] = ["x-opt-jms-reply-to", "x-opt-reply-type"];
@@ -74,37 +75,6 @@ impl Draft {
     }
 }
 
-/// An id as JMS programs write it.
-#[must_use]
-pub fn id_text(id: MessageId) -> String {
-    match id {
-        MessageId::String(text) => text,
-        MessageId::Binary(bytes) => format!("ID:AMQP_BINARY:{}", hex(&bytes).to_uppercase()),
-        MessageId::Ulong(number) => format!("ID:AMQP_ULONG:{number}"),
-        MessageId::Uuid(bytes) => {
-            format!(
-                "ID:AMQP_UUID:{}",
-                [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-")
-            )
-        }
-    }
-}
-
-/// The id that [`id_text`] has made this text of, so that an answer brings the id of its question.
-#[must_use]
-pub fn id_of(text: &str) -> MessageId {
-    let bytes = |digits: &str| -> Option<Vec<u8>> {
-        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
-    };
-    let typed = || match text.strip_prefix("ID:AMQP_")?.split_once(':')? {
-        ("BINARY", digits) => Some(MessageId::Binary(bytes(digits)?.into())),
-        ("ULONG", digits) => digits.parse().ok().map(MessageId::Ulong),
-        ("UUID", digits) => bytes(&digits.replace('-', ""))?.try_into().ok().map(MessageId::Uuid),
-        _ => None,
-    };
-    typed().filter(|id| id_text(id.clone()) == text).unwrap_or_else(|| MessageId::String(text.to_owned()))
-}
-
 /// The application properties as text; `null` has none.
 fn application_properties(message: &Message) -> Vec<(String, String)> {
     let section = message.application_properties();
@@ -128,14 +98,6 @@ fn text_of(value: ValueRef<'_>) -> Option<String> {
         ValueRef::Binary(bytes) => hex(bytes),
         ValueRef::Uuid(bytes) => hex(&bytes),
         ValueRef::Other(raw) => json(&Value::decode(&mut Reader::new(raw)).ok()?).to_string(),
-    })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        // Invariant: writing to a String can't fail.
-        let _ = write!(text, "{byte:02x}");
-        text
     })
 }
 

@@ -60,8 +60,6 @@ pub(crate) struct Clients {
     addresses: u64,
     /// When it is next counted what consumers hold, in monotonic milliseconds.
     next_count: u64,
-    /// Retained publications that the queued commands of each user have searched, and since when.
-    pub(crate) searched_by_commands: BTreeMap<String, (usize, u64)>,
 }
 
 fn connection_gone() -> Refusal {
@@ -143,8 +141,6 @@ pub(crate) struct Conn {
     throughput: Option<Box<outgoing::Throughput>>,
     /// Its session, if it speaks MQTT.
     pub(crate) session: Option<SessionKey>,
-    /// Its recent searches among retained publications: what they cost, and when the first one was.
-    pub(crate) searched: (usize, u64),
     /// Its latest producers whose stores were deleted. The client may not know yet, and send in a transaction.
     pub(crate) ended: Vec<ProducerKey>,
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
@@ -183,7 +179,6 @@ impl Conn {
             held: false,
             throughput: None,
             session: None,
-            searched: (0, 0),
             ended: Vec::new(),
             stops_when_full: false,
             latest_topic: None,

@@ -73,6 +73,18 @@ impl Sessions {
         self.all.values().map(|session| session.user.as_str())
     }
 
+    /// Sessions with a connection, sessions without one, and the filters of all.
+    pub(crate) fn counts(&self) -> (u64, u64, u64) {
+        self.all.values().fold((0, 0, 0), |(connected, away, filters), session| {
+            let is_connected = session.conn.is_some();
+            (
+                connected + u64::from(is_connected),
+                away + u64::from(!is_connected),
+                filters + session.filters.len() as u64,
+            )
+        })
+    }
+
     /// The clock was set forward. No client has been away for longer by that.
     pub(crate) fn note_jump(&mut self, by: u64) {
         for (key, _) in self.all.iter().filter(|(_, session)| session.left != 0) {

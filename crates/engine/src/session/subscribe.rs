@@ -7,7 +7,7 @@ use crate::session::manager::SessionManager;
 use crate::session::{Filter, Granted, OBJECT, SESSION_LINK, Session, SessionEvent, Subscription};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
-use crate::topic::{retained, settings};
+use crate::topic::{figures, retained, settings};
 use postroad_engine_api::NETWORK;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
@@ -78,7 +78,7 @@ impl SessionManager<'_> {
         settings::topics_to_subscribe(self.state(), filter)?;
         let wants_retained = *retained && (is_new || !only_if_new);
         if wants_retained {
-            retained::charge_retained(self.broker, conn, filter)?;
+            retained::check_search(self.state(), filter)?;
         }
         self.make_queue((conn, key), filter)?;
         if self.subscribe_in_network((conn, key), wanted)? {
@@ -177,8 +177,8 @@ impl SessionManager<'_> {
         let user = self.session(key)?.user.clone();
         let storage = &mut self.broker.storage;
         let ids: Vec<EventId> = retained::retained(&storage.state, filter).collect();
-        let log = storage.state.fanout.retained?;
-        let mut added = None;
+        let mut added = figures::fill(storage, queue, &user, filter);
+        let Some(log) = storage.state.fanout.retained else { return added };
         for id in ids {
             let Some(entry) = storage.state.store(log).and_then(|log| log.log.get(id)) else { continue };
             let topic =

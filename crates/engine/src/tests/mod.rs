@@ -137,15 +137,14 @@ impl Draft {
     }
 }
 
-/// The annotations of a message, as `key=value`, but those that delay it.
+/// The annotations of a message, as `key=value`, but those that the broker reads.
 pub(crate) fn notes(message: &Message) -> Vec<String> {
     let Some(section) = message.annotations() else { return Vec::new() };
     let entries = map_entries(section).unwrap().map(Result::unwrap);
     let notes = entries.filter_map(|entry| {
-        let key = entry
-            .key
-            .as_str()
-            .filter(|key| !key.starts_with("x-opt-delivery-") && !key.starts_with("x-opt-postroad-retain"))?;
+        let key = entry.key.as_str().filter(|key| {
+            !["x-opt-delivery-", "x-opt-postroad-retain", "x-opt-mq-"].iter().any(|own| key.starts_with(own))
+        })?;
         Some(format!("{key}={}", entry.value_ref().unwrap().as_str().unwrap_or_default()))
     });
     notes.collect()

@@ -243,14 +243,14 @@ fn a_failed_command_is_answered_or_becomes_a_dead_letter() {
 }
 
 #[test]
-fn queued_commands_search_no_more_retained_publications_than_a_connection() {
+fn the_searches_of_one_queued_command_are_limited_and_those_of_several_are_not() {
     let mut broker = check("queue R\nqueue Q\nstream Sport\nconsume A R");
-    (0..400)
+    (0..500)
         .for_each(|n| attempt(&mut broker, &format!("command Sport Publish Topic=r/{n} PubOpt=RetainPub")));
     // A level behind a # is tried at each level of each topic.
     let delete =
         |count| format!("command Sport DeletePub{} reply=R", " Topic=#/x/x/x/x/x/x/x/x".repeat(count));
-    let script = format!("{}\n{}\nwait 10000\n{0}\ngot A = ok warning:2479 ok", delete(200), delete(79));
+    let script = format!("{}\n{0}\n{}\ngot A = ok ok warning:2479", delete(200), delete(224));
     continue_with(&mut broker, &script);
 }
 

@@ -13,12 +13,13 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::store::event_log::Entry;
+use crate::topic::mq::header::header_for;
 use crate::topic::{network, retained};
-use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Form, topics_of_queue};
 use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
 use postroad_model::message::Message;
+use postroad_model::message_id::id_of;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, TopicReader};
 use postroad_record::{Extra, MadeBy, Owner, Record, StoredEvent};
@@ -43,7 +44,9 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
     let Some(entry) = state.stores[object.store].log.get(id) else { return true };
     let is_left_out = network::entry::leaves_out(state, object, &entry.event);
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk);
-    if !is_left_out && !deliver_or_wait(broker, key, object, &topics.clone(), &entry.event.clone()) {
+    // This publication is a live one.
+    let topics = TopicReader { marks_retained: false, ..topics.clone() };
+    if !is_left_out && !deliver_or_wait(broker, key, object, &topics, &entry.event.clone()) {
         return false;
     }
     if broker.storage.state.objects.contains_key(&object) {
@@ -245,7 +248,8 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
         transit: placed.envelope,
         ..Extra::default()
     };
-    let parcel = StoredEvent { body, extra: Some(Arc::new(extra)), ..event.clone() };
+    let durable = topics.persistence.unwrap_or(event.durable);
+    let parcel = StoredEvent { body, durable, extra: Some(Arc::new(extra)), ..event.clone() };
     let queue = broker.storage.state.store(placed.store).and_then(|store| store.queue());
     let expires =
         queue.map_or(event.expires, |q| q.settings.expires_at(broker.storage.state.now.wall, event.expires));
@@ -327,9 +331,7 @@ fn form_of(state: &mut State, topics: &TopicReader, event: &StoredEvent) -> Resu
         );
         return Err(Refusal::new(Code::Unconvertible, topic, text));
     };
-    let time = event.arrived.to_string();
-    let mut whole =
-        postroad_rfh::publication(version, known, &[("PubTime", &time)], std::str::from_utf8(&data).is_ok());
+    let mut whole = header_for((version, known), (message, &data), event.arrived, topics.marks_retained);
     whole.extend_from_slice(&data);
     let made = with_correlation(message, &topics.correlation_id, whole);
     let made = made.ok_or_else(|| Refusal::new(Code::MessageDamaged, topic, "the message can't be read"))?;
@@ -343,5 +345,5 @@ fn with_correlation(message: &Message, correlation: &str, data: Vec<u8>) -> Opti
     if correlation.is_empty() {
         return Some(message);
     }
-    message.with_correlation_id(MessageId::String(correlation.to_owned())).ok()
+    message.with_correlation_id(id_of(correlation)).ok()
 }

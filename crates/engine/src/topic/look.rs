@@ -4,7 +4,7 @@ use crate::admin::{Inherited, MatchView, Response, TopicRequest, TopicView};
 use crate::broker::Broker;
 use crate::channel::reader::{ReaderKey, Who};
 use crate::state::State;
-use crate::topic::{retained, settings};
+use crate::topic::{figures, retained, settings};
 use postroad_model::definition::{Reach, Switch, TopicSettings};
 use postroad_model::id::{ObjectKey, WallMs};
 use postroad_model::name::{check_topic, check_topic_filter};
@@ -31,6 +31,10 @@ pub(crate) fn answer_about_topics(broker: &mut Broker, request: TopicRequest) ->
         TopicRequest::Clear { topic } => {
             check_topic_filter(&topic, most, levels)?;
             Ok(Response::Purged { purged: retained::forget_retained(broker, &topic) as u64 })
+        }
+        TopicRequest::Figures(measured) => {
+            figures::publish(broker, measured);
+            Ok(Response::Done)
         }
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod abroad;
 pub(crate) mod copy;
 pub(crate) mod deliver;
 pub(crate) mod distant;
+pub(crate) mod figures;
 pub(crate) mod heir;
 pub(crate) mod kept;
 pub(crate) mod look;
@@ -44,6 +45,8 @@ pub(crate) struct Topics {
     pub(crate) objects: BTreeMap<String, String>,
     /// The retained publication of each topic.
     kept: BTreeMap<Arc<str>, EventId>,
+    /// The latest figures of `$SYS`, by their topics.
+    figures: BTreeMap<Arc<str>, String>,
     /// Bytes of memory for what clients made: retained publications, and filters of subscriptions.
     pub(crate) remembered: u64,
     /// The interest here, as other brokers were told.

@@ -3,7 +3,6 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::channel::fanout::RETAINED;
-use crate::command::ConnId;
 use crate::ingest::event::Facts;
 use crate::state::State;
 use crate::storage::Storage;
@@ -22,9 +21,8 @@ use postroad_record::{Extra, Removal, StoredEvent};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Retained topics that the subscriptions of one connection may look at within so many milliseconds; a copy counts as ten.
+/// Comparisons that one filter with levels behind a `#`, or the topics of one queued command, may take; a copy counts as ten.
 const LOOKS: usize = 1_000_000;
-const LOOKS_MS: u64 = 10_000;
 const COPY: usize = 10;
 /// Retained topics from which on a search among them is long.
 const MANY: usize = 256;
@@ -32,22 +30,28 @@ const MANY: usize = 256;
 const RETAIN: &str = "x-opt-postroad-retain";
 const RETAINED_AT: &str = "x-opt-postroad-retained-at";
 
-/// Counts the search of a new subscription for retained publications, during which all other clients wait.
+/// Checks the search of a new subscription for retained publications. A client that searches much waits for its turns (`costly`).
 ///
 /// # Errors
-/// `LIMIT_REACHED`, if the connection has searched too much before.
-pub(crate) fn charge_retained(broker: &mut Broker, conn: ConnId, filter: &str) -> Result<(), Refusal> {
-    let Some(conn) = broker.clients.conns.get_mut(&conn) else { return Ok(()) };
-    check_room_for_retained(&broker.storage.state, filter)?;
-    charge_search(&broker.storage.state, &mut conn.searched, "this connection has", filter)
+/// `LIMIT_REACHED` while memory is short, and for a filter whose search alone would hold up all clients.
+pub(crate) fn check_search(state: &State, filter: &str) -> Result<(), Refusal> {
+    check_room_for_retained(state, filter)?;
+    check_effort(state, filter)
 }
 
-/// Counts the search of a queued command. All commands of a user count as one connection.
-pub(super) fn charge_command(broker: &mut Broker, user: &str, filter: &str) -> Result<(), Refusal> {
-    // Without logins anybody can say any name.
-    let user = if broker.storage.state.knows_users() { user } else { "" };
-    let searched = broker.clients.searched_by_commands.entry(user.to_owned()).or_default();
-    charge_search(&broker.storage.state, searched, "queued commands have", filter)
+/// Adds a search to those of one queued command, which is one step. Further commands wait for a later turn.
+pub(super) fn charge_command(state: &State, spent: &mut usize, filter: &str) -> Result<(), Refusal> {
+    if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
+        let text =
+            "the topics of this command search too many retained publications: send a command for each topic";
+        return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
+    }
+    check_effort(state, filter)?;
+    let looks = state.topics.candidates(filter).count() * postroad_topics::effort(filter)
+        + COPY * state.topics.matching(filter).count();
+    state.turn.note_steps(looks as u64);
+    *spent += looks;
+    Ok(())
 }
 
 /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
@@ -192,25 +196,14 @@ pub(super) fn check_room_for_retained(state: &State, filter: &str) -> Result<(),
     Ok(())
 }
 
-/// Adds a search to those that somebody has made since some time, unless that is too much.
-fn charge_search(
-    state: &State,
-    (spent, since): &mut (usize, u64),
-    who: &str,
-    filter: &str,
-) -> Result<(), Refusal> {
-    if state.now.mono >= since.saturating_add(LOOKS_MS) {
-        (*spent, *since) = (0, state.now.mono);
-    }
-    if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
-        let text = format!("{who} searched too many retained publications: try again in 10 seconds");
-        return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
-    }
-    let (candidates, effort) = (state.topics.candidates(filter).count(), postroad_topics::effort(filter));
+/// Refuses a filter with levels behind a `#` that would take too many comparisons.
+fn check_effort(state: &State, filter: &str) -> Result<(), Refusal> {
+    let effort = postroad_topics::effort(filter);
     // Each level behind a `#` is tried at each level of a topic.
     let levels = |topic: &str| 1 + topic.bytes().filter(|byte| *byte == b'/').count();
     let all_levels = || state.topics.candidates(filter).map(|(topic, _)| levels(topic)).sum::<usize>();
     if effort > 1 && all_levels() * effort > LOOKS {
+        let candidates = state.topics.candidates(filter).count();
         let text = format!(
             "the filter has {} levels behind a #, and would be compared with {candidates} retained publications: name more \
              of its first levels",
@@ -218,7 +211,6 @@ fn charge_search(
         );
         return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
     }
-    *spent += candidates * effort + COPY * state.topics.matching(filter).count();
     Ok(())
 }
 
@@ -268,7 +260,7 @@ pub(super) fn is_retained(state: &State, topic: &str) -> bool {
 impl Topics {
     /// The retained publications that a filter may match: they begin with what stands before its first wildcard.
     fn candidates(&self, filter: &str) -> impl Iterator<Item = (&Arc<str>, &EventId)> {
-        let stem = before_wildcards(filter);
+        let stem = postroad_topics::dotted_stem(filter).unwrap_or_else(|| before_wildcards(filter));
         let end = if stem == filter { Bound::Included(stem) } else { Bound::Unbounded };
         self.kept
             .range::<str, _>((Bound::Included(stem), end))

@@ -5,7 +5,7 @@ use crate::command::{ConnId, ConsumerSpec};
 use crate::link::routing::stays;
 use crate::session;
 use crate::storage::Storage;
-use crate::topic::{abroad, deliver, filter_cost, network, retained};
+use crate::topic::{abroad, deliver, figures, filter_cost, network, retained};
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -27,7 +27,7 @@ pub(crate) fn subscription_to(
     if spec.skips_retained {
         return find_or_subscribe(broker, conn, filter, spec, selector);
     }
-    retained::charge_retained(broker, conn, filter)?;
+    retained::check_search(&broker.storage.state, filter)?;
     let new = ObjectKey(broker.storage.state.next_object);
     let key = find_or_subscribe(broker, conn, filter, spec, selector)?;
     if key == new && selector.is_some() {
@@ -36,6 +36,7 @@ pub(crate) fn subscription_to(
     } else if key == new {
         let (queue, topics) = (broker.storage.state.backlogs[&key], reader_of(filter, broker.user_of(conn)));
         retained::fill_with_retained(&mut broker.storage, queue, &topics);
+        figures::fill(&mut broker.storage, queue, &topics.user, filter);
     }
     Ok(key)
 }

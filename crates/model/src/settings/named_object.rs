@@ -101,6 +101,12 @@ pub struct TopicReader {
     pub user: String,
     /// Only publications of this broker.
     pub is_local: bool,
+    /// The header of a retained publication says that it is one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub marks_retained: bool,
+    /// Whether the messages in the queue are persistent; `None`: as they were published.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub persistence: Option<bool>,
 }
 
 /// Settings of a named object.

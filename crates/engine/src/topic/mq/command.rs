@@ -14,7 +14,7 @@ use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Right};
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::Removal;
+use postroad_record::{Removal, StoredEvent};
 use postroad_resolver::Intent;
 use postroad_rfh::Command;
 
@@ -34,6 +34,9 @@ pub(crate) fn run_commands(broker: &mut Broker, key: StoreKey) -> bool {
             return false;
         }
         run_command(broker, key, id);
+        if broker.storage.state.turn.have_looked_enough() {
+            return true;
+        }
     }
     true
 }
@@ -67,12 +70,14 @@ fn run_command(broker: &mut Broker, key: StoreKey, id: EventId) {
     }
     let outcome = queued::carry_out(broker, &asked);
     tracing::debug!(%queue, command = %command.name, failures = outcome.failures.len(), "a queued command was carried out");
-    let answered = match message.reply_to() {
+    let is_wanted = event.report_options().wants_answer(outcome.some_done, !outcome.failures.is_empty());
+    let reply_to = message.reply_to().filter(|_| is_wanted);
+    let answered = match reply_to {
         Some(to) => check_answered(&broker.storage.state, user_of(&asked), to)
-            .and_then(|()| answer_command(broker, to, (&message, event.durable), &command, &outcome)),
+            .and_then(|()| answer_command(broker, to, (&message, &event), &command, &outcome)),
         None => Ok(()),
     };
-    let failure = outcome.failures.first().filter(|_| message.reply_to().is_none());
+    let failure = outcome.failures.first().filter(|_| reply_to.is_none());
     if let Some(failure) = failure {
         let text = format!("the command {} failed ({}): {}", command.name, failure.reason, failure.text);
         return broker.dead_letter_from_queue(key, id, Code::CommandFailed, &text);
@@ -88,7 +93,7 @@ fn run_command(broker: &mut Broker, key: StoreKey, id: EventId) {
 fn answer_command(
     broker: &mut Broker,
     to: &str,
-    (message, durable): (&Message, bool),
+    (message, event): (&Message, &StoredEvent),
     command: &Command,
     outcome: &Outcome,
 ) -> Result<(), Refusal> {
@@ -100,10 +105,13 @@ fn answer_command(
         return Err(Refusal::new(Code::NotAuthorized, to, text));
     }
     let response = postroad_rfh::response(command, &outcome.failures, outcome.some_done);
-    let correlation_id = message.message_id().map(id_of);
+    let (asked, own_id) = (event.report_options(), message.message_id().map(id_of));
+    let correlation_id =
+        if asked.passes_correlation_id() { message.correlation_id().map(id_of) } else { own_id.clone() };
+    let message_id = own_id.filter(|_| asked.passes_message_id());
     let whole = Whole {
-        header: Some(Header { durable, ..Header::default() }),
-        properties: Some(Properties { correlation_id, ..Properties::default() }),
+        header: Some(Header { durable: event.durable, ..Header::default() }),
+        properties: Some(Properties { message_id, correlation_id, ..Properties::default() }),
         body: Body::Data(vec![response.into()]),
         ..Whole::default()
     };
@@ -113,7 +121,7 @@ fn answer_command(
 }
 
 /// An id of a message, to be written again.
-fn id_of(id: ValueRef<'_>) -> MessageId {
+pub(super) fn id_of(id: ValueRef<'_>) -> MessageId {
     match id {
         ValueRef::Uint(number) => MessageId::Ulong(number),
         ValueRef::Uuid(bytes) => MessageId::Uuid(bytes),

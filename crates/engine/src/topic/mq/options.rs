@@ -13,16 +13,19 @@ pub(crate) struct Options {
     pub(crate) by_correlation: bool,
     /// A new subscription does not begin with what is retained.
     pub(crate) new_only: bool,
-    /// All subscriptions of the queue are meant.
+    /// All subscriptions of the subscriber are meant.
     pub(crate) all: bool,
+    /// The header of a retained publication says that it is one.
+    pub(crate) marks_retained: bool,
+    /// The subscriber's messages are persistent, or are not, however they were published.
+    pub(crate) persistence: Option<bool>,
 }
 
 /// Topics of one command, which is one step.
 const MAX_TOPICS: usize = 256;
 
-/// Without effect here: there is no identity to hide, nothing is published twice, and messages stay what they are.
-const WITHOUT_EFFECT: [&str; 9] =
-    ["Anon", "DupsOK", "NoReg", "Pers", "PersAsPub", "PersAsQueue", "NonPers", "None", "InformIfRet"];
+/// Without effect here: there is no identity to hide, nothing is published twice, and a queue has no persistence of its own.
+const WITHOUT_EFFECT: [&str; 6] = ["Anon", "DupsOK", "NoReg", "PersAsPub", "PersAsQueue", "None"];
 
 /// Fields that ask for something that is done in another way.
 const INSTEAD: [(&str, &str); 6] = [
@@ -66,6 +69,8 @@ impl Options {
                 "CorrelAsId" => options.by_correlation = true,
                 "NewPubsOnly" => options.new_only = true,
                 "DeregAll" => options.all = true,
+                "InformIfRet" => options.marks_retained = true,
+                "Pers" | "NonPers" => options.persistence = Some(value == "Pers"),
                 word if WITHOUT_EFFECT.contains(&word) => {}
                 word => {
                     let advice = INSTEAD.iter().find(|(name, _)| *name == word).map(|(_, advice)| *advice);
@@ -79,17 +84,21 @@ impl Options {
 
 fn unsupported(name: &str, value: &str, advice: &str) -> Failure {
     let text = format!("{name} {value} is not supported: {advice}");
-    Failure { reason: 3083, field: (name.to_owned(), value.to_owned()), text }
+    let reason = match name {
+        "PubOpt" => 3084,
+        "DelOpt" => 3087,
+        _ => 3083,
+    };
+    Failure { reason, field: (name.to_owned(), value.to_owned()), text }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use postroad_rfh::Version;
 
     fn options(fields: &[(&str, &str)]) -> Result<Options, Failure> {
         let fields = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        Options::of(&Command { version: Version::Two, name: "RegSub".into(), fields, data: 0 })
+        Options::of(&Command { name: "RegSub".into(), fields, ..Command::default() })
     }
 
     #[test]
@@ -103,13 +112,14 @@ mod tests {
         let known =
             options(&[("RegOpt", "Local"), ("PubOpt", "RetainPub"), ("RegOpt", "PersAsPub")]).unwrap();
         assert!(known.local && known.retain && !known.by_correlation);
-        for (name, value, advice) in [
-            ("SubPoint", "USD", "below the name"),
-            ("RegOpt", "JoinShared", "read one queue"),
-            ("PubOpt", "OtherSubsOnly", "leave it out"),
+        for (name, value, reason, advice) in [
+            ("SubPoint", "USD", 3083, "below the name"),
+            ("RegOpt", "JoinShared", 3083, "read one queue"),
+            ("PubOpt", "OtherSubsOnly", 3084, "leave it out"),
+            ("DelOpt", "All", 3087, "leave it out"),
         ] {
             let failure = options(&[(name, value)]).unwrap_err();
-            assert!(failure.reason == 3083 && failure.text.contains(advice), "{failure:?}");
+            assert!(failure.reason == reason && failure.text.contains(advice), "{failure:?}");
         }
     }
 }

@@ -5,14 +5,16 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::ingest::event::Facts;
 use crate::state::State;
-use crate::topic::mq::command;
 use crate::topic::mq::options::Options;
+use crate::topic::mq::{command, header};
 use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, publish, retained, settings};
+use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::message::Message;
+use postroad_model::message_id::id_text;
 use postroad_model::name::{check_topic, check_topic_filter};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
@@ -89,11 +91,14 @@ pub(super) fn carry_out(broker: &mut Broker, asked: &Asked<'_>) -> Outcome {
 
 fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
     let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
-    let Ok(message) = asked.message.with_data(data) else {
+    let Ok(message) = header::publication_of(asked.message, asked.command, data) else {
         let text = "the message can't be read".to_owned();
         return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
     };
     let user = user_of(asked);
+    if let Some(fault) = &asked.command.damage {
+        tracing::warn!(queue = asked.queue, user, %fault, "a publication has a damaged folder: subscribers get only those before it");
+    }
     let report =
         broker.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
     let body = broker.storage.state.bodies.next_id();
@@ -112,11 +117,12 @@ fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options:
 }
 
 fn delete_publications(broker: &mut Broker, asked: &Asked<'_>, stream: &str) -> Outcome {
+    let mut searched = 0;
     each_topic(asked, |name| {
         let filter = filter_named(&broker.storage.state, asked.command.version, stream, name)?;
         let topics = Subject::Topic(before_wildcards(&filter).to_owned());
         broker.storage.state.check_right(user_of(asked), Right::Send, &topics)?;
-        retained::charge_command(broker, user_of(asked), &filter)?;
+        retained::charge_command(&broker.storage.state, &mut searched, &filter)?;
         retained::forget_retained_of(broker, user_of(asked), &filter);
         Ok(())
     })
@@ -128,12 +134,13 @@ fn each_subscription(
     asked: &Asked<'_>,
     stream: &str,
     options: Options,
-    deed: fn(&mut Broker, Registered, Options) -> Result<(), Refusal>,
+    deed: fn(&mut Broker, Registered, Options, &mut usize) -> Result<(), Refusal>,
 ) -> Outcome {
+    let mut searched = 0;
     each_topic(asked, |name| {
         let registered = registered(&broker.storage.state, asked, stream, name, options)?;
         check_subscriber(&broker.storage.state, user_of(asked), &registered.settings)?;
-        deed(broker, registered, options)
+        deed(broker, registered, options, &mut searched)
     })
 }
 
@@ -141,12 +148,13 @@ fn register(
     broker: &mut Broker,
     Registered { name, settings }: Registered,
     options: Options,
+    searched: &mut usize,
 ) -> Result<(), Refusal> {
     settings::topics_to_subscribe(&broker.storage.state, &settings.filter)?;
     deliver::queue_to_fill(&mut broker.storage, &settings.to)?;
     if !options.new_only {
         retained::check_room_for_retained(&broker.storage.state, &settings.filter)?;
-        retained::charge_command(broker, &settings.user, &settings.filter)?;
+        retained::charge_command(&broker.storage.state, searched, &settings.filter)?;
     }
     let log = broker.storage.topic_log();
     if broker.storage.state.find_object(log, &Owner::Native, &name).is_none() {
@@ -163,10 +171,15 @@ fn register(
     Ok(())
 }
 
-fn request_update(broker: &mut Broker, registered: Registered, _: Options) -> Result<(), Refusal> {
+fn request_update(
+    broker: &mut Broker,
+    registered: Registered,
+    _: Options,
+    searched: &mut usize,
+) -> Result<(), Refusal> {
     let object = registered_object(&broker.storage.state, &registered.name)?;
     retained::check_room_for_retained(&broker.storage.state, &registered.settings.filter)?;
-    retained::charge_command(broker, &registered.settings.user, &registered.settings.filter)?;
+    retained::charge_command(&broker.storage.state, searched, &registered.settings.filter)?;
     if deliver::deliver_retained(broker, object) == 0 {
         let filter = registered.settings.filter;
         let text = format!("no publication is retained for '{filter}'");
@@ -176,8 +189,8 @@ fn request_update(broker: &mut Broker, registered: Registered, _: Options) -> Re
 }
 
 fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-    if !options.all {
-        return each_subscription(here, asked, stream, options, |broker, registered, _| {
+    if !options.all || asked.command.first("Topic").is_some() {
+        return each_subscription(here, asked, stream, options, |broker, registered, _, _| {
             let object = registered_object(&broker.storage.state, &registered.name)?;
             deliver::end_filling(broker, object);
             Ok(())
@@ -190,9 +203,17 @@ fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Optio
     if let Err(refusal) = check_filled(&here.storage.state, user_of(asked), &to) {
         return Outcome::failed(failure("QName", &to, &refusal));
     }
+    let id = match identity_of(asked, options) {
+        Ok(id) => id,
+        Err(refusal) => return Outcome::failed(failure("RegOpt", "CorrelAsId", &refusal)),
+    };
     let fills = |object: &&Object| {
         object.name.starts_with(QUEUED)
-            && object.settings.topics.as_ref().is_some_and(|topics| topics.to == to)
+            && object
+                .settings
+                .topics
+                .as_ref()
+                .is_some_and(|topics| topics.to == to && topics.correlation_id == id)
     };
     let objects = here.storage.state.objects.values().map(Box::as_ref).filter(fills);
     let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
@@ -314,13 +335,7 @@ fn registered(
 ) -> Result<Registered, Refusal> {
     let version = asked.command.version;
     let (filter, to) = (filter_named(state, version, stream, name)?, queue_of(asked)?);
-    let id = asked.message.correlation_id().and_then(|id| id.as_str().map(str::to_owned));
-    let correlation_id = id.filter(|_| options.by_correlation).unwrap_or_default();
-    if correlation_id.len() > MAX_CORRELATION {
-        let text =
-            format!("a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most");
-        return Err(Refusal::new(Code::BadValue, "correlation id", text));
-    }
+    let correlation_id = identity_of(asked, options)?;
     let form = if version == Version::One { Form::Rfh1 } else { Form::Rfh2 };
     let (stream, until) = (stream.to_owned(), asked.event.expires);
     let name = format!("{QUEUED}{to}/{correlation_id}/{filter}");
@@ -333,9 +348,22 @@ fn registered(
         correlation_id,
         until,
         is_local,
+        marks_retained: options.marks_retained,
+        persistence: options.persistence,
         user: user_of(asked).to_owned(),
     };
     Ok(Registered { name, settings })
+}
+
+/// The correlation id that tells a subscriber from others of its queue, as text; empty if it has none.
+fn identity_of(asked: &Asked<'_>, options: Options) -> Result<String, Refusal> {
+    match asked.message.correlation_id().filter(|_| options.by_correlation).map(command::id_of) {
+        Some(MessageId::String(text)) if text.len() > MAX_CORRELATION => {}
+        Some(MessageId::Binary(bytes)) if bytes.len() > MAX_CORRELATION => {}
+        id => return Ok(id.map(id_text).unwrap_or_default()),
+    }
+    let text = format!("a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most");
+    Err(Refusal::new(Code::BadValue, "correlation id", text))
 }
 
 fn registered_object(state: &State, name: &str) -> Result<ObjectKey, Refusal> {

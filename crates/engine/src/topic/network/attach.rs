@@ -92,7 +92,8 @@ pub(crate) fn queue_for(
     };
     let queue = network::queue_of(&broker.storage.state, &broker.storage.state.objects[&object]);
     if is_new && !spec.skips_retained {
-        retained::charge_retained(broker, conn, &filter).inspect_err(|_| broker.delete_object_now(object))?;
+        retained::check_search(&broker.storage.state, &filter)
+            .inspect_err(|_| broker.delete_object_now(object))?;
         deliver::deliver_retained(broker, object);
     }
     Ok(queue)

@@ -1,0 +1,45 @@
+//! Message ids and correlation ids as text.
+
+use postroad_amqp_codec::message::MessageId;
+use std::fmt::Write as _;
+
+/// An id as JMS programs write it.
+#[must_use]
+pub fn id_text(id: MessageId) -> String {
+    match id {
+        MessageId::String(text) => text,
+        MessageId::Binary(bytes) => format!("ID:AMQP_BINARY:{}", hex(&bytes).to_uppercase()),
+        MessageId::Ulong(number) => format!("ID:AMQP_ULONG:{number}"),
+        MessageId::Uuid(bytes) => {
+            format!(
+                "ID:AMQP_UUID:{}",
+                [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-")
+            )
+        }
+    }
+}
+
+/// The id that [`id_text`] has made this text of, so that an answer brings the id of its question.
+#[must_use]
+pub fn id_of(text: &str) -> MessageId {
+    let bytes = |digits: &str| -> Option<Vec<u8>> {
+        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+    };
+    let typed = || match text.strip_prefix("ID:AMQP_")?.split_once(':')? {
+        ("BINARY", digits) => Some(MessageId::Binary(bytes(digits)?.into())),
+        ("ULONG", digits) => digits.parse().ok().map(MessageId::Ulong),
+        ("UUID", digits) => bytes(&digits.replace('-', ""))?.try_into().ok().map(MessageId::Uuid),
+        _ => None,
+    };
+    typed().filter(|id| id_text(id.clone()) == text).unwrap_or_else(|| MessageId::String(text.to_owned()))
+}
+
+/// Bytes as hexadecimal digits in lower case.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
+        // Invariant: writing to a String can't fail.
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}

@@ -1,0 +1,128 @@
+//! The parts of a publisher's header that belong to the publication, and reach its subscribers (QC-14).
+
+use crate::{Command, NAMES, Version};
+use chrono::{DateTime, Datelike, Timelike};
+
+/// Fields that the broker passes on without reading them.
+const PASSED_ON: [&str; 4] = ["PubTime", "SeqNum", "StringData", "IntData"];
+
+/// The fields `Encoding`, `CodedCharSetId` and `Format`, which describe the data behind a header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Description {
+    /// The byte order of its numbers.
+    pub encoding: u32,
+    /// The character set of its text.
+    pub charset: u32,
+    /// The name of its format, with blanks behind it.
+    pub format: [u8; 8],
+}
+
+impl Description {
+    /// Text in UTF-8, or data of which nothing is known.
+    #[must_use]
+    pub const fn of(is_text: bool) -> Self {
+        Self {
+            encoding: 273,
+            charset: crate::UTF_8,
+            format: *if is_text { b"MQSTR   " } else { b"        " },
+        }
+    }
+}
+
+impl Default for Description {
+    fn default() -> Self {
+        Self::of(false)
+    }
+}
+
+/// The header of a publication without its topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Content {
+    /// Fields in their order, named as in version 2.
+    pub fields: Vec<(String, String)>,
+    /// Folders besides `psc`.
+    pub folders: Vec<String>,
+    /// The form of the data.
+    pub description: Description,
+}
+
+/// The value of a message property.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Property {
+    /// A text, or a value of a type that is not listed here.
+    Text(String),
+    /// `boolean`
+    Bool(bool),
+    /// `i1`, `i2`, `i4`
+    Int(i32),
+    /// `i8`, `int`
+    Long(i64),
+    /// `r4`, `r8`
+    Double(f64),
+}
+
+impl Content {
+    /// The content of a `Publish` command.
+    #[must_use]
+    pub fn of(command: Command) -> Self {
+        let Command { version, mut fields, folders, description, .. } = command;
+        fields.retain(|(name, _)| {
+            PASSED_ON.contains(&name.as_str()) || (version == Version::One && is_own(name))
+        });
+        Self { fields, folders, description }
+    }
+
+    /// Adds the time of the publication as `YYYYMMDDHHMMSSTH` in UTC, unless the publisher has written one.
+    pub fn date(&mut self, wall_ms: u64) {
+        let time = i64::try_from(wall_ms).ok().and_then(DateTime::from_timestamp_millis);
+        let Some(time) = time.filter(|_| self.fields.iter().all(|(name, _)| name != "PubTime")) else {
+            return;
+        };
+        let day = format!("{:04}{:02}{:02}", time.year(), time.month(), time.day());
+        let text = format!(
+            "{day}{:02}{:02}{:02}{:02}",
+            time.hour(),
+            time.minute(),
+            time.second(),
+            wall_ms % 1_000 / 10
+        );
+        self.fields.push(("PubTime".to_owned(), text));
+    }
+
+    /// The message properties: the elements of the folder `usr`, and a program's own names of version 1.
+    #[must_use]
+    pub fn properties(&self) -> Vec<(String, Property)> {
+        let own = self.fields.iter().filter(|(name, _)| is_own(name));
+        let mut all: Vec<_> =
+            own.map(|(name, value)| (name.clone(), Property::Text(value.clone()))).collect();
+        let folders = self.folders.iter().filter(|folder| crate::is_folder(folder, "usr"));
+        // A folder that is no XML still reaches queued subscribers as it is.
+        for document in folders.filter_map(|folder| roxmltree::Document::parse(folder).ok()) {
+            let elements = document.root_element().children().filter(roxmltree::Node::is_element);
+            all.extend(elements.filter(|element| element.first_element_child().is_none()).map(|element| {
+                let text = element.text().unwrap_or_default();
+                let value = typed(element.attribute("dt"), text.trim());
+                (
+                    element.tag_name().name().to_owned(),
+                    value.unwrap_or_else(|| Property::Text(text.to_owned())),
+                )
+            }));
+        }
+        all
+    }
+}
+
+/// Whether the name of a field is none of IBM MQ's.
+pub(crate) fn is_own(name: &str) -> bool {
+    NAMES.iter().all(|(_, known)| *known != name)
+}
+
+fn typed(kind: Option<&str>, text: &str) -> Option<Property> {
+    match kind? {
+        "boolean" => matches!(text, "0" | "1").then(|| Property::Bool(text == "1")),
+        "i1" | "i2" | "i4" => text.parse().ok().map(Property::Int),
+        "i8" | "int" => text.parse().ok().map(Property::Long),
+        "r4" | "r8" => text.parse().ok().map(Property::Double),
+        _ => None,
+    }
+}

@@ -1,0 +1,113 @@
+"""Queued publish/subscribe as IBM's manual describes it: what a publisher's header says reaches the subscriber."""
+
+import re
+import struct
+
+import pytest
+
+from harness import proves
+
+CONTROL, STREAM = "SYSTEM.BROKER.CONTROL.QUEUE", "SYSTEM.BROKER.DEFAULT.STREAM"
+LATIN = struct.pack(">2I", 546, 819) + b"MQSTR   "
+
+
+def rfh1(text, description=LATIN):
+    text += b" " * (-len(text) % 4)
+    return b"RFH " + struct.pack(">2I", 1, 32 + len(text)) + description + bytes(4) + text
+
+
+def rfh2(*folders, description=LATIN):
+    padded = [folder + b" " * (-len(folder) % 4) for folder in folders]
+    rest = b"".join(struct.pack(">I", len(folder)) + folder for folder in padded)
+    return b"RFH " + struct.pack(">2I", 2, 36 + len(rest)) + description + struct.pack(">2I", 0, 1208) + rest
+
+
+class Program:
+    """A queued program with a queue and a topic of one name. All its commands go to one queue, which keeps their order."""
+
+    def __init__(self, broker, name):
+        broker.api.must("PUT", "queues", name, body={})
+        self.name, self.client = name.encode(), broker.connect()
+        self.commands, self.queue = self.client.sender(CONTROL), self.client.receiver(name, credit=20)
+
+    def put(self, body, **fields):
+        self.commands.send(body, inferred=True, **{"durable": True, **fields})
+
+    def command(self, name, more=b"", data=b"", **fields):
+        self.put(rfh1(b"MQPSCommand %s MQPSTopic %s %s" % (name, self.name, more)) + data, **fields)
+
+    def subscribe(self, more=b"", **fields):
+        self.command(b"RegSub", b"MQPSQName %s %s" % (self.name, more), **fields)
+
+    def body(self):
+        return bytes(self.queue.receive().body)
+
+
+@pytest.fixture(scope="module")
+def shared(make_shared_broker):
+    return make_shared_broker()
+
+
+@pytest.fixture
+def program(shared, request):
+    return Program(shared, request.node.name[5:45])
+
+
+def test_fields_and_the_description_of_the_data_are_passed_on(program):
+    program.subscribe()
+    passed = b'MQPSStringData "3 : 1" MQPSIntData 3 MQPSStringData b MQPSSeqNum 7 MQPSPubTime 2026122620000000 Own yes'
+    program.command(b"Publish", passed + b" MQPSPubOpts NoReg\0 MQPSTopic \xff", b"gr\xfc\xdf")
+    assert program.body() == rfh1(b"MQPSCommand Publish MQPSTopic %s %s" % (program.name, passed)) + b"gr\xfc\xdf"
+    program.command(b"Publish")
+    assert re.search(rb"MQPSPubTime 20\d{14} *$", program.body())
+    proves("QC-4", "QC-14")
+
+
+def test_folders_reach_queued_subscribers_and_properties_all(program):
+    topic = b"<Topic>%s</Topic>" % program.name
+    folders = [b"<mcd><Msd>xml</Msd></mcd>", b'<usr><region>eu</region><amount dt="i4">150</amount></usr>']
+    selecting = program.client.receiver(program.name.decode(), credit=1, capability="topic", selector="amount > 100")
+    program.put(rfh2(b"<psc><Command>RegSub</Command>%s<QName>%s</QName></psc>" % (topic, program.name)))
+    command = b"<psc><Command>Publish</Command>%s<PubTime>2026122620000000</PubTime></psc>" % topic
+    program.put(rfh2(folders[0], command, description=LATIN[:8] + b"MQHRF2  ") + rfh2(folders[1]) + b"<a/>")
+    assert program.body() == rfh2(command, *folders) + b"<a/>"
+    message = selecting.receive()
+    assert (bytes(message.body), message.properties) == (b"<a/>", {"region": "eu", "amount": 150})
+    proves("QC-14")
+
+
+def test_binary_correlation_ids_tell_subscribers_apart(program):
+    first, second = b"\xff" + b"A" * 23, b"\0" * 23 + b"\1"
+    for identity in (first, second):
+        program.subscribe(b"MQPSRegOpts CorrelAsId", correlation_id=identity)
+    program.command(b"Publish", data=b"1")
+    assert {bytes(message.wire.correlation_id) for message in program.queue.take(2)} == {first, second}
+    program.put(rfh1(b"MQPSCommand DeregSub MQPSQName %s MQPSRegOpts CorrelAsId MQPSRegOpts DeregAll" % program.name), correlation_id=first)
+    for data in (b"2", b"3"):
+        program.command(b"Publish", data=data)
+    assert [(bytes(each.wire.correlation_id), bytes(each.body)[-1:]) for each in program.queue.take(2)] == [(second, b"2"), (second, b"3")]
+    proves("QC-9")
+
+
+def test_only_retained_publications_are_marked_and_persistence_is_chosen(program):
+    program.command(b"Publish", b"MQPSPubOpts RetainPub MQPSStringData old", durable=False)
+    program.subscribe(b"MQPSRegOpts InformIfRet MQPSRegOpts Pers")
+    old = program.queue.receive()
+    assert old.wire.durable and b"MQPSPubOpts IsRetainedPub MQPSStringData old" in bytes(old.body)
+    program.command(b"Publish", b"MQPSPubOpts RetainPub")
+    assert b"IsRetainedPub" not in program.body()
+    proves("QC-8")
+
+
+def test_report_options_choose_the_answers(program):
+    def ask(options, number, report):
+        fields = {"reply_to": program.name.decode(), "id": f"id{number}", "correlation_id": f"own{number}"}
+        program.command(b"Publish", options, properties={"postroad_report": report}, **fields)
+
+    ask(b"", 1, "nan")
+    ask(b"MQPSPubOpts Wrong", 2, "nan")
+    ask(b"MQPSPubOpts Wrong", 3, "pan")
+    ask(b"", 4, "pan, pass-correl-id")
+    answers = [(each.wire.correlation_id, re.search(rb"MQPSReason (\d+)", bytes(each.body))[1]) for each in program.queue.take(2)]
+    assert answers == [("id2", b"3084"), ("own4", b"0")]
+    proves("QC-11")
