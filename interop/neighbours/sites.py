@@ -27,7 +27,7 @@ BROKER = """
   {plugins}
   <transportConnectors>
     <transportConnector uri="tcp://127.0.0.1:{port}{options}"/>
-    <transportConnector uri="stomp://127.0.0.1:{stomp_port}"/>
+    <transportConnector uri="stomp://127.0.0.1:{stomp_port}"/>{transports}
   </transportConnectors>
 </broker>"""
 FAST = {"first": "100ms", "max": "300ms"}
@@ -57,7 +57,7 @@ class ActiveMq:
     def __init__(self, name, policy="", plugins="", options="", login=None):
         self.name, self.policy, self.plugins, self.options, self.login = name, policy, plugins, options, login or {}
         self.port, self.stomp_port = free_ports(2)
-        self.connectors = ""
+        self.connectors = self.transports = ""
 
     def xml(self):
         return BROKER.format(**vars(self))

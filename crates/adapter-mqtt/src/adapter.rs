@@ -3,6 +3,7 @@
 use crate::config::AdapterConfig;
 use crate::connect::Stage;
 use crate::deliver::{Delivering, SESSION};
+use crate::names::Names;
 use crate::outbox::Outbox;
 use crate::publish::Publishing;
 use crate::subscribe::Subscribing;
@@ -33,6 +34,13 @@ pub struct Adapter {
     pub(crate) peer_address: String,
     pub(crate) version: Version,
     pub(crate) dialect: Dialect,
+    pub(crate) names: Names,
+    /// The log has said that the client seems to need ActiveMQ's dialect.
+    has_named_dialect: bool,
+    /// The client wants no reason strings in acknowledgements.
+    pub(crate) is_terse: bool,
+    /// Its CONNECT has asked for a session that outlives the connection.
+    pub(crate) asked_to_last: bool,
     pub(crate) stage: Stage,
     pub(crate) request: Option<Box<LoginRequest>>,
     /// The user that the client's certificate names.
@@ -48,6 +56,8 @@ pub struct Adapter {
     /// Nothing is sent before this time, because two devices take a client id from each other.
     pub(crate) quiet_until: Option<u64>,
     unfinished: Share,
+    /// Bytes of a packet that has come in part.
+    partial: usize,
     pub(crate) out: Outbox,
     pub(crate) publishing: Publishing,
     pub(crate) delivering: Delivering,
@@ -65,10 +75,15 @@ impl Adapter {
             conn,
             patience: config.open_timeout_ms,
             unfinished: Share::of(&config.unfinished),
+            partial: 0,
             config,
             peer_address,
             version: Version::default(),
             dialect: Dialect::default(),
+            names: Names::default(),
+            has_named_dialect: false,
+            is_terse: false,
+            asked_to_last: false,
             stage: Stage::Fresh,
             request: None,
             certified: None,
@@ -84,6 +99,23 @@ impl Adapter {
         }
     }
 
+    /// Sets the way in which the client writes topics. Call it before the first input.
+    pub const fn use_dialect(&mut self, dialect: postroad_model::dialect::Dialect) {
+        self.names = Names(dialect);
+    }
+
+    /// Warns once if a topic or filter has a meaning only in ActiveMQ's dialect.
+    #[inline]
+    pub(crate) fn check_dialect(&mut self, topic: &str) {
+        if self.names.misses_dialect(topic) && !std::mem::replace(&mut self.has_named_dialect, true) {
+            let (peer, client) = (&self.peer_address, &self.client);
+            tracing::warn!(
+                %peer, %client, topic,
+                "a client uses a name of ActiveMQ, which is an ordinary topic here: set dialect = \"activemq\" on its listener"
+            );
+        }
+    }
+
     pub(crate) fn packet(&mut self, packet: Packet, commands: &mut Vec<Command>) {
         match packet {
             Packet::Connect(connect) => self.on_connect(*connect, commands),
@@ -92,6 +124,12 @@ impl Adapter {
             }
             _ if !self.stage.is_connected() || self.publishing.defers() => self.deferred.push_back(packet),
             Packet::Publish(publish) => self.on_publish(publish, commands),
+            Packet::Ack(ack) if !ack.has_known_reason() => {
+                self.misbehaved(
+                    DecodeError::Protocol("an acknowledgement has an unknown reason code"),
+                    commands,
+                );
+            }
             Packet::Ack(Ack { kind: AckKind::PubRel, id, .. }) => {
                 self.publishing.release(id);
                 self.ask(SessionRequest::Release { id }, commands);
@@ -165,6 +203,7 @@ impl Adapter {
     }
 
     pub(crate) fn send(&mut self, packet: &Packet) {
+        self.config.traffic.sent.control.add(1);
         self.out.push(self.version, packet);
     }
 
@@ -181,7 +220,7 @@ impl Adapter {
     pub(crate) fn end_for(&mut self, reason: u8, error: &str, commands: &mut Vec<Command>) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, %error, "a connection was ended for a fault of its client");
-        self.say_goodbye(reason, None);
+        self.say_goodbye(reason, Some(error));
         self.leave(commands);
     }
 
@@ -214,6 +253,19 @@ impl Adapter {
         }
     }
 
+    /// Counts a packet in part, the aliases, and large messages that wait for credit; false if memory has no room for them.
+    fn count_unfinished(&mut self) -> bool {
+        self.unfinished.resize(self.partial + self.publishing.alias_bytes() + self.publishing.excess_bytes())
+    }
+
+    fn count_packet(&self, packet: &Packet) {
+        let received = &self.config.traffic.received;
+        match packet {
+            Packet::Publish(publish) => received.add_publication(publish.payload.len()),
+            _ => received.control.add(1),
+        }
+    }
+
     fn end_of_silence(&self) -> Option<u64> {
         let silent = self.patience.map(|patience| self.heard.saturating_add(patience));
         self.quiet_until.or(silent).filter(|_| !matches!(self.stage, Stage::Over))
@@ -222,10 +274,14 @@ impl Adapter {
 
 impl ProtocolAdapter for Adapter {
     fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, commands: &mut Vec<Command>) {
+        let before = bytes.len();
         while self.stage.takes_packets() {
             let limit = if self.stage.is_known() { self.config.max_packet } else { MAX_CONNECT };
             match decode(bytes, self.version, limit) {
-                Ok(Some(packet)) => self.packet(packet, commands),
+                Ok(Some(packet)) => {
+                    self.count_packet(&packet);
+                    self.packet(packet, commands);
+                }
                 Ok(None) => break,
                 Err(error @ DecodeError::Version(_)) if !self.stage.is_known() => {
                     self.turn_away(error.reason(), &error.to_string());
@@ -233,8 +289,10 @@ impl ProtocolAdapter for Adapter {
                 Err(error) => self.misbehaved(error, commands),
             }
         }
-        if self.stage.takes_packets() && !self.unfinished.resize(bytes.len() + self.publishing.alias_bytes())
-        {
+        self.config.traffic.received.bytes.add(before - bytes.len());
+        self.partial = bytes.len();
+        self.flush(commands);
+        if self.stage.takes_packets() && !self.count_unfinished() {
             self.end_for(
                 reason::QUOTA_EXCEEDED,
                 "unfinished packets of all clients fill their memory",
@@ -247,7 +305,6 @@ impl ProtocolAdapter for Adapter {
         if !self.stage.takes_packets() && !matches!(self.stage, Stage::LoggingIn(_)) {
             bytes.clear();
         }
-        self.flush(commands);
     }
 
     fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
@@ -262,6 +319,8 @@ impl ProtocolAdapter for Adapter {
             Effect::ProducerCredit { limit, .. } => {
                 self.publishing.grant(limit);
                 self.publishing.flush(self.conn, commands);
+                // It can only have become less.
+                self.count_unfinished();
             }
             Effect::ConsumerOpened { link, consumer, .. } => self.source_opened(link, consumer, commands),
             Effect::LinkRefused { link, refusal, .. } => self.link_refused(link, &refusal, commands),
@@ -284,7 +343,9 @@ impl ProtocolAdapter for Adapter {
         {
             commands.push(Command::Written { conn: self.conn, bytes });
         }
+        let before = out.len();
         self.out.give_piece(out);
+        self.config.traffic.sent.bytes.add(out.len() - before);
         self.outgoing.polled(self.delivering.held_bytes() + self.out.len() as u64);
     }
 

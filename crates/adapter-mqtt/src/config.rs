@@ -1,5 +1,6 @@
 //! The settings of an adapter: facts about its broker, and limits for its clients.
 
+use crate::traffic::Traffic;
 use postroad_wire::Budget;
 use std::sync::Arc;
 
@@ -22,6 +23,8 @@ pub struct AdapterConfig {
     pub show_sender: bool,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
     pub seed: u64,
+    /// The counters of all connections.
+    pub traffic: Arc<Traffic>,
 }
 
 impl Default for AdapterConfig {
@@ -35,6 +38,7 @@ impl Default for AdapterConfig {
             unfinished: Budget::new(64 << 20),
             show_sender: false,
             seed: 0,
+            traffic: Arc::default(),
         }
     }
 }

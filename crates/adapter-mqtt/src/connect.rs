@@ -61,7 +61,10 @@ impl Adapter {
         if !matches!(self.stage, Stage::Fresh) {
             return self.misbehaved(DecodeError::Protocol("a second CONNECT"), commands);
         }
+        self.config.traffic.connections.add(1);
         self.version = connect.version;
+        self.is_terse =
+            connect.properties.as_ref().is_some_and(|said| said.request_problem_information == Some(false));
         self.client.clone_from(&connect.client_id);
         self.delivering.limits(connect.properties.as_deref().unwrap_or(&Properties::default()));
         let asks_for_method =
@@ -103,6 +106,7 @@ impl Adapter {
             (Version::V3, false) => NEVER,
             (Version::V5, _) => properties.session_expiry.unwrap_or(0),
         };
+        self.asked_to_last = wanted > 0;
         let expiry = wanted.min(self.config.max_session_expiry);
         self.patience = (connect.keep_alive > 0).then(|| u64::from(connect.keep_alive) * 1_500);
         let will = match connect.will.map(|will| self.will_of(will)).transpose() {
@@ -128,11 +132,12 @@ impl Adapter {
         self.stage = Stage::Opening { is_nameless, expiry: (expiry < wanted).then_some(expiry) };
     }
 
-    fn will_of(&mut self, will: postroad_mqtt::Will) -> Result<Box<Will>, Refusal> {
+    fn will_of(&mut self, mut will: postroad_mqtt::Will) -> Result<Box<Will>, Refusal> {
         if will.topic.starts_with(QUEUES) {
             let text = "a will is published to a topic: let a subscription put it into the queue";
             return Err(Refusal::new(Code::BadTopic, will.topic, text));
         }
+        will.topic = self.stored_topic(will.topic, will.properties.as_deref_mut());
         let delay = will.properties.as_ref().and_then(|properties| properties.will_delay).unwrap_or(0);
         let id = self.publishing.message_id(self.config.seed, self.conn);
         let draft = draft(&will.topic, will.payload, (will.qos, will.retain), will.properties, id);
@@ -214,6 +219,14 @@ impl Adapter {
 
     pub(crate) fn on_disconnect(&mut self, disconnect: &Disconnect, commands: &mut Vec<Command>) {
         let expiry = disconnect.properties.as_ref().and_then(|properties| properties.session_expiry);
+        if expiry.is_some_and(|expiry| expiry > 0) && !self.asked_to_last {
+            // Section 3.14.2.2.2. The client still means to leave in order, so its will is not published.
+            let (peer, client) = (&self.peer_address, &self.client);
+            let error =
+                "a DISCONNECT can't prolong a session that was to end: set the session expiry in CONNECT";
+            tracing::warn!(%peer, %client, error, "a connection was ended for a fault of its client");
+            self.say_goodbye(reason::PROTOCOL_ERROR, Some(error));
+        }
         let expiry = expiry.map(|expiry| expiry.min(self.config.max_session_expiry));
         let with_will = disconnect.reason != reason::SUCCESS;
         self.delivering.close_shared(commands);

@@ -11,7 +11,7 @@ use postroad_engine_api::{
 };
 use postroad_model::id::EventId;
 use postroad_model::small::SmallMap;
-use postroad_mqtt::{Ack, AckKind, Properties, Publish, QoS, Version, reason};
+use postroad_mqtt::{Ack, AckKind, DecodeError, Properties, Publish, QoS, Version, reason};
 use postroad_topics::FilterMap;
 use std::collections::VecDeque;
 
@@ -20,6 +20,8 @@ const SESSION_IDS: u64 = 32_767;
 /// Messages that a client may have unanswered if it does not say how many, and at most.
 const WINDOW: u16 = 100;
 const MAX_WINDOW: u16 = 2_000;
+const WRONG_ANSWER: DecodeError =
+    DecodeError::Protocol("an acknowledgement does not fit the QoS of its message");
 /// The link of the session's queue.
 pub(crate) const SESSION: LinkNo = LinkNo(1);
 
@@ -201,7 +203,10 @@ impl Adapter {
 
     pub(crate) fn on_delivery(&mut self, delivery: Box<Delivery>, commands: &mut Vec<Command>) {
         self.outgoing.take(delivery.weight());
-        if self.delivering.held.is_empty() && self.deliver(&delivery, commands) {
+        if self.delivering.held.is_empty()
+            && !self.subscribing.is_half_answered
+            && self.deliver(&delivery, commands)
+        {
             return;
         }
         self.delivering.held_bytes += delivery.weight() as u64;
@@ -217,6 +222,7 @@ impl Adapter {
             let Some(id) = self.delivering.id_for(delivery) else { return false };
             publish.id = id;
         }
+        publish.topic = self.names.topic(publish.topic);
         let mut has_new_alias = false;
         if self.version == Version::V5 {
             let (payload, mut properties) = packet_parts(&delivery.message);
@@ -224,6 +230,7 @@ impl Adapter {
             if self.config.show_sender {
                 name_sender(&mut properties.user, delivery);
             }
+            properties.response_topic = properties.response_topic.map(|topic| self.names.topic(topic));
             properties.subscription_ids = ids;
             properties.message_expiry = delivery.ttl_ms.map(|ms| ms.div_ceil(1_000));
             properties.topic_alias = self.delivering.alias_for(&mut publish.topic);
@@ -246,6 +253,7 @@ impl Adapter {
             }
             return true;
         }
+        self.config.traffic.sent.add_publication(publish.payload.len());
         if qos > QoS::AtMostOnce {
             self.delivering.in_flight.insert(publish.id, Flight { link, tag, qos });
         } else {
@@ -285,6 +293,11 @@ impl Adapter {
             (AckKind::PubComp, None) if self.delivering.owed.contains_key(&ack.id) => {
                 self.ask(SessionRequest::Complete { id: ack.id }, commands);
             }
+            // The message would stay in flight for ever.
+            (_, Some(_)) => self.misbehaved(WRONG_ANSWER, commands),
+            (AckKind::PubAck, None) if self.delivering.owed.contains_key(&ack.id) => {
+                self.misbehaved(WRONG_ANSWER, commands);
+            }
             // Answers to what nobody waits for do no harm.
             _ => {}
         }
@@ -311,8 +324,10 @@ impl Adapter {
         self.deliver_held(commands);
     }
 
-    fn deliver_held(&mut self, commands: &mut Vec<Command>) {
-        while let Some(delivery) = self.delivering.held.pop_front() {
+    pub(crate) fn deliver_held(&mut self, commands: &mut Vec<Command>) {
+        while !self.subscribing.is_half_answered
+            && let Some(delivery) = self.delivering.held.pop_front()
+        {
             if !self.deliver(&delivery, commands) {
                 return self.delivering.held.push_front(delivery);
             }

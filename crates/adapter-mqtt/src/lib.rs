@@ -9,8 +9,8 @@
 //! - `connect`: login, session, and the end of both;
 //! - `publish`: messages from the client; `deliver`: messages to it;
 //! - `subscribe`: topic filters; `source`: the places that the client reads, with their credit;
-//! - `message`: from a packet to a stored message and back;
-//! - `outbox`: packets that wait to be written; `refusal`: reason codes.
+//! - `message`: from a packet to a stored message and back; `names`: topics in the dialect of ActiveMQ;
+//! - `outbox`: packets that wait to be written; `refusal`: reason codes; `traffic`: counters for `$SYS`.
 //!
 //! **What it knows.** Packet ids, topic aliases, keep-alive, Receive Maximum.
 //!
@@ -26,13 +26,17 @@ mod config;
 mod connect;
 mod deliver;
 pub mod message;
+mod names;
 mod outbox;
 mod publish;
 mod refusal;
 mod source;
 mod subscribe;
+mod traffic;
 
 pub use adapter::Adapter;
 pub use config::AdapterConfig;
 pub use postroad_adapter::ProtocolAdapter;
 pub use postroad_model::login::{Farewell, Login, LoginRequest};
+pub use postroad_mqtt::MAX_PACKET;
+pub use traffic::{Counter, Direction, Traffic};

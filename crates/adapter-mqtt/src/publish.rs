@@ -10,7 +10,7 @@ use postroad_engine_api::{
 };
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
-use postroad_mqtt::{AckKind, DecodeError, Publish, QoS, Version, reason};
+use postroad_mqtt::{Ack, AckKind, DecodeError, Packet, Properties, Publish, QoS, Version, reason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Messages of QoS 1 and 2 that a client may have unanswered.
@@ -81,6 +81,11 @@ impl Publishing {
         self.waiting.len() >= usize::from(RECEIVE_MAXIMUM) || self.waiting_bytes >= MOST_BYTES
     }
 
+    /// Bytes of waiting messages beyond those that each connection may hold.
+    pub(crate) const fn excess_bytes(&self) -> usize {
+        self.waiting_bytes.saturating_sub(2 * MOST_BYTES)
+    }
+
     /// Whether packets have to wait until the engine has answered messages.
     pub(crate) const fn defers(&self) -> bool {
         self.aliased >= MOST_ALIASED
@@ -147,7 +152,7 @@ impl Adapter {
                 );
             }
         }
-        let Publish { topic, payload, qos, retain, id, properties, .. } = publish;
+        let Publish { topic, payload, qos, retain, id, mut properties, .. } = publish;
         if properties.as_ref().is_some_and(|properties| !properties.subscription_ids.is_empty()) {
             return self
                 .misbehaved(DecodeError::Protocol("a client sends no subscription identifiers"), commands);
@@ -156,6 +161,7 @@ impl Adapter {
         {
             return self.misbehaved(DecodeError::Protocol("the response topic has wildcards"), commands);
         }
+        let topic = self.stored_topic(topic, properties.as_deref_mut());
         // An empty message ends the retained one of its topic, and is not retained itself (section 3.3.1.3).
         let forgets = (retain && payload.is_empty()).then(|| topic.clone());
         let checksum = if qos == QoS::ExactlyOnce { checksum(&topic, &payload) } else { 0 };
@@ -179,6 +185,16 @@ impl Adapter {
             // Whatever the engine is still to answer comes later: the client sees this one first.
             Err(refusal) => self.answer(id, qos, Some(&refusal), commands),
         }
+    }
+
+    /// The broker's name for the topic of a client's message. Its response topic is translated, too.
+    #[inline]
+    pub(crate) fn stored_topic(&mut self, topic: String, properties: Option<&mut Properties>) -> String {
+        self.check_dialect(&topic);
+        if let Some(properties) = properties {
+            properties.response_topic = properties.response_topic.take().map(|topic| self.names.topic(topic));
+        }
+        self.names.topic(topic)
     }
 
     /// The engine has answered messages.
@@ -225,10 +241,12 @@ impl Adapter {
             }
             (Version::V3, Some(_)) => reason::SUCCESS,
         };
-        if reason::is_failure(reason) {
-            self.publishing.release(id);
+        if !reason::is_failure(reason) {
+            return self.send_ack(kind, id, reason);
         }
-        self.send_ack(kind, id, reason);
+        self.publishing.release(id);
+        let text = refusal.filter(|_| !self.is_terse).map(|refusal| refusal.message.as_str());
+        self.send_explained(text, |properties| Packet::Ack(Ack { kind, id, reason, properties }));
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::adapter::Adapter;
 use crate::deliver::SESSION;
 use crate::message::QUEUES;
+use crate::names::SHARED;
 use crate::refusal::reason_for_filter;
 use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, FilterOptions, Granted, Leftover, LinkNo,
@@ -14,10 +15,10 @@ use postroad_model::id::EventId;
 use postroad_model::refusal::Refusal;
 use postroad_model::small::SmallMap;
 use postroad_mqtt::{DecodeError, Filter, Packet, QoS, Retain, SubAck, Subscribe, Unsubscribe, reason};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-/// Subscriptions that several clients share begin with this.
-const SHARED: &str = "$share/";
+const BAD_FILTER: DecodeError =
+    DecodeError::Malformed("a topic filter is empty, or a wildcard does not stand alone in its level");
 /// Milliseconds until a subscription that could not be resumed is tried again: at first, and at most.
 const RETRY_MS: (u64, u64) = (500, 30_000);
 /// The packet id of what the adapter asks by itself. No client may use it.
@@ -26,8 +27,10 @@ const UNASKED: u16 = 0;
 /// SUBSCRIBE packets without an answer, and the links of places besides the session.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribing {
-    /// The reason codes so far, by packet id; `None` where the engine has not answered.
-    answers: SmallMap<u16, Vec<Option<u8>>>,
+    /// The answers so far, by packet id.
+    answers: SmallMap<u16, Answer>,
+    /// The engine has answered a part of a SUBSCRIBE. Messages wait, so that they come behind the SUBACK.
+    pub(crate) is_half_answered: bool,
     /// The filter of each link, and the answer that waits for it.
     links: BTreeMap<LinkNo, (String, Option<(u16, usize)>)>,
     /// The link of each of these filters.
@@ -37,6 +40,17 @@ pub(crate) struct Subscribing {
     refused: BTreeMap<String, FilterOptions>,
     /// When they were last tried, and the pause behind that, in milliseconds.
     tried: (u64, u64),
+}
+
+/// A SUBACK in the making.
+#[derive(Debug, Default)]
+struct Answer {
+    /// The reason code of each filter; `None` where it is not known yet.
+    codes: Vec<Option<u8>>,
+    /// The places of the filters that the engine has yet to answer.
+    asked: VecDeque<usize>,
+    /// The reason for the first refusal.
+    why: Option<String>,
 }
 
 impl Subscribing {
@@ -54,37 +68,53 @@ impl Adapter {
         }
         let number = subscribe.properties.as_ref().and_then(|properties| properties.subscription_ids.first());
         let number = number.copied().unwrap_or(0);
-        let mut answers = Vec::with_capacity(subscribe.filters.len());
-        let mut subscriptions = Vec::with_capacity(subscribe.filters.len());
-        for Filter { filter, qos, no_local, retain_as_published, retain } in subscribe.filters {
-            let is_shared = filter.starts_with(SHARED);
-            if is_shared && no_local {
-                return self
-                    .misbehaved(DecodeError::Protocol("a shared subscription has no No Local"), commands);
-            }
-            if !is_filter(&filter) {
-                answers.push(Some(reason::BAD_TOPIC_FILTER));
-                continue;
-            }
-            answers.push(None);
+        if !subscribe.filters.iter().all(|wanted| is_filter(&wanted.filter)) {
+            return self.misbehaved(BAD_FILTER, commands);
+        }
+        if subscribe.filters.iter().any(|wanted| wanted.no_local && wanted.filter.starts_with(SHARED)) {
+            return self.misbehaved(DecodeError::Protocol("a shared subscription has no No Local"), commands);
+        }
+        let (id, codes) = (subscribe.id, vec![None; subscribe.filters.len()]);
+        self.subscribing.answers.insert(id, Answer { codes, ..Answer::default() });
+        let (mut part, mut asked) = (Vec::new(), VecDeque::new());
+        for (at, Filter { filter, qos, no_local, retain_as_published, retain }) in
+            subscribe.filters.into_iter().enumerate()
+        {
+            self.check_dialect(&filter);
+            let filter = match self.names.filter(&filter) {
+                Ok(filter) => filter,
+                Err(refusal) => {
+                    self.refuse_filter(&filter, &refusal, Some((id, at)));
+                    continue;
+                }
+            };
             let is_bridge = self.dialect.is_bridge && !is_elsewhere(&filter);
             let (no_local, retain_as_published) = (no_local || is_bridge, retain_as_published || is_bridge);
             let options = FilterOptions { qos: qos as u8, no_local, retain_as_published, id: number };
-            subscriptions.push(Subscription {
+            let searches = retain != Retain::DontSend && postroad_topics::has_wildcards(&filter);
+            asked.push_back(at);
+            part.push(Subscription {
                 filter,
                 options,
                 retained: retain != Retain::DontSend,
                 only_if_new: retain == Retain::SendIfNew,
             });
+            // Each search among retained messages is a command of its own, so that other clients get their turns between them.
+            if searches {
+                self.ask(
+                    SessionRequest::Subscribe { id, subscriptions: std::mem::take(&mut part) },
+                    commands,
+                );
+            }
         }
-        self.subscribing.answers.insert(subscribe.id, answers);
-        if subscriptions.is_empty() {
-            return self.answer_subscribe(subscribe.id);
+        if !part.is_empty() {
+            self.ask(SessionRequest::Subscribe { id, subscriptions: part }, commands);
         }
-        self.ask(SessionRequest::Subscribe { id: subscribe.id, subscriptions }, commands);
+        self.subscribing.answers.get_or_default(id).asked = asked;
+        self.answer_subscribe(id);
     }
 
-    /// The engine says what came of the filters of a SUBSCRIBE.
+    /// The engine says what came of the next filters of a SUBSCRIBE.
     pub(crate) fn subscribed(
         &mut self,
         id: u16,
@@ -93,40 +123,44 @@ impl Adapter {
         commands: &mut Vec<Command>,
     ) {
         self.delivering.retained.extend(retained);
-        let Some(answers) = self.subscribing.answers.get(&id) else { return };
-        let open: Vec<usize> = (0..answers.len()).filter(|at| answers[*at].is_none()).collect();
-        for (at, Granted { filter, options, refusal }) in open.into_iter().zip(granted) {
-            let code = match refusal {
-                Some(refusal) => {
-                    self.report_filter(&filter, &refusal);
-                    Some(reason_for_filter(refusal.code))
-                }
-                None if is_elsewhere(&filter) => {
-                    self.read_place(filter, options, Some((id, at)), commands);
-                    continue;
-                }
+        let Some(Answer { asked, .. }) = self.subscribing.answers.get_mut(&id) else { return };
+        let places: Vec<usize> = asked.drain(..granted.len().min(asked.len())).collect();
+        self.subscribing.is_half_answered = !asked.is_empty();
+        for (at, Granted { filter, options, refusal }) in places.into_iter().zip(granted) {
+            match refusal {
+                Some(refusal) => self.refuse_filter(&filter, &refusal, Some((id, at))),
+                None if is_elsewhere(&filter) => self.read_place(filter, options, Some((id, at)), commands),
                 None => {
                     self.delivering.filters.insert(filter, options);
-                    Some(options.qos)
+                    self.set_answer(id, at, options.qos);
                 }
-            };
-            self.set_answer(id, at, code);
+            }
         }
         self.answer_subscribe(id);
+        self.deliver_held(commands);
     }
 
-    fn set_answer(&mut self, id: u16, at: usize, code: Option<u8>) {
-        if let Some(answer) = self.subscribing.answers.get_mut(&id).and_then(|answers| answers.get_mut(at)) {
-            *answer = code;
+    fn set_answer(&mut self, id: u16, at: usize, code: u8) {
+        if let Some(answer) =
+            self.subscribing.answers.get_mut(&id).and_then(|answer| answer.codes.get_mut(at))
+        {
+            *answer = Some(code);
         }
     }
 
     /// Sends a SUBACK once every filter has its code.
     fn answer_subscribe(&mut self, id: u16) {
-        let answers = self.subscribing.answers.get(&id);
-        let Some(reasons) = answers.and_then(|answers| answers.iter().copied().collect()) else { return };
-        self.subscribing.answers.remove(&id);
-        self.send(&Packet::SubAck(SubAck { id, reasons, properties: None }));
+        let answer = self.subscribing.answers.get(&id).filter(|answer| answer.asked.is_empty());
+        let Some(reasons) =
+            answer.and_then(|answer| answer.codes.iter().copied().collect::<Option<Vec<u8>>>())
+        else {
+            return;
+        };
+        let why =
+            self.subscribing.answers.remove(&id).and_then(|answer| answer.why).filter(|_| !self.is_terse);
+        self.send_explained(why.as_deref(), |properties| {
+            Packet::SubAck(SubAck { id, reasons: reasons.clone(), properties })
+        });
     }
 
     /// Attaches to a place that is not the session's queue.
@@ -147,19 +181,13 @@ impl Adapter {
         if let Some(source) = known.and_then(|link| self.delivering.sources.get_mut(&link)) {
             source.options = granted_elsewhere(options);
             if let Some((id, at)) = answer {
-                self.set_answer(id, at, Some(granted_elsewhere(options).qos));
+                self.set_answer(id, at, granted_elsewhere(options).qos);
             }
             return;
         }
         let spec = match place_of(&filter) {
             Ok(spec) => spec,
-            Err(refusal) => {
-                self.report_filter(&filter, &refusal);
-                if let Some((id, at)) = answer {
-                    self.set_answer(id, at, Some(reason::BAD_TOPIC_FILTER));
-                }
-                return;
-            }
+            Err(refusal) => return self.refuse_filter(&filter, &refusal, answer),
         };
         self.subscribing.last_link = self.subscribing.last_link.max(SESSION.0) + 1;
         let link = LinkNo(self.subscribing.last_link);
@@ -191,12 +219,11 @@ impl Adapter {
             return;
         };
         self.subscribing.by_filter.remove(&filter);
-        self.report_filter(&filter, refusal);
-        let Some((id, at)) = answer else {
+        self.refuse_filter(&filter, refusal, answer);
+        let Some((id, _)) = answer else {
             self.subscribing.refused.insert(filter, source.options);
             return;
         };
-        self.set_answer(id, at, Some(reason_for_filter(refusal.code)));
         self.answer_subscribe(id);
         self.ask(SessionRequest::Unsubscribe { id: UNASKED, filters: vec![filter] }, commands);
     }
@@ -214,18 +241,30 @@ impl Adapter {
     fn answer_link(&mut self, link: LinkNo, code: u8) {
         let answer = self.subscribing.links.get_mut(&link).and_then(|(_, answer)| answer.take());
         if let Some((id, at)) = answer {
-            self.set_answer(id, at, Some(code));
+            self.set_answer(id, at, code);
             self.answer_subscribe(id);
         }
     }
 
-    fn report_filter(&self, filter: &str, refusal: &Refusal) {
+    /// Logs the refusal of a filter, and notes it in the answer that waits for it.
+    fn refuse_filter(&mut self, filter: &str, refusal: &Refusal, answer: Option<(u16, usize)>) {
         let (peer, client) = (&self.peer_address, &self.client);
         tracing::warn!(%peer, %client, filter, code = %refusal.code, error = %refusal, "a subscription was refused or ended");
+        let Some((id, at)) = answer else { return };
+        self.set_answer(id, at, reason_for_filter(refusal.code));
+        if let Some(answer) = self.subscribing.answers.get_mut(&id) {
+            answer.why.get_or_insert_with(|| refusal.message.clone());
+        }
     }
 
     pub(crate) fn on_unsubscribe(&mut self, unsubscribe: Unsubscribe, commands: &mut Vec<Command>) {
         let Unsubscribe { id, filters, .. } = unsubscribe;
+        if !filters.iter().all(|filter| is_filter(filter)) {
+            return self.misbehaved(BAD_FILTER, commands);
+        }
+        // No subscription has a filter that the dialect refuses.
+        let filters: Vec<String> =
+            filters.into_iter().map(|filter| self.names.filter(&filter).unwrap_or(filter)).collect();
         for filter in &filters {
             // The end of a subscription of the network detaches its consumers, which would end the connection.
             self.leave_place(&format!("{NETWORK}{filter}"), commands);

@@ -224,6 +224,8 @@ pub struct LimitSettings {
     pub max_session_expiry: u64,
     /// Whether deliveries of MQTT 5 name their sender: `show_sender` of `[mqtt]`.
     pub show_sender: bool,
+    /// Milliseconds between two updates of the figures below `$SYS`: `sys_interval` of `[mqtt]`. 0: there are none.
+    pub sys_interval: u64,
     /// Bytes of the disk that are kept for administrators; `None`: 256 MiB, or a sixteenth of a smaller disk.
     pub admin_disk: Option<u64>,
     /// Whether `memory`, `client_memory` and `cache` are written. Those that are not follow the limit of the container.
@@ -241,6 +243,7 @@ impl Default for LimitSettings {
             login_timeout: 10_000,
             max_session_expiry: 30 * 24 * 3_600_000,
             show_sender: false,
+            sys_interval: 10_000,
             admin_disk: None,
             sized: [false; 3],
         }

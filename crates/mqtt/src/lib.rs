@@ -22,7 +22,7 @@ mod write;
 
 pub use connect::{ConnAck, Connect, Dialect, Will};
 pub use error::{DecodeError, EncodeError};
-pub use packet::{Ack, AckKind, Disconnect, Packet, decode};
+pub use packet::{Ack, AckKind, Disconnect, MAX_PACKET, Packet, decode};
 pub use properties::{Properties, fits, is_safe, made_safe, read_user_properties, write_user_properties};
 pub use publish::{Publish, QoS};
 pub use subscribe::{Filter, Retain, SubAck, Subscribe, Unsubscribe};

@@ -57,6 +57,19 @@ impl Ack {
     pub const fn new(kind: AckKind, id: u16) -> Self {
         Self { kind, id, reason: reason::SUCCESS, properties: None }
     }
+
+    /// Whether the reason code is one of those that its kind may have (sections 3.4.2.1 to 3.7.2.1).
+    #[must_use]
+    pub const fn has_known_reason(&self) -> bool {
+        match self.kind {
+            AckKind::PubAck | AckKind::PubRec => {
+                matches!(self.reason, 0x00 | 0x10 | 0x80 | 0x83 | 0x87 | 0x90 | 0x91 | 0x97 | 0x99)
+            }
+            AckKind::PubRel | AckKind::PubComp => {
+                matches!(self.reason, reason::SUCCESS | reason::PACKET_ID_NOT_FOUND)
+            }
+        }
+    }
 }
 
 /// The answers on the way of a message, with their packet types.
@@ -81,6 +94,8 @@ pub struct Disconnect {
     pub properties: Option<Box<Properties>>,
 }
 
+/// Bytes of the largest packet that the format can have.
+pub const MAX_PACKET: usize = HEAD + 268_435_455;
 /// Bytes that the head of a packet takes at most: its type and its length.
 const HEAD: usize = 5;
 

@@ -142,14 +142,15 @@ fn a_client_beyond_the_receive_maximum_of_the_broker_is_told() {
     (1..=2_049).for_each(|id| {
         world.send(hall, &Packet::Publish(Publish { id, ..publish("a", "", QoS::ExactlyOnce) }));
     });
-    assert_eq!(
-        world.received(hall).pop(),
-        Some(Packet::Disconnect(Disconnect { reason: 0x93, properties: None }))
-    );
+    let Some(Packet::Disconnect(Disconnect { reason, properties })) = world.received(hall).pop() else {
+        panic!("no DISCONNECT")
+    };
+    assert_eq!(reason, 0x93);
+    assert!(properties.unwrap().reason_string.unwrap().contains("Receive Maximum"));
 }
 
 #[test]
-fn searches_among_retained_messages_have_a_limit() {
+fn searches_among_retained_messages_are_not_refused() {
     let (mut world, hall) = subscriber(Properties::default(), &[]);
     for number in 0..2_000 {
         world.send(
@@ -165,7 +166,5 @@ fn searches_among_retained_messages_have_a_limit() {
         let Some(Packet::SubAck(answer)) = world.received(hall).pop() else { panic!("no SUBACK") };
         answer.reasons[0]
     };
-    assert_eq!((0..2_000).position(|_| answer(&mut world) == 0x97), Some(500));
-    world.now += 10_000;
-    assert_eq!(answer(&mut world), 0);
+    assert_eq!((0..600).position(|_| answer(&mut world) != 0), None);
 }

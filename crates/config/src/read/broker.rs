@@ -185,6 +185,7 @@ pub(super) fn user_limits(mut table: Table<'_>) -> Option<UserLimits> {
 pub(super) fn mqtt(mut table: Table<'_>, limits: &mut LimitSettings) {
     set(&mut limits.max_session_expiry, at_least_one(&mut table, "max_session_expiry"));
     set(&mut limits.show_sender, table.boolean("show_sender"));
+    set(&mut limits.sys_interval, table.duration("sys_interval"));
     table.finish();
 }
 

@@ -7,7 +7,8 @@ use crate::reactor::protocols::{PROTOCOLS, Row};
 use crate::reactor::websocket::Upgraded;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use postroad_model::refusal::{Code, Refusal};
@@ -23,14 +24,27 @@ struct Gate {
     protocols: &'static [Row],
 }
 
-/// The routes at which HTTP connections become connections of other protocols.
-pub(crate) fn websocket_routes(sockets: &mpsc::UnboundedSender<Upgraded>, info: &ServerInfo) -> Router {
+/// Adds WebSocket to the routes of a listener. Clients choose their protocol by the subprotocol, at any path that no protocol has for itself.
+pub(crate) fn with_websockets(
+    router: Router,
+    sockets: &mpsc::UnboundedSender<Upgraded>,
+    info: &ServerInfo,
+) -> Router {
+    let gate = |protocols| Gate { sockets: sockets.clone(), info: info.clone(), protocols };
+    let router = router.layer(from_fn_with_state(gate(PROTOCOLS), divert));
     let own =
         PROTOCOLS.iter().flat_map(|row| row.paths.iter().map(|path| (*path, std::slice::from_ref(row))));
-    own.chain([("/ws", PROTOCOLS)]).fold(Router::new(), |router, (path, protocols)| {
-        let gate = Gate { sockets: sockets.clone(), info: info.clone(), protocols };
-        router.merge(Router::new().route(path, get(upgrade)).with_state(gate))
+    own.chain([("/ws", PROTOCOLS)]).fold(router, |router, (path, protocols)| {
+        router.merge(Router::new().route(path, get(upgrade)).with_state(gate(protocols)))
     })
+}
+
+/// Takes a request for WebSocket away from the console and from REST. Members of a cluster call a path of their own.
+async fn divert(gate: State<Gate>, request: Request, next: Next) -> Response {
+    let is_client = request.method() == Method::GET
+        && names(request.headers(), header::UPGRADE, "websocket")
+        && request.uri().path() != crate::cluster::PACKETS;
+    if is_client { upgrade(gate, request).await } else { next.run(request).await }
 }
 
 async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
@@ -78,10 +92,7 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
 
 /// Whether the request is for what is served here (RFC 6455, section 4.2.1).
 fn asks(headers: &HeaderMap, subprotocol: Option<&str>) -> bool {
-    let names = |name: HeaderName, word: &str| {
-        let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-        values.flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(word))
-    };
+    let names = |name, word| names(headers, name, word);
     names(header::CONNECTION, "upgrade")
         && names(header::UPGRADE, "websocket")
         && names(header::SEC_WEBSOCKET_VERSION, "13")
@@ -89,6 +100,12 @@ fn asks(headers: &HeaderMap, subprotocol: Option<&str>) -> bool {
             Some(name) => names(header::SEC_WEBSOCKET_PROTOCOL, name),
             None => !headers.contains_key(header::SEC_WEBSOCKET_PROTOCOL),
         }
+}
+
+/// Whether a header lists a word.
+fn names(headers: &HeaderMap, name: HeaderName, word: &str) -> bool {
+    let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(word))
 }
 
 /// Without logins, a page of another site could use an operator's browser to connect.

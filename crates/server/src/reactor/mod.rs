@@ -5,6 +5,7 @@ pub(crate) mod buffer;
 pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod entrance;
+mod figures;
 pub(crate) mod keepalive;
 pub(crate) mod listener;
 pub(crate) mod protocols;
@@ -31,6 +32,7 @@ use protocols::{Adapters, PROTOCOLS};
 use scheduler::Scheduler;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use tls::Certificates;
 use tokio::sync::{mpsc, watch};
 use websocket::Upgraded;
@@ -49,6 +51,8 @@ pub(crate) struct Reactor {
     connections: Arc<Connections>,
     /// Milliseconds that a client may take nothing of what waits for it.
     patience_ms: u64,
+    /// The time between two updates of `$SYS`; zero for none.
+    sys_interval: Duration,
     /// Secrets of accepted invitations.
     link_files: Arc<LinkFiles>,
     proxy: Option<postroad_config::ProxySettings>,
@@ -82,6 +86,7 @@ impl Reactor {
                 usize::try_from(limits.max_connections).unwrap_or(usize::MAX),
             )),
             patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
+            sys_interval: Duration::from_millis(limits.sys_interval),
             link_files: Arc::new(LinkFiles::of(config)),
             proxy: config.proxy.clone(),
             is_isolated: config.is_isolated,
@@ -114,6 +119,9 @@ impl Reactor {
             drop(upgraded);
         } else {
             tasks.spawn_local(websocket::accept(Rc::clone(&reactor), upgraded));
+        }
+        if !reactor.sys_interval.is_zero() {
+            tasks.spawn_local(figures::run(Rc::clone(&reactor), home.admin.clone()));
         }
         tasks.spawn_local(bridges::run(Rc::clone(&reactor), home));
         tasks.spawn_local(dial::answer_dials(reactor, dials));

@@ -27,7 +27,7 @@ pub(crate) struct Row {
     /// Bytes that may wait unsent in the system. An urgent answer can go first only while the others are in the adapter.
     pub(crate) unsent: u32,
     /// Reads the settings. AMQP's are given, because links share their limits with clients.
-    configure: fn(&Config, &Arc<AdapterConfig>) -> Factory,
+    configure: fn(&Config, &Adapters) -> Factory,
 }
 
 /// All of them. Where a client offers several subprotocols, the earlier row wins.
@@ -39,7 +39,7 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         subprotocols: &["amqp"],
         is_text: false,
         unsent: 256 << 10,
-        configure: |_, settings| amqp_factory(Arc::clone(settings)),
+        configure: |_, all| amqp_factory(Arc::clone(&all.links)),
     },
     Row {
         protocol: Protocol::Mqtt,
@@ -48,7 +48,7 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         subprotocols: &["mqtt", "mqttv3.1"],
         is_text: false,
         unsent: 32 << 10,
-        configure: |config, _| mqtt_factory(Arc::new(mqtt_config(config))),
+        configure: |_, all| mqtt_factory(Arc::clone(&all.mqtt)),
     },
     Row {
         protocol: Protocol::Stomp,
@@ -66,8 +66,8 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         subprotocols: &[],
         is_text: false,
         unsent: 256 << 10,
-        configure: |config, links| {
-            openwire_factory(Arc::new(openwire_config(config)), amqp_factory(Arc::clone(links)))
+        configure: |config, all| {
+            openwire_factory(Arc::new(openwire_config(config)), amqp_factory(Arc::clone(&all.links)))
         },
     },
 ];
@@ -104,6 +104,8 @@ pub(crate) struct Adapters {
     pub(crate) links: Arc<AdapterConfig>,
     /// The same for calls to ActiveMQ.
     pub(crate) foreign_links: Arc<openwire::AdapterConfig>,
+    /// The settings for clients of MQTT, with their counters.
+    pub(crate) mqtt: Arc<mqtt::AdapterConfig>,
     factories: std::collections::BTreeMap<Protocol, Factory>,
 }
 
@@ -111,8 +113,10 @@ impl Adapters {
     /// As the configuration says.
     pub(crate) fn new(config: &Config) -> Self {
         let links = Arc::new(adapter_config(config));
-        let factories = PROTOCOLS.iter().map(|row| (row.protocol, (row.configure)(config, &links))).collect();
-        Self { links, foreign_links: Arc::new(openwire_config(config)), factories }
+        let (foreign_links, mqtt) = (Arc::new(openwire_config(config)), Arc::new(mqtt_config(config)));
+        let mut all = Self { links, foreign_links, mqtt, factories: std::collections::BTreeMap::new() };
+        all.factories = PROTOCOLS.iter().map(|row| (row.protocol, (row.configure)(config, &all))).collect();
+        all
     }
 
     /// The adapter for a client.
@@ -134,7 +138,9 @@ fn amqp_factory(settings: Arc<AdapterConfig>) -> Factory {
 
 fn mqtt_factory(settings: Arc<mqtt::AdapterConfig>) -> Factory {
     Box::new(move |client| {
-        Box::new(mqtt::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms))
+        let mut adapter = mqtt::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
+        adapter.use_dialect(client.dialect);
+        Box::new(adapter)
     })
 }
 
@@ -178,17 +184,18 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
 }
 
 fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
-    let usual = mqtt::AdapterConfig::default();
-    let largest = usize::try_from(config.broker.max_message_size).unwrap_or(usize::MAX);
+    let max_packet =
+        usize::try_from(config.broker.max_message_size).unwrap_or(usize::MAX).min(mqtt::MAX_PACKET);
     let seed = uuid::Uuid::new_v4().as_u64_pair().0;
     mqtt::AdapterConfig {
         broker: config.broker.name.clone(),
         anonymous: config.security.mode == SecurityMode::Open,
         open_timeout_ms: Some(config.limits.login_timeout).filter(|&ms| ms > 0),
-        max_packet: usual.max_packet.min(largest),
+        max_packet,
+        traffic: Arc::default(),
         show_sender: config.limits.show_sender,
         unfinished: Budget::new(
-            usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * usual.max_packet),
+            usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * max_packet.max(4 << 20)),
         ),
         seed,
         max_session_expiry: u32::try_from(config.limits.max_session_expiry.div_ceil(1_000))
@@ -199,7 +206,7 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
 fn stomp_config(config: &Config) -> stomp::AdapterConfig {
     let mqtt::AdapterConfig { anonymous, open_timeout_ms, max_packet, unfinished, seed, .. } =
         mqtt_config(config);
-    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame: max_packet, unfinished, seed }
+    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame: max_packet.min(4 << 20), unfinished, seed }
 }
 
 /// The settings of AMQP's adapter.

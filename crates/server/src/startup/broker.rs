@@ -453,7 +453,7 @@ async fn serve_http(
         // An operator who let others in without logins has said that everybody may, by whatever name.
         let info = ServerInfo { any_host: !loopback, ..info.clone() };
         let router = crate::http::router(handle.clone(), info.clone());
-        let router = router.merge(crate::http::websocket_routes(&sockets, &info));
+        let router = crate::http::with_websockets(router, &sockets, &info);
         let router = match &info.gate {
             Some(gate) => router
                 .merge(crate::http::member_routes(gate.clone(), Some(sockets.clone())))

@@ -40,7 +40,7 @@ impl Machine {
 }
 
 /// Resident bytes of this process that are backed by no file.
-fn resident() -> Option<u64> {
+pub(crate) fn resident() -> Option<u64> {
     let status = read_to_string("/proc/self/status").ok()?;
     let kibibytes =
         status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?.split_whitespace().next()?;

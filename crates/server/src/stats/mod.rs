@@ -21,7 +21,7 @@ pub(crate) use alarms::{CODES, age};
 pub(crate) use bridges::BridgeLine;
 pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
-pub(crate) use machine::{Machine, memory_limit};
+pub(crate) use machine::{Machine, memory_limit, resident};
 pub(crate) use notices::Notices;
 pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
