@@ -140,11 +140,11 @@ def test_what_waits_counts_in_the_capacity(broker):
 
 
 @pytest.mark.parametrize("name", ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"])
-def test_repeated_deliveries_are_refused(q, name):
+def test_a_schedule_that_is_none_is_refused(q, name):
     sender = q.connect().sender("q", capability="queue")
     with pytest.raises(Refused) as refused:
-        sender.send(1, properties={name: "1", "AMQ_SCHEDULED_DELAY": 10})
-    assert (refused.value.condition, refused.value.reason) == ("amqp:not-implemented", "NOT_SUPPORTED")
+        sender.send(1, properties={name: "often", "AMQ_SCHEDULED_DELAY": 10})
+    assert (refused.value.condition, refused.value.reason) == ("amqp:decode-error", "BAD_MESSAGE")
     sender.send(2)
     assert q.depth("q", "queues") == 1
     proves("QU-10")

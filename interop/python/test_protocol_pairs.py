@@ -107,7 +107,7 @@ def test_what_came_in_over_stomp_goes_out_unchanged(shared):
     values = {name: texts for name in ("content-type", "correlation-id", "type", "JMSXGroupID", "own", "ä")}
     values |= {"message-id": texts[2:], "reply-to": ["/topic/a", "/queue/b@c"], "expires": ["0", "99999999999999"],
                "priority": ["0", "4", "9"], "persistent": ["true", "false"], "retain": ["true"]}
-    added = {"subscription", "destination", "message-id", "priority", "persistent", "content-length"}
+    added = {"subscription", "destination", "message-id", "timestamp", "priority", "persistent", "content-length"}
     for _ in range(100):
         body = chance.choice([b"", b"text", BODY])
         headers = {name: chance.choice(some) for name, some in values.items() if chance.random() < 0.5}

@@ -21,6 +21,7 @@ use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine_api::{Client, Command, ConnId, Effect};
+use postroad_model::dialect::Names;
 use postroad_model::login::{self, ANONYMOUS, Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
@@ -71,6 +72,7 @@ pub struct Adapter {
     pub(crate) user: String,
     /// Messages with the `user-id` of somebody else are refused.
     pub(crate) checks_user_ids: bool,
+    pub(crate) names: Names,
     /// The client id, once it has opened.
     pub(crate) client: String,
     sole: bool,
@@ -119,6 +121,7 @@ impl Adapter {
             peer_address,
             user: String::from(ANONYMOUS),
             checks_user_ids: false,
+            names: Names::default(),
             client: String::new(),
             sole: false,
             members: Box::default(),
@@ -294,6 +297,7 @@ impl Adapter {
             self.report_refused("a connection", &refusal);
             return self.refuse_connection(amqp_error(&refusal));
         }
+        self.note_product(open);
         self.note_host(open.hostname.as_deref());
         self.sole = open.desired_capabilities.contains(&SOLE_CONNECTION);
         self.stage = Stage::Known;

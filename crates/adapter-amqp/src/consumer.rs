@@ -120,7 +120,8 @@ impl Adapter {
         let Some(source) = attach.source.as_ref().filter(asks) else {
             return self.attach_lookup(id, session, attach, commands);
         };
-        match source::read(attach, source) {
+        self.check_dialect(source.address.as_deref());
+        match source::read(attach, source, &self.names) {
             Ok(wanted) => {
                 let spec = Box::new(wanted.spec.clone());
                 let consumer = Box::new(Consumer::new(wanted, attach));

@@ -36,6 +36,7 @@ mod dynamic;
 mod failover;
 mod links;
 mod loose;
+mod names;
 mod peer;
 mod producer;
 mod reception;

@@ -3,16 +3,18 @@
 use crate::adapter::Adapter;
 use crate::dynamic;
 use crate::links::{End, Held, Link, Wire};
+use crate::names;
 use crate::reception::{LARGE, Piece, Reception, Taken};
 use crate::refusal::{amqp_error, invalid_field};
 use crate::source::kind_of;
+use postroad_adapter::schedule;
 use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
 use postroad_amqp_codec::{AmqpError, Fields, Value};
 use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo};
-use postroad_model::address::Address;
+use postroad_model::dialect::Names;
 use postroad_model::message::Incoming;
 use std::collections::VecDeque;
 
@@ -77,7 +79,7 @@ pub(crate) struct AcceptedRun {
 
 impl Producer {
     /// Reads the target that the client asks for, and the answer to it.
-    fn read(attach: &Attach) -> Result<(ProducerTarget, Self), AmqpError> {
+    fn read(attach: &Attach, names: &Names) -> Result<(ProducerTarget, Self), AmqpError> {
         let target = match &attach.target {
             Some(TargetKind::Target(target)) => target,
             Some(TargetKind::Coordinator(_)) | None => {
@@ -91,7 +93,7 @@ impl Producer {
             }
             None => ProducerTarget::PerMessage,
             Some(address) => {
-                let parsed = Address::parse(address, kind_of(&target.capabilities));
+                let parsed = names::target(names, address, kind_of(&target.capabilities));
                 let parsed = parsed.map_err(|refusal| amqp_error(&refusal))?;
                 match wants_to_be_heard(attach.properties.as_ref())? {
                     true => ProducerTarget::Heard(parsed),
@@ -156,7 +158,10 @@ impl Adapter {
         if let Some(TargetKind::Coordinator(_)) = attach.target {
             return self.attach_coordinator(id, session, attach, commands);
         }
-        match Producer::read(attach) {
+        if let Some(TargetKind::Target(target)) = &attach.target {
+            self.check_dialect(target.address.as_deref());
+        }
+        match Producer::read(attach, &self.names) {
             Ok((target, producer)) => {
                 let link = self.links.insert(Link::new(id, session, End::Producer(Box::new(producer))));
                 commands.push(Command::OpenProducer { conn: self.conn, link, target });
@@ -208,16 +213,18 @@ impl Adapter {
         }
         let taken = reception.take(piece, &self.staging);
         let txn = reception.txn;
-        if let Some((_, Producer { relay: Some(relay), .. })) = link.producer_mut() {
-            relay.note(piece);
-        }
+        let relay = link.producer_mut().and_then(|(_, producer)| producer.relay.as_mut());
+        let is_relayed = relay.map(|relay| relay.note(piece)).is_some();
         // Its credit was taken back by the size of its pieces, which may be more than is stored.
         let came_large = matches!(&taken, Taken::Whole(Some(own)) if own.len() >= LARGE);
         let parsed = match taken {
             Taken::Part => return,
             Taken::Large => return self.tell_credit(no),
-            Taken::Whole(None) => Incoming::parse(&piece.payload),
-            Taken::Whole(Some(own)) => Incoming::parse_owned(&own),
+            Taken::Whole(None) => Incoming::parse(&piece.payload)
+                .or_else(|refusal| schedule::read_again(&piece.payload, refusal)),
+            Taken::Whole(Some(own)) => {
+                Incoming::parse_owned(&own).or_else(|refusal| schedule::read_again(&own, refusal))
+            }
             Taken::Refused(error) => return self.refuse_message(no, piece, txn, error, commands),
             Taken::TooLarge(error) => {
                 self.report_rejected(&error);
@@ -225,6 +232,7 @@ impl Adapter {
                 return self.detach_for(no, error, commands);
             }
         };
+        let parsed = if is_relayed { parsed.and_then(|message| self.readdress(message)) } else { parsed };
         let (tag, settled) = (piece.delivery, piece.settled);
         match parsed {
             Ok(message) if self.checks_user_ids && self.is_of_other_user(&message) => {

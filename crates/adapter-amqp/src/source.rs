@@ -12,7 +12,8 @@ use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
 use postroad_engine_api::{
     CloseMode, ConsumerSource, ConsumerSpec, Expiry, IfOther, Resolved, Settlement, Sharing,
 };
-use postroad_model::address::{Address, Kind};
+use postroad_model::address::Kind;
+use postroad_model::dialect::Names;
 use postroad_model::settings::{ExpiryPolicy, NamedObjectSettings, ObjectType, Start};
 
 /// The descriptors of the selector filter (AM-9).
@@ -92,10 +93,13 @@ pub(crate) fn subscription_name(link: &str) -> &str {
 }
 
 /// Reads the attach of a receiving client.
-pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError> {
-    let place = place(source)?;
+pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wanted, AmqpError> {
+    let named = place(source, names)?;
     let filters = Filters::read(source.filter.as_ref())?;
-    let durable = durable_name(&attach.name, source, &place);
+    if named.selector.is_some() && filters.selector.is_some() {
+        return Err(invalid_field("filter", "the source has two selectors: join them with AND"));
+    }
+    let durable = durable_name(&attach.name, source, &named.source);
     let sharing = sharing(&attach.name, &source.capabilities);
     let expiry = match sharing {
         // One of its consumers does not decide for the others.
@@ -103,10 +107,10 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         None => Expiry { policy: expiry_policy(source.expiry_policy), timeout: source.timeout },
     };
     let spec = ConsumerSpec {
-        skips_retained: false,
-        source: place,
-        selector: filters.selector,
-        no_local: filters.no_local,
+        selector: named.selector.or(filters.selector),
+        no_local: named.no_local || filters.no_local,
+        // Copies of a queue's messages are no subscription.
+        may_be_queue: source.distribution_mode.as_ref() != Some(&distribution_mode::COPY),
         // Durable subscriptions have this mode too.
         browse: source.distribution_mode.as_ref() == Some(&distribution_mode::COPY)
             && source.durable == TerminusDurability::None,
@@ -116,11 +120,8 @@ pub(crate) fn read(attach: &Attach, source: &Source) -> Result<Wanted, AmqpError
         sharing,
         expiry,
         start: start(attach.properties.as_ref())?,
-        priority: priority(attach.properties.as_ref())?,
-        exclusive: false,
-        holds_many: false,
-        virtual_topic: None,
-        label: None,
+        priority: priority(attach.properties.as_ref())?.unwrap_or(named.priority),
+        ..named
     };
     let mut reply = source.clone();
     reply.filter = Some(filters.honoured).filter(|filters| !filters.is_empty());
@@ -155,16 +156,18 @@ pub(crate) fn resolve(source: &mut Source, resolved: Resolved) {
     }
 }
 
-fn place(source: &Source) -> Result<ConsumerSource, AmqpError> {
+fn place(source: &Source, names: &Names) -> Result<ConsumerSpec, AmqpError> {
     if source.dynamic {
         let properties = source.dynamic_node_properties.as_ref();
-        return Ok(ConsumerSource::Temporary(dynamic::read(&source.capabilities, properties)?));
+        return Ok(ConsumerSpec::new(ConsumerSource::Temporary(dynamic::read(
+            &source.capabilities,
+            properties,
+        )?)));
     }
     let Some(address) = &source.address else {
         return Err(invalid_field("source", "the source has no address: name a queue or a topic"));
     };
-    let parsed = Address::parse(address, kind_of(&source.capabilities)).map_err(|r| amqp_error(&r))?;
-    Ok(ConsumerSource::Address(parsed))
+    crate::names::consumer(names, address, kind_of(&source.capabilities)).map_err(|r| amqp_error(&r))
 }
 
 /// The name of the durable subscription that is asked for. On a queue, on a temporary one and on a native named object
@@ -270,10 +273,10 @@ fn if_other(properties: Option<&Fields>) -> Result<IfOther, AmqpError> {
 }
 
 /// The consumer's priority (AM-17).
-fn priority(properties: Option<&Fields>) -> Result<i32, AmqpError> {
-    let Some(value) = properties.and_then(|p| p.get("priority")) else { return Ok(0) };
+fn priority(properties: Option<&Fields>) -> Result<Option<i32>, AmqpError> {
+    let Some(value) = properties.and_then(|p| p.get("priority")) else { return Ok(None) };
     let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
-    number.ok_or_else(|| invalid_field("priority", "priority is a number of 32 bits"))
+    number.map(Some).ok_or_else(|| invalid_field("priority", "priority is a number of 32 bits"))
 }
 
 /// The outcomes that we know of those that the client wants, all four if it names none.
@@ -370,7 +373,7 @@ mod tests {
             let default_outcome = Some(Outcome::Rejected { error: Some(error) });
             let address = Some(String::from("q"));
             let source = Source { address, default_outcome, ..Source::default() };
-            assert_eq!(read(&Attach::default(), &source).is_ok(), taken, "{len} bytes");
+            assert_eq!(read(&Attach::default(), &source, &Names::default()).is_ok(), taken, "{len} bytes");
         }
         let mut annotations = Fields::new();
         annotations.insert("note", "x".repeat(2_000));
@@ -380,6 +383,6 @@ mod tests {
             message_annotations: Some(annotations),
         });
         let source = Source { address: Some(String::from("q")), default_outcome, ..Source::default() };
-        assert!(read(&Attach::default(), &source).is_err());
+        assert!(read(&Attach::default(), &source, &Names::default()).is_err());
     }
 }

@@ -392,19 +392,19 @@ fn what_is_no_message_is_rejected_and_settled_ends_the_link() {
 }
 
 #[test]
-fn repeated_deliveries_are_refused_where_they_are_asked_for() {
+fn a_schedule_that_is_none_is_refused() {
     let mut world = world();
     let a = world.connect("a");
     let sender = world.sender(a, "orders");
     for name in ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"] {
-        world.send(a, sender, &text_with(name, "3", "x"));
+        world.send(a, sender, &text_with(name, "often", "x"));
     }
-    let refused = |at| format!("orders#{at} rejected amqp:not-implemented NOT_SUPPORTED");
+    let refused = |at| format!("orders#{at} rejected amqp:decode-error BAD_MESSAGE");
     let lines = [0, 1, 2].map(refused);
     world.expect(a, &lines.each_ref().map(String::as_str));
     let head = Delivery { settled: true, ..Delivery::default() };
-    world.send_as(a, sender, &head, &text_with("AMQ_SCHEDULED_CRON", "* * * * *", "x"));
-    world.expect(a, &["orders closed amqp:not-implemented NOT_SUPPORTED"]);
+    world.send_as(a, sender, &head, &text_with("AMQ_SCHEDULED_CRON", "often", "x"));
+    world.expect(a, &["orders closed amqp:decode-error BAD_MESSAGE"]);
     proves("QU-10");
 }
 

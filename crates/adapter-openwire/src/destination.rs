@@ -3,6 +3,9 @@
 use crate::adapter::{AdapterConfig, MAX_ID};
 use crate::fault::Fault;
 use postroad_model::address::{Address, Kind, at_broker};
+use postroad_model::dialect;
+pub use postroad_model::dialect::DEAD_LETTERS;
+pub(crate) use postroad_model::dialect::{ADVISORY, is_pattern};
 use postroad_model::name::shorten;
 use postroad_model::refusal::Code;
 use postroad_openwire::Destination;
@@ -10,11 +13,6 @@ use postroad_topics::DOTTED;
 
 /// The prefix of a temporary destination's address.
 pub(crate) const TEMPORARY: &str = "$tmp.";
-pub(crate) const ADVISORY: &str = "ActiveMQ.Advisory.";
-/// ActiveMQ's name for the dead-letter queue.
-pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
-/// Destinations in a composite one.
-const MAX_PARTS: usize = 100;
 
 /// The destinations that a composite one consists of, each once; else the destination itself.
 pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
@@ -22,7 +20,7 @@ pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
         return Ok(vec![whole.clone()]);
     }
     let mut parts = Vec::new();
-    for name in whole.name.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+    for name in dialect::split(&whole.name)? {
         let (name, is_topic, is_temporary) = match name.split_once("://") {
             Some(("queue", name)) => (name, false, false),
             Some(("topic", name)) => (name, true, false),
@@ -34,13 +32,6 @@ pub(crate) fn parts(whole: &Destination) -> Result<Vec<Destination>, Fault> {
         if !parts.contains(&part) {
             parts.push(part);
         }
-        if parts.len() > MAX_PARTS {
-            break;
-        }
-    }
-    if !(1..=MAX_PARTS).contains(&parts.len()) {
-        let text = format!("'{}' must name 1 to {MAX_PARTS} destinations", shorten(&whole.name));
-        return Err(Fault::new(Code::BadAddress, text));
     }
     Ok(parts)
 }
@@ -55,11 +46,6 @@ pub(crate) fn drop_covered(parts: &mut Vec<Destination>) {
     parts.retain(|part| !is_topic(part) || is_pattern(&part.name) || !is_covered(&part.name));
 }
 
-/// Whether a name has ActiveMQ's wildcards.
-pub(crate) fn is_pattern(name: &str) -> bool {
-    name.split('.').any(|level| matches!(level, "*" | ">"))
-}
-
 /// Whether a consumer of this destination takes from all queues that match (OW-19).
 pub(crate) fn is_queue_pattern(queue: &Destination) -> bool {
     !queue.is_topic && !queue.is_temporary && is_pattern(&queue.name) && queue.name.len() <= MAX_ID
@@ -67,8 +53,7 @@ pub(crate) fn is_queue_pattern(queue: &Destination) -> bool {
 
 /// The topic whose publications the queue `Consumer.NAME.VirtualTopic.TOPIC` gets (OW-14).
 pub(crate) fn virtual_topic(queue: &Destination) -> Option<&str> {
-    let (_, topic) = queue.name.strip_prefix("Consumer.")?.split_once('.')?;
-    (topic.starts_with("VirtualTopic.") && !queue.is_topic && !queue.is_temporary).then_some(topic)
+    dialect::virtual_topic(&queue.name).filter(|_| !queue.is_topic && !queue.is_temporary)
 }
 
 /// A sentence for operators, if an address means something else over OpenWire than in the other protocols.

@@ -4,16 +4,10 @@ use crate::adapter::Adapter;
 use crate::consume::{Part, PartState};
 use crate::fault::Fault;
 use postroad_engine_api::{Command, ConsumerSource, ConsumerSpec, LinkNo, Sighting};
+use postroad_model::dialect::MAX_QUEUES;
+pub(crate) use postroad_model::dialect::is_passed_over;
 use postroad_model::refusal::Code;
 use postroad_openwire::Destination;
-
-/// Queues from which one consumer takes at most.
-const MAX_QUEUES: usize = 1_000;
-
-/// Whether a consumer goes on without a queue that its wildcard has found.
-pub(crate) const fn is_passed_over(code: Code) -> bool {
-    matches!(code, Code::NotAuthorized | Code::Deleted | Code::UnknownQueue | Code::GetInhibited)
-}
 
 impl Adapter {
     pub(crate) fn queues_seen(

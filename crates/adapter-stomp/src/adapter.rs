@@ -3,17 +3,18 @@
 use crate::connect::{Beats, Stage};
 use crate::destination::Destinations;
 use crate::fault::Fault;
-use crate::receipts::{Answer, MAX_NAME, Receipts};
+use crate::receipts::{Answer, MAX_NAME, PART, Receipts};
 use crate::send::Sending;
 use crate::subscribe::Subscriptions;
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect};
+use postroad_model::dialect::Names;
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::Refusal;
-use postroad_stomp::{Decoder, Frame, Version};
+use postroad_stomp::{DecodeError, Decoder, Frame, Version};
 use postroad_wire::{Budget, Outgoing, Output, Share};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it.
@@ -36,6 +37,8 @@ pub struct AdapterConfig {
     pub unfinished: Arc<Budget>,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
     pub seed: u64,
+    /// Gives the milliseconds since 1970, for the creation time of messages.
+    pub wall_clock: fn() -> i64,
 }
 
 /// How far a frame was carried out.
@@ -45,6 +48,8 @@ pub(crate) enum Progress {
     Later,
     /// It is done with this answer of the engine.
     Asked(Answer),
+    /// Other frames wait in its place.
+    Replaced,
     /// It is done.
     Done,
 }
@@ -65,12 +70,15 @@ pub struct Adapter {
     pub(crate) user: String,
     /// The broker chose the client id.
     pub(crate) is_nameless: bool,
+    pub(crate) names: Names,
+    /// Headers without effect that the log has named.
+    pub(crate) warned_of: BTreeSet<&'static str>,
     decoder: Decoder,
     /// No chunk of the output holds more than one frame.
     frames_apart: bool,
     unfinished: Share,
     /// Frames that are not carried out yet.
-    waiting: VecDeque<Frame>,
+    pub(crate) waiting: VecDeque<Frame>,
     /// Frames for the client, each as one chunk, or as head, body and end. Over WebSocket each is one message.
     pub(crate) out: Vec<Bytes>,
     /// Bytes behind those. Small frames lie side by side, so that one write takes many.
@@ -103,6 +111,8 @@ impl Adapter {
             waiting: VecDeque::new(),
             user: String::new(),
             is_nameless: false,
+            names: Names::default(),
+            warned_of: BTreeSet::new(),
             decoder: Decoder::default(),
             frames_apart: false,
             out: Vec::new(),
@@ -125,17 +135,15 @@ impl Adapter {
             match self.carry_out(&frame, commands) {
                 Ok(Progress::Later) => return self.waiting.push_front(frame),
                 Ok(Progress::Asked(answer)) => self.receipts.push(Some(answer), &frame),
+                Ok(Progress::Replaced) => {}
                 Ok(Progress::Done) => {
                     self.receipts.push(None, &frame);
                     self.send_receipts();
                 }
                 Err(fault) => {
-                    self.fail(
-                        "the frame can't be carried out",
-                        &fault.to_string(),
-                        frame.header("receipt"),
-                        commands,
-                    );
+                    // Spring passes only this header on to the browser.
+                    let what = format!("the frame can't be carried out: {fault}");
+                    self.fail(&what, &fault.to_string(), frame.header("receipt"), commands);
                 }
             }
         }
@@ -156,8 +164,15 @@ impl Adapter {
             "ACK" | "NACK" => self.on_ack(frame, commands),
             "BEGIN" | "COMMIT" | "ABORT" => self.on_order(frame, commands),
             "DISCONNECT" => Ok(self.on_disconnect(commands)),
+            // The receipt behind the parts of a frame.
+            PART => Ok(Progress::Done),
             other => Err(Fault::Command(postroad_model::name::shorten(other))),
         }
+    }
+
+    /// Sets the names of the client's listener.
+    pub fn use_names(&mut self, names: Names) {
+        self.names = names;
     }
 
     /// From now on each frame is one chunk of the output, or three: head, body and end. A WebSocket makes one message of each frame.
@@ -216,6 +231,9 @@ impl Adapter {
         tracing::warn!(%peer, %client, what, error = text, "a connection was ended");
         let mut frame = Frame::new("ERROR").with("message", what).with("content-type", "text/plain");
         frame.headers.extend(receipt.map(|id| ("receipt-id".to_owned(), id.to_owned())));
+        if matches!(self.stage, Stage::Fresh) {
+            frame = frame.with("version", "1.0,1.1,1.2");
+        }
         frame.body = format!("{text}\n").into();
         self.send(&frame);
         self.leave(commands);
@@ -240,6 +258,10 @@ impl ProtocolAdapter for Adapter {
                 }
                 Ok(Some(frame)) => self.on_connect(&frame, commands),
                 Ok(None) => break,
+                Err(error @ DecodeError::TooLarge(_)) if self.stage.is_known() => {
+                    let text = format!("{error}: send less, or raise [broker] max_message_size");
+                    self.fail("MSG_TOO_BIG", &text, None, commands);
+                }
                 Err(error) => self.fail("the client breaks the protocol", &error.to_string(), None, commands),
             }
         }
@@ -279,6 +301,9 @@ impl ProtocolAdapter for Adapter {
                 self.subscriptions.remove(link);
                 self.answered(Answer::Link(link));
             }
+            Effect::Seen { link, sightings, .. } => self.queues_seen(link, sightings, commands),
+            Effect::LinkRefused { link, refusal, .. } | Effect::DetachLink { link, refusal, .. }
+                if self.pass_over(link, &refusal) => {}
             Effect::LinkRefused { link, refusal, .. } => {
                 self.refuse(&refusal, Some(Answer::Link(link)), commands);
             }

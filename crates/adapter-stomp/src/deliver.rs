@@ -4,9 +4,10 @@ use crate::adapter::{Adapter, Progress};
 use crate::fault::{Fault, is_cleared};
 use crate::message::fill;
 use crate::receipts::{Answer, MAX_NAME};
-use crate::subscribe::{Mode, Subscription, Subscriptions};
-use postroad_adapter::{Draft, id_text};
-use postroad_engine_api::{Command, Delivery, LinkNo, Settlement};
+use crate::subscribe::{Mode, Open, Subscription, Subscriptions};
+use postroad_adapter::{Draft, id_text, schedule};
+use postroad_engine_api::{Command, Delivery, LinkNo, Settlement, TxnNo};
+use postroad_model::dialect::topic_as_written;
 use postroad_stomp::{Frame, Version};
 use std::sync::Arc;
 
@@ -23,19 +24,28 @@ impl Adapter {
         // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
         let is_usable =
             |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
-        let id = draft.message_id.take().map(id_text).filter(is_usable);
+        let mut id = draft.message_id.take().map(id_text);
+        if schedule::is_repeated(&delivery.message) {
+            id = id.map(|id| format!("{id}:{}", delivery.event));
+        }
+        let id = id.filter(is_usable);
+        let unique = || format!("{number}:{:x}-{:x}", self.config.seed, self.conn.0);
         let topic = delivery.annotations.topic.as_ref().filter(|_| subscription.is_topic);
-        let destination =
-            topic.map_or_else(|| subscription.destination.clone(), |topic| format!("/topic/{topic}"));
+        let destination = match topic {
+            Some(topic) if self.names.is_activemq() => format!("/topic/{}", topic_as_written(topic)),
+            Some(topic) => format!("/topic/{topic}"),
+            None => subscription.destination.clone(),
+        };
         let mut frame = Frame::new("MESSAGE")
             .with("subscription", &subscription.id)
             .with("destination", destination)
-            .with("message-id", id.as_ref().unwrap_or(&number));
+            .with("message-id", id.clone().unwrap_or_else(unique));
         subscription.delivered += 1;
         if matches!(subscription.mode, Mode::Cumulative | Mode::Single) {
             let id = id.map(Arc::<str>::from);
             self.subscriptions.by_message.extend(id.clone().map(|id| (id, delivery.link, delivery.tag)));
-            subscription.open.insert(delivery.tag, id);
+            self.subscriptions.deliveries += 1;
+            subscription.open.insert(delivery.tag, Open { order: self.subscriptions.deliveries, id });
         }
         if self.version == Version::V12 && subscription.mode != Mode::Auto {
             frame = frame.with("ack", number);
@@ -66,17 +76,12 @@ impl Adapter {
             }
             return Ok(Progress::Done);
         };
-        let Some(subscription) = self.subscriptions.all.get_mut(&link) else { return Ok(Progress::Done) };
-        let Some(consumer) = subscription.consumer else { return Ok(Progress::Done) };
+        let subscription = self.subscriptions.all.get(&link).filter(|it| it.consumer.is_some());
+        let Some(subscription) = subscription else { return Ok(Progress::Done) };
         if last >= subscription.delivered {
             return Err(Fault::Unknown("message", id.to_owned()));
         }
-        if !subscription.open.contains_key(&last) {
-            return Ok(Progress::Done);
-        }
-        let from = if subscription.mode == Mode::Cumulative { 0 } else { last };
-        let over: Vec<_> = subscription.open.extract_if(from..=last, |_, _| true).collect();
-        let first = over.first().map_or(last, |(oldest, _)| *oldest);
+        let Some(open) = subscription.open.get(&last) else { return Ok(Progress::Done) };
         let outcome = match frame.command.as_str() {
             "ACK" => Settlement::Accepted,
             _ if is_cleared(frame, "requeue") => {
@@ -84,10 +89,14 @@ impl Adapter {
             }
             _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
         };
-        // The receipt of a later frame confirms this one, too.
-        commands.push(Command::Settle { consumer, first, last, outcome, confirm: true, txn });
-        subscription.give_credit(commands);
-        self.subscriptions.forget_deliveries(link, over);
+        if subscription.is_part && subscription.mode == Mode::Cumulative {
+            for earlier in self.subscriptions.before(&subscription.id, link, open.order) {
+                if self.subscriptions.settle(earlier, outcome.clone(), txn, commands) {
+                    self.receipts.push_part(Answer::Delivery(earlier.0, earlier.1), frame);
+                }
+            }
+        }
+        self.subscriptions.settle((link, last), outcome, txn, commands);
         Ok(Progress::Asked(Answer::Delivery(link, last)))
     }
 }
@@ -95,18 +104,52 @@ impl Adapter {
 /// The link and the number in an `ack` header.
 fn delivery_of(text: &str) -> Option<(LinkNo, u64)> {
     let (link, tag) = text.strip_prefix("ack:")?.split_once(':')?;
-    Some((LinkNo(link.parse().ok()?), tag.parse().ok()?))
+    // As a message-id it has a third part, which makes it unique.
+    Some((LinkNo(link.parse().ok()?), tag.split(':').next()?.parse().ok()?))
 }
 
 impl Subscriptions {
     /// The oldest delivery without an outcome that has this message-id.
     fn delivery_with(&self, id: &str, subscription: Option<&str>) -> Option<(LinkNo, u64)> {
-        let (lowest, highest) = match subscription {
-            Some(name) => self.link_of(name).map(|link| (link, link))?,
-            None => (LinkNo(0), LinkNo(u32::MAX)),
-        };
         let id = Arc::<str>::from(id);
-        let mut found = self.by_message.range((Arc::clone(&id), lowest, 0)..=(id, highest, u64::MAX));
-        found.next().map(|&(_, link, tag)| (link, tag))
+        let within = |lowest, highest| {
+            let mut found =
+                self.by_message.range((Arc::clone(&id), lowest, 0)..=(Arc::clone(&id), highest, u64::MAX));
+            found.next().map(|&(_, link, tag)| (link, tag))
+        };
+        let order = |(link, tag): &(LinkNo, u64)| Some(self.all.get(link)?.open.get(tag)?.order);
+        match subscription {
+            Some(name) => self.links_of(name).filter_map(|link| within(link, link)).min_by_key(order),
+            None => within(LinkNo(0), LinkNo(u32::MAX)),
+        }
+    }
+
+    /// For each other part of a subscription, its latest open delivery before this place in the connection's order.
+    fn before(&self, id: &str, but: LinkNo, order: u64) -> Vec<(LinkNo, u64)> {
+        let latest = |link| {
+            let earlier = self.all.get(&link)?.open.iter().take_while(|(_, open)| open.order < order);
+            earlier.last().map(|(tag, _)| (link, *tag))
+        };
+        self.links_of(id).filter(|link| *link != but).filter_map(latest).collect()
+    }
+
+    /// Gives a delivery its outcome, and for `ack:client` those of its link before it. Whether the engine will answer.
+    fn settle(
+        &mut self,
+        (link, last): (LinkNo, u64),
+        outcome: Settlement,
+        txn: Option<TxnNo>,
+        commands: &mut Vec<Command>,
+    ) -> bool {
+        let Some(subscription) = self.all.get_mut(&link) else { return false };
+        let Some(consumer) = subscription.consumer else { return false };
+        let from = if subscription.mode == Mode::Cumulative { 0 } else { last };
+        let over: Vec<_> = subscription.open.extract_if(from..=last, |_, _| true).collect();
+        let first = over.first().map_or(last, |(oldest, _)| *oldest);
+        // The receipt of a later frame confirms this one, too.
+        commands.push(Command::Settle { consumer, first, last, outcome, confirm: true, txn });
+        subscription.give_credit(commands);
+        self.forget_deliveries(link, over);
+        true
     }
 }

@@ -5,6 +5,9 @@ use crate::fault::{Fault, required};
 use crate::receipts::MAX_NAME;
 use postroad_adapter::Destination;
 use postroad_engine_api::{Command, ProducerTarget, Resolved, TemporaryNode};
+use postroad_model::address::{Address, Kind};
+use postroad_model::dialect::MISSING;
+use postroad_model::name::shorten;
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
 
@@ -39,6 +42,12 @@ impl Destinations {
         Ok(Destination { name: text.to_owned(), is_queue: !is_topic })
     }
 
+    /// The place for answers that a frame names. A name that is no destination here is passed on as that of a queue.
+    pub(crate) fn reply_to(&self, frame: &Frame) -> Option<Destination> {
+        let text = frame.header("reply-to").filter(|text| !text.is_empty())?;
+        Some(self.find(frame, "reply-to").unwrap_or_else(|_| Destination::queue(text)))
+    }
+
     pub(crate) const fn is_waiting(&self) -> bool {
         self.asked.is_some()
     }
@@ -54,7 +63,32 @@ pub(crate) fn text_of(to: &Destination) -> String {
     format!("/{}/{}", if to.is_queue { "queue" } else { "topic" }, to.name)
 }
 
+/// The kind that a client has given a destination.
+pub(crate) const fn kind_of(to: &Destination) -> Kind {
+    if to.is_queue { Kind::Queue } else { Kind::Topic }
+}
+
+/// The destination at an address of the broker.
+pub(crate) fn destination_at(address: Address) -> Destination {
+    match address.kind {
+        Some(Kind::Topic) if address.object.is_none() => Destination::topic(address.name),
+        Some(Kind::Queue) => Destination::queue(Address { kind: None, ..address }.to_string()),
+        _ => Destination::queue(address.to_string()),
+    }
+}
+
 impl Adapter {
+    /// The destination of a SEND or SUBSCRIBE. Names and headers without their effect get a warning.
+    pub(crate) fn destination_of(&mut self, frame: &Frame) -> Result<Destination, Fault> {
+        self.check_headers(frame)?;
+        let found = self.destinations.find(frame, "destination")?;
+        if self.names.misses_dialect(&found.name) {
+            let (peer, client) = (&self.peer_address, &self.client);
+            tracing::warn!(%peer, %client, name = shorten(&found.name), "{MISSING}");
+        }
+        Ok(found)
+    }
+
     /// Asks for a temporary destination that a frame names for the first time; whether there is one. A producer that is never
     /// closed makes it, so it lives as long as the connection.
     pub(crate) fn make_temporary(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> bool {

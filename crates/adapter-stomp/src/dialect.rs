@@ -1,9 +1,11 @@
 //! The headers with which programs for ActiveMQ, Artemis and RabbitMQ describe a subscription.
 
+use crate::destination::kind_of;
 use crate::fault::{Fault, is_cleared, is_set, number};
 use postroad_adapter::Destination;
 use postroad_engine_api::{ConsumerSource, ConsumerSpec, Sharing};
 use postroad_model::address::{Address, Kind};
+use postroad_model::dialect::{ConsumerOptions, Names, Source};
 use postroad_stomp::Frame;
 
 /// Messages that a subscription may have without an outcome: at most, and if the client does not say how many.
@@ -28,11 +30,12 @@ pub(crate) fn queue_name(frame: &Frame, user: &str) -> Option<String> {
 }
 
 /// Messages that a subscription may have without an outcome.
-pub(crate) fn prefetch(frame: &Frame) -> Result<u64, Fault> {
+pub(crate) fn prefetch(frame: &Frame, options: &ConsumerOptions) -> Result<u64, Fault> {
     // For RabbitMQ 0 means no limit. Artemis counts bytes, and 0 means one message at a time.
     let rabbit = number(frame, &["prefetch-count"])?.filter(|count| *count > 0);
     let artemis = (frame.header("consumer-window-size") == Some("0")).then_some(1);
     Ok(number(frame, &["activemq.prefetchSize"])?
+        .or(options.prefetch)
         .or(rabbit)
         .or(artemis)
         .unwrap_or(PREFETCH)
@@ -42,24 +45,22 @@ pub(crate) fn prefetch(frame: &Frame) -> Result<u64, Fault> {
 /// The consumer that a SUBSCRIBE asks for. `is_nameless`: the client has no id of its own.
 pub(crate) fn consumer(
     frame: &Frame,
-    from: &Destination,
+    (source, options): (&Source, &ConsumerOptions),
     user: &str,
     is_nameless: bool,
 ) -> Result<ConsumerSpec, Fault> {
-    if is_set(frame, "activemq.exclusive") {
-        return Err(Fault::value(
-            "activemq.exclusive",
-            "true",
-            "leave it out, and give the queue the setting exclusive = true",
-        ));
-    }
     let mut spec = ConsumerSpec {
-        selector: frame.header("selector").map(str::to_owned),
-        no_local: is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
+        selector: options.selector.clone().or_else(|| frame.header("selector").map(str::to_owned)),
+        no_local: options.no_local || is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
         browse: is_set(frame, "browser"),
-        priority: number(frame, &["activemq.priority", "x-priority"])?.unwrap_or(0),
-        ..ConsumerSpec::new(ConsumerSource::Address(address_of(from)?))
+        priority: number(frame, &["activemq.priority", "x-priority"])?.or(options.priority).unwrap_or(0),
+        exclusive: options.exclusive || is_set(frame, "activemq.exclusive"),
+        virtual_topic: source.virtual_topic.clone(),
+        ..ConsumerSpec::new(ConsumerSource::Address(source.address.clone()))
     };
+    if let Some(selector) = frame.header("selector").filter(|_| options.selector.is_some()) {
+        return Err(Fault::value("selector", selector, "the destination has one, too: join them with AND"));
+    }
     if let Some(name) = durable_name(frame) {
         spec.durable = Some(name.to_owned());
         spec.sharing =
@@ -67,7 +68,7 @@ pub(crate) fn consumer(
         if is_nameless && spec.sharing.is_none() {
             return Err(Fault::Nameless);
         }
-    } else if !from.is_queue {
+    } else if is_topic(source) {
         let name = queue_name(frame, user);
         if is_durable_queue(frame) {
             spec.durable = Some(name.clone().ok_or(Fault::Missing("id"))?);
@@ -77,13 +78,27 @@ pub(crate) fn consumer(
     Ok(spec)
 }
 
+/// Whether a place is a topic, or a filter of topics.
+pub(crate) fn is_topic(source: &Source) -> bool {
+    source.address.kind == Some(Kind::Topic)
+}
+
+/// The places that a SUBSCRIBE names, and the options in their name.
+pub(crate) fn sources(names: &Names, from: &Destination) -> Result<(Vec<Source>, ConsumerOptions), Fault> {
+    if names.is_activemq() {
+        return Ok(names.sources(&from.name, Some(kind_of(from)))?);
+    }
+    let source = Source { address: address_of(from)?, virtual_topic: None, is_queue_pattern: false };
+    Ok((vec![source], ConsumerOptions::default()))
+}
+
 fn address_of(Destination { name, is_queue }: &Destination) -> Result<Address, Fault> {
     if *is_queue {
         return Ok(Address::parse(name, Some(Kind::Queue))?);
     }
     // Here they would be ordinary characters, and the subscriber would wait in vain.
     if name != "#" && name.split('.').any(|level| matches!(level, "*" | ">" | "#")) {
-        let advice = "separate levels with /, and write + for one level and # for any number of levels";
+        let advice = "separate levels with /, and write + for one level and # for any number of levels; or set dialect = \"activemq\" on the listener";
         return Err(Fault::value("destination", name, advice));
     }
     Ok(Address::parse(&format!("topic://{name}"), None)?)

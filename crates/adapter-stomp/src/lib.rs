@@ -6,6 +6,7 @@
 //! - `connect`: versions, login, heart-beats, the end;
 //! - `send`: messages from the client, and transactions; `subscribe`: subscriptions; `deliver`: their messages, and the outcomes;
 //! - `destination`: names of queues and topics; `dialect`: the headers of ActiveMQ, Artemis and RabbitMQ for subscriptions;
+//! - `wildcard`: subscriptions to all queues that match; `ineffective`: headers of other brokers that have no effect here;
 //! - `message`: from a frame to a stored message and back;
 //! - `receipts`: frames that the engine has not answered; `fault`: reasons to refuse a frame.
 //!
@@ -21,10 +22,12 @@ mod deliver;
 mod destination;
 mod dialect;
 mod fault;
+mod ineffective;
 mod message;
 mod receipts;
 mod send;
 mod subscribe;
+mod wildcard;
 
 pub use adapter::{Adapter, AdapterConfig};
 pub use postroad_adapter::ProtocolAdapter;

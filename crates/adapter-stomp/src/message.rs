@@ -2,14 +2,23 @@
 
 use crate::destination::{Destinations, text_of};
 use crate::fault::{Fault, is_set, number};
-use postroad_adapter::{Body, Draft, id_of, id_text};
+use crate::receipts::PART;
+use postroad_adapter::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_amqp_codec::message::MessageId;
 use postroad_engine_api::Delivery;
 use postroad_model::annotations::Delay;
+use postroad_model::message::UNTYPED;
 use postroad_stomp::Frame;
 
+/// The annotation with a `reply-to` that is no destination here.
+const REPLY_TO: &str = "x-opt-stomp-reply-to";
+/// The header of the first message of a group that a consumer gets (QU-11).
+const BEGINS_GROUP: &str = "JMSXGroupFirstForConsumer";
+
 /// Headers that say something of the frame, or have a field of their own. All others are properties.
-const OWN: [&str; 19] = [
+const OWN: [&str; 21] = [
+    PART,
+    BEGINS_GROUP,
     "postroad-sender",
     "destination",
     "destination-type",
@@ -34,28 +43,45 @@ const OWN: [&str; 19] = [
 /// Converts a message from a client. `fallback_id` is the message-id of a message that brings none.
 pub(crate) fn draft(
     frame: &Frame,
+    to: Destination,
     destinations: &Destinations,
     fallback_id: [u8; 16],
+    now: i64,
 ) -> Result<Draft, Fault> {
     let text = |name| frame.header(name).map(str::to_owned);
     let until = number(frame, &["AMQ_SCHEDULED_TIME"])?.map(Delay::Until);
     let delay = number(frame, &["AMQ_SCHEDULED_DELAY"])?.map(Delay::For);
+    let properties: Vec<_> =
+        frame.headers.iter().filter(|(name, _)| !OWN.contains(&name.as_str())).cloned().collect();
+    let repeats =
+        || ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON"].iter().any(|name| frame.header(name).is_some());
+    if let Some(time) = frame.header("AMQ_SCHEDULED_TIME").filter(|_| repeats()) {
+        return Err(Fault::value("AMQ_SCHEDULED_TIME", time, "with a schedule, write AMQ_SCHEDULED_DELAY"));
+    }
+    let foreign = text("reply-to").filter(|_| destinations.find(frame, "reply-to").is_err());
+    let notes = [
+        foreign.map(|name| (REPLY_TO, Note::Binary(name.into()))),
+        (!properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
+    ];
+    let queue_ttl = frame.header("x-message-ttl").and_then(|ms| ms.parse::<u64>().ok());
     Ok(Draft {
-        to: destinations.find(frame, "destination")?,
+        to,
         body: body_of(frame),
         content_type: text("content-type"),
-        reply_to: frame.header("reply-to").map(|_| destinations.find(frame, "reply-to")).transpose()?,
+        reply_to: destinations.reply_to(frame),
         correlation_id: frame.header("correlation-id").map(id_of),
         message_id: Some(frame.header("message-id").map_or(MessageId::Uuid(fallback_id), id_of)),
-        properties: frame.headers.iter().filter(|(name, _)| !OWN.contains(&name.as_str())).cloned().collect(),
-        notes: Vec::new(),
+        properties,
+        notes: notes.into_iter().flatten().collect(),
         durable: is_set(frame, "persistent"),
-        ttl_ms: number(frame, &["ttl", "expiration"])?,
+        ttl_ms: number::<u64>(frame, &["ttl", "expiration"])?.into_iter().chain(queue_ttl).min(),
         retain: is_set(frame, "retain"),
         priority: number(frame, &["priority"])?,
         expires_at: number(frame, &["expires"])?,
-        delay: until.or(delay),
-        group: text("JMSXGroupID"),
+        delay: until.or(delay.filter(|delay| *delay != Delay::For(0))),
+        group: text("JMSXGroupID").or_else(|| text("_AMQ_GROUP_ID")),
+        group_sequence: frame.header("JMSXGroupSeq").and_then(|it| it.parse().ok()).map(i32::cast_unsigned),
+        created_at: Some(now),
         // It is a property, too, so that selectors find it under both names.
         subject: text("type"),
     })
@@ -79,23 +105,37 @@ pub(crate) fn fill(frame: &mut Frame, delivery: &Delivery, draft: Draft) {
     let yes = |is_so: bool| is_so.then(|| "true".to_owned());
     // Clients of ActiveMQ know text by the missing length. The codec writes the number.
     let is_counted = matches!(draft.body, Body::Data(_)) || draft.content_type.is_some();
-    let subject = draft.subject.filter(|_| draft.properties.iter().all(|(name, _)| name != "type"));
+    // A property of the same name goes first.
+    let lacks = |wanted: &str| draft.properties.iter().all(|(name, _)| name != wanted);
+    let subject = draft.subject.filter(|_| lacks("type"));
+    let sequence =
+        draft.group_sequence.filter(|_| lacks("JMSXGroupSeq")).map(|it| it.cast_signed().to_string());
+    let timestamp = lacks("timestamp").then(|| draft.created_at.unwrap_or(0).to_string());
+    let reply_to = match Draft::note(&delivery.message, REPLY_TO) {
+        Some(Note::Binary(name)) => String::from_utf8(name.into()).ok(),
+        _ => draft.reply_to.as_ref().map(text_of),
+    };
     for (name, value) in [
         ("content-length", is_counted.then(String::new)),
         ("content-type", draft.content_type),
         ("correlation-id", draft.correlation_id.map(id_text)),
-        ("reply-to", draft.reply_to.as_ref().map(text_of)),
+        ("reply-to", reply_to),
+        ("timestamp", timestamp),
         ("persistent", Some(delivery.durable.to_string())),
         ("priority", Some(delivery.priority.to_string())),
         ("expires", draft.expires_at.map(|at| at.to_string())),
         ("redelivered", yes(delivery.delivery_count > 0)),
         ("retain", yes(Draft::is_retained(&delivery.message))),
         ("JMSXGroupID", draft.group),
+        ("JMSXGroupSeq", sequence),
+        (BEGINS_GROUP, yes(delivery.annotations.begins_group)),
         ("type", subject),
         ("postroad-sender", delivery.annotations.sender.as_deref().map(str::to_owned)),
     ] {
         frame.headers.extend(value.map(|value| (name.to_owned(), value)));
     }
-    frame.headers.extend(draft.properties.into_iter().filter(|(name, _)| !OWN.contains(&name.as_str())));
+    frame.headers.extend(
+        draft.properties.into_iter().filter(|(name, _)| !name.is_empty() && !OWN.contains(&name.as_str())),
+    );
     frame.body = draft.body.into_bytes(&delivery.message);
 }

@@ -18,30 +18,53 @@ pub(crate) enum Answer {
     Link(LinkNo),
 }
 
-/// The frames, each with the answer that it still waits for and its receipt id.
+/// The header of a frame that the adapter has made as a part of the client's. No client can write this name.
+pub(crate) const PART: &str = "\0part";
+
+/// A frame, or a part of one.
+#[derive(Debug)]
+struct Pending {
+    awaits: Option<Answer>,
+    id: Option<String>,
+    /// Only a refusal names the receipt id.
+    is_part: bool,
+}
+
+/// The frames in their order.
 #[derive(Debug, Default)]
-pub(crate) struct Receipts(VecDeque<(Option<Answer>, Option<String>)>);
+pub(crate) struct Receipts(VecDeque<Pending>);
 
 impl Receipts {
     pub(crate) fn push(&mut self, awaits: Option<Answer>, frame: &Frame) {
-        self.0.push_back((awaits, frame.header("receipt").map(str::to_owned)));
+        let id = frame.header("receipt").map(str::to_owned);
+        self.0.push_back(Pending { awaits, id, is_part: frame.header(PART).is_some() });
+    }
+
+    /// Notes one of the answers that a frame needs, before the frame itself.
+    pub(crate) fn push_part(&mut self, awaits: Answer, frame: &Frame) {
+        let id = frame.header("receipt").map(str::to_owned);
+        self.0.push_back(Pending { awaits: Some(awaits), id, is_part: true });
     }
 
     pub(crate) fn answered(&mut self, answer: Answer) {
-        if let Some((awaits, _)) = self.0.iter_mut().find(|(awaits, _)| *awaits == Some(answer)) {
-            *awaits = None;
+        if let Some(pending) = self.0.iter_mut().find(|pending| pending.awaits == Some(answer)) {
+            pending.awaits = None;
         }
+    }
+
+    pub(crate) fn awaits(&self, answer: Answer) -> bool {
+        self.0.iter().any(|pending| pending.awaits == Some(answer))
     }
 
     /// The receipt id of the frame that waits for this answer.
     pub(crate) fn id_of(&self, answer: Answer) -> Option<String> {
-        self.0.iter().find(|(awaits, _)| *awaits == Some(answer))?.1.clone()
+        self.0.iter().find(|pending| pending.awaits == Some(answer))?.id.clone()
     }
 
     /// The next receipt that can be sent.
     pub(crate) fn pop(&mut self) -> Option<String> {
-        while self.0.front()?.0.is_none() {
-            if let (_, Some(id)) = self.0.pop_front()? {
+        while self.0.front()?.awaits.is_none() {
+            if let Pending { id: Some(id), is_part: false, .. } = self.0.pop_front()? {
                 return Some(id);
             }
         }

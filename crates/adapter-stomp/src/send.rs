@@ -1,9 +1,12 @@
 //! Messages from the client, and transactions.
 
 use crate::adapter::{Adapter, Progress};
+use crate::destination::{destination_at, kind_of, text_of};
 use crate::fault::{Fault, required};
 use crate::message::draft;
-use crate::receipts::Answer;
+use crate::receipts::{Answer, PART};
+use postroad_adapter::{Destination, id_text};
+use postroad_amqp_codec::message::MessageId;
 use postroad_engine_api::{Command, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
 use postroad_model::refusal::Code;
 use postroad_stomp::Frame;
@@ -60,13 +63,56 @@ impl Adapter {
             return Ok(Progress::Later);
         }
         let id = postroad_adapter::message_id(self.config.seed, self.conn.0, self.sending.sent + 1);
-        let draft = draft(frame, &self.destinations, id)?;
-        let mut message = Box::new(draft.into_incoming()?);
+        let mut to = self.destination_of(frame)?;
+        // The destination of a part is the broker's already.
+        if self.names.is_activemq() && frame.header(PART).is_none() {
+            let mut all: Vec<_> =
+                self.names.targets(&to.name, Some(kind_of(&to)))?.into_iter().map(destination_at).collect();
+            if all.len() > 1 {
+                return self.send_to_each(frame, &all, id).map(|()| Progress::Replaced);
+            }
+            to = all.pop().unwrap_or(to);
+        }
+        let has_kind = |text: &str| {
+            text.starts_with('/') || text.contains(':') || frame.header("destination-type").is_some()
+        };
+        let draft = draft(frame, to, &self.destinations, id, (self.config.wall_clock)())?;
+        let mut message = Box::new(draft.into_scheduled()?);
+        message.may_mean_topic = !frame.header("destination").is_some_and(has_kind);
         message.is_unanswered = frame.header("receipt").is_none();
         self.subscribe_to_replies(frame, commands)?;
         self.sending.sent += 1;
         commands.push(Command::Publish { producer, tag, message, settled: false, txn });
         Ok(Progress::Asked(Answer::Delivery(Sending::LINK, tag)))
+    }
+
+    /// Replaces a SEND to a composite destination by one SEND for each, all in one transaction (DIA-3).
+    fn send_to_each(&mut self, frame: &Frame, all: &[Destination], id: [u8; 16]) -> Result<(), Fault> {
+        let bytes = frame.headers.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
+            + frame.body.len();
+        if bytes.saturating_mul(all.len()) > self.config.max_frame {
+            let advice = "its copies together are larger than max_message_size: send to each destination";
+            return Err(Fault::value("destination", required(frame, "destination")?, advice));
+        }
+        let order = |command| {
+            let mut order = Frame::new(command).with("transaction", PART);
+            order.headers.extend(frame.header("receipt").map(|id| ("receipt".to_owned(), id.to_owned())));
+            order
+        };
+        let is_own = frame.header("transaction").is_none();
+        self.waiting.push_front(order(if is_own { "COMMIT" } else { PART }));
+        for to in all.iter().rev() {
+            // The first header of a name counts.
+            let mut copy = Frame::new("SEND").with(PART, "").with("destination", text_of(to));
+            copy.headers.extend(frame.headers.iter().cloned());
+            copy.body = frame.body.clone();
+            self.waiting
+                .push_front(copy.with("transaction", PART).with("message-id", id_text(MessageId::Uuid(id))));
+        }
+        if is_own {
+            self.waiting.push_front(order("BEGIN").with(PART, ""));
+        }
+        Ok(())
     }
 
     /// The engine has answered messages, or the end of a transaction.

@@ -1,12 +1,14 @@
 //! The begin and the end of subscriptions.
 
 use crate::adapter::{Adapter, Progress};
-use crate::destination::TEMP_QUEUE;
+use crate::destination::{TEMP_QUEUE, destination_at, text_of};
 use crate::dialect::{self, durable_name, is_durable_queue, queue_name};
 use crate::fault::{Fault, required};
 use crate::receipts::Answer;
 use crate::send::Sending;
-use postroad_engine_api::{CloseMode, Command, ConsumerKey, Leftover, LinkNo};
+use crate::wildcard::MAX_WATCHES;
+use postroad_engine_api::{CloseMode, Command, ConnId, ConsumerKey, ConsumerSpec, Leftover, LinkNo, Watch};
+use postroad_model::dialect::{ConsumerOptions, Source};
 use postroad_stomp::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,8 +26,17 @@ pub(crate) enum Mode {
     Browse,
 }
 
-/// One subscription.
-#[derive(Debug)]
+/// A delivery without an outcome.
+#[derive(Clone, Debug)]
+pub(crate) struct Open {
+    /// Its place among the deliveries of the connection.
+    pub(crate) order: u64,
+    /// Its message-id, if the message has one of its own.
+    pub(crate) id: Option<Arc<str>>,
+}
+
+/// One subscription, or one part of a subscription to several destinations.
+#[derive(Clone, Debug)]
 pub(crate) struct Subscription {
     /// The client's name for it, and its destination as the client wrote it.
     pub(crate) id: String,
@@ -34,13 +45,17 @@ pub(crate) struct Subscription {
     pub(crate) is_topic: bool,
     pub(crate) mode: Mode,
     pub(crate) consumer: Option<ConsumerKey>,
-    /// Deliveries without an outcome by their numbers, with the message-id of those that have one of their own.
-    pub(crate) open: BTreeMap<u64, Option<Arc<str>>>,
+    /// Other parts may have the same id.
+    pub(crate) is_part: bool,
+    /// A wildcard has found its queue.
+    pub(crate) is_found: bool,
+    /// Deliveries without an outcome by their numbers.
+    pub(crate) open: BTreeMap<u64, Open>,
     /// Deliveries so far, and those that the engine may make.
     pub(crate) delivered: u64,
-    limit: u64,
-    prefetch: u64,
-    durable: Option<String>,
+    pub(crate) limit: u64,
+    pub(crate) prefetch: u64,
+    pub(crate) durable: Option<String>,
 }
 
 impl Subscription {
@@ -73,7 +88,12 @@ enum Place {
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     pub(crate) all: BTreeMap<LinkNo, Subscription>,
-    by_id: BTreeMap<String, LinkNo>,
+    /// Those that are not closed.
+    by_id: BTreeMap<String, BTreeSet<LinkNo>>,
+    /// The parts that are wildcards, with the consumer of each queue that they find.
+    pub(crate) watches: BTreeMap<LinkNo, ConsumerSpec>,
+    /// Deliveries of the connection that have needed an outcome.
+    pub(crate) deliveries: u64,
     /// Each subscription under its destination, and a durable one under its name, too.
     by_place: BTreeSet<(Place, LinkNo)>,
     /// Deliveries without an outcome by their own message-ids.
@@ -89,8 +109,40 @@ impl Subscriptions {
         LinkNo(self.last)
     }
 
-    pub(crate) fn link_of(&self, id: &str) -> Option<LinkNo> {
-        self.by_id.get(id).copied()
+    pub(crate) fn links_of(&self, id: &str) -> impl Iterator<Item = LinkNo> + use<'_> {
+        self.by_id.get(id).into_iter().flatten().copied()
+    }
+
+    fn link_of(&self, id: &str) -> Option<LinkNo> {
+        self.links_of(id).next()
+    }
+
+    pub(crate) fn add(&mut self, subscription: Subscription) -> LinkNo {
+        let link = self.next_link();
+        self.by_id.entry(subscription.id.clone()).or_default().insert(link);
+        self.by_place.extend(subscription.places().map(|place| (place, link)));
+        self.all.insert(link, subscription);
+        link
+    }
+
+    fn free_id(&mut self, id: &str, link: LinkNo) {
+        if self.by_id.get_mut(id).is_some_and(|links| links.remove(&link) && links.is_empty()) {
+            self.by_id.remove(id);
+        }
+    }
+
+    /// Ends wildcards. The queues that they have found stay.
+    pub(crate) fn stop_watching(
+        &mut self,
+        conn: ConnId,
+        is_meant: impl Fn(&LinkNo) -> bool,
+        commands: &mut Vec<Command>,
+    ) {
+        let ended: Vec<_> = self.watches.extract_if(.., |link, _| is_meant(link)).collect();
+        for (link, _) in ended {
+            commands.push(Command::Watch { conn, link, watch: None });
+            self.remove(link);
+        }
     }
 
     fn find(&self, place: Place) -> Option<LinkNo> {
@@ -101,6 +153,7 @@ impl Subscriptions {
     /// Forgets a subscription that has ended.
     pub(crate) fn remove(&mut self, link: LinkNo) {
         let Some(subscription) = self.all.remove(&link) else { return };
+        self.free_id(&subscription.id, link);
         for place in subscription.places() {
             self.by_place.remove(&(place, link));
         }
@@ -108,12 +161,8 @@ impl Subscriptions {
     }
 
     /// Takes deliveries out of the index of message-ids.
-    pub(crate) fn forget_deliveries(
-        &mut self,
-        link: LinkNo,
-        over: impl IntoIterator<Item = (u64, Option<Arc<str>>)>,
-    ) {
-        for (id, tag) in over.into_iter().filter_map(|(tag, id)| Some((id?, tag))) {
+    pub(crate) fn forget_deliveries(&mut self, link: LinkNo, over: impl IntoIterator<Item = (u64, Open)>) {
+        for (id, tag) in over.into_iter().filter_map(|(tag, open)| Some((open.id?, tag))) {
             self.by_message.remove(&(id, link, tag));
         }
     }
@@ -123,7 +172,8 @@ impl Subscriptions {
         let Some(subscription) = self.all.get_mut(&link) else { return Progress::Done };
         let Some(consumer) = subscription.consumer.take() else { return Progress::Later };
         commands.push(Command::CloseConsumer { consumer, mode, leftover: Leftover::MaybeSeen });
-        self.by_id.remove(&subscription.id);
+        let id = subscription.id.clone();
+        self.free_id(&id, link);
         Progress::Asked(Answer::Link(link))
     }
 }
@@ -145,8 +195,47 @@ impl Adapter {
         if self.subscriptions.by_id.contains_key(&id) {
             return Err(Fault::Exists("subscription", id));
         }
-        let from = self.destinations.find(frame, "destination")?;
-        let mut spec = dialect::consumer(frame, &from, &self.user, self.is_nameless)?;
+        let from = self.destination_of(frame)?;
+        let (sources, options) = dialect::sources(&self.names, &from)?;
+        let patterns = sources.iter().filter(|source| source.is_queue_pattern).count();
+        if self.subscriptions.watches.len() + patterns > MAX_WATCHES {
+            let advice = "a connection has 100 wildcards for queues at most";
+            return Err(Fault::value("destination", destination, advice));
+        }
+        let is_part = sources.len() > 1 || patterns > 0;
+        let read = |source| self.read_part(frame, &id, is_part, (source, &options));
+        let parts = sources.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        for (source, (subscription, spec)) in sources.into_iter().zip(parts) {
+            let (conn, link) = (self.conn, self.subscriptions.add(subscription));
+            if source.is_queue_pattern {
+                let watch = Watch { is_topic: false, pattern: source.address.name, of_consumers: false };
+                commands.push(Command::Watch { conn, link, watch: Some(Box::new(watch)) });
+                self.subscriptions.watches.insert(link, spec);
+            } else {
+                commands.push(Command::OpenConsumer { conn, link, spec: Box::new(spec) });
+            }
+            if !is_part {
+                return Ok(Progress::Asked(Answer::Link(link)));
+            }
+            self.receipts.push_part(Answer::Link(link), frame);
+        }
+        Ok(Progress::Done)
+    }
+
+    /// The subscription to one of the places that a SUBSCRIBE names.
+    fn read_part(
+        &self,
+        frame: &Frame,
+        id: &str,
+        is_part: bool,
+        (source, options): (&Source, &ConsumerOptions),
+    ) -> Result<(Subscription, ConsumerSpec), Fault> {
+        let written = required(frame, "destination")?;
+        let mut spec = dialect::consumer(frame, (source, options), &self.user, self.is_nameless)?;
+        if is_part && (spec.browse || spec.durable.is_some() || spec.sharing.is_some()) {
+            let advice = "a browser and a subscription with a name have one destination: subscribe to each";
+            return Err(Fault::value("destination", written, advice));
+        }
         let mode = match frame.header("ack").unwrap_or("auto") {
             _ if spec.browse => Mode::Browse,
             "auto" => Mode::Auto,
@@ -156,23 +245,24 @@ impl Adapter {
         };
         spec.presettled = matches!(mode, Mode::Auto | Mode::Browse);
         let subscription = Subscription {
-            id: id.clone(),
-            destination: destination.to_owned(),
-            is_topic: !from.is_queue,
+            id: id.to_owned(),
+            destination: if is_part {
+                text_of(&destination_at(source.address.clone()))
+            } else {
+                written.to_owned()
+            },
+            is_topic: dialect::is_topic(source),
             mode,
             consumer: None,
+            is_part,
+            is_found: false,
             open: BTreeMap::new(),
             delivered: 0,
             limit: 0,
-            prefetch: dialect::prefetch(frame)?,
+            prefetch: dialect::prefetch(frame, options)?,
             durable: spec.durable.clone(),
         };
-        let link = self.subscriptions.next_link();
-        self.subscriptions.by_id.insert(id, link);
-        self.subscriptions.by_place.extend(subscription.places().map(|place| (place, link)));
-        self.subscriptions.all.insert(link, subscription);
-        commands.push(Command::OpenConsumer { conn: self.conn, link, spec: Box::new(spec) });
-        Ok(Progress::Asked(Answer::Link(link)))
+        Ok((subscription, spec))
     }
 
     /// Programs for RabbitMQ name a temporary queue as reply-to, and expect its messages without a SUBSCRIBE.
@@ -196,6 +286,35 @@ impl Adapter {
         self.answered(Answer::Link(link));
     }
 
+    /// Ends the subscription that has this link, once all of its parts have begun.
+    fn close_all_parts(
+        &mut self,
+        link: LinkNo,
+        mode: CloseMode,
+        frame: &Frame,
+        commands: &mut Vec<Command>,
+    ) -> Progress {
+        let subscriptions = &mut self.subscriptions;
+        let Some(part) = subscriptions.all.get(&link).filter(|it| it.is_part) else {
+            return subscriptions.close(link, mode, commands);
+        };
+        let links: Vec<_> = subscriptions.links_of(&part.id).collect();
+        let is_opening = |link: &LinkNo| match subscriptions.watches.contains_key(link) {
+            true => self.receipts.awaits(Answer::Link(*link)),
+            false => subscriptions.all.get(link).is_some_and(|part| part.consumer.is_none()),
+        };
+        if links.iter().any(is_opening) {
+            return Progress::Later;
+        }
+        subscriptions.stop_watching(self.conn, |link| links.contains(link), commands);
+        for link in links {
+            if let Progress::Asked(answer) = subscriptions.close(link, mode, commands) {
+                self.receipts.push_part(answer, frame);
+            }
+        }
+        Progress::Done
+    }
+
     /// With the headers that made it, a durable subscription is deleted, whether the client is attached to it or not.
     pub(crate) fn on_unsubscribe(
         &mut self,
@@ -213,11 +332,8 @@ impl Adapter {
         };
         let deletes = durable.is_some() || is_durable_queue(frame);
         if let Some(link) = attached {
-            return Ok(subscriptions.close(
-                link,
-                if deletes { CloseMode::Close } else { CloseMode::Detach },
-                commands,
-            ));
+            let mode = if deletes { CloseMode::Close } else { CloseMode::Detach };
+            return Ok(self.close_all_parts(link, mode, frame, commands));
         }
         let name = durable.map(str::to_owned).or_else(|| queue_name(frame, &self.user)).filter(|_| deletes);
         let name = name.ok_or_else(|| Fault::Unknown("subscription", id.unwrap_or_default().to_owned()))?;

@@ -30,8 +30,14 @@ struct World {
 
 fn adapter(conn: u64) -> Adapter {
     let unfinished = Budget::new(1 << 20);
-    let config =
-        AdapterConfig { anonymous: true, open_timeout_ms: None, max_frame: 1 << 16, unfinished, seed: 1 };
+    let config = AdapterConfig {
+        anonymous: true,
+        open_timeout_ms: None,
+        max_frame: 1 << 16,
+        unfinished,
+        seed: 1,
+        wall_clock: || 0,
+    };
     Adapter::new(ConnId(conn), Arc::new(config), "test".into(), NOW.mono)
 }
 

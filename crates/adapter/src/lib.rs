@@ -4,6 +4,7 @@
 //! must never know a protocol, a socket or the engine.
 
 mod draft;
+pub mod schedule;
 pub mod trail;
 
 pub use draft::*;

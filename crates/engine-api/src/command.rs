@@ -168,6 +168,8 @@ pub struct ConsumerSpec {
     pub presettled: bool,
     /// A durable subscription of this name, owned by the client (AM-5).
     pub durable: Option<String>,
+    /// If the address turns out to be a queue, the consumer reads that, and needs no durable subscription (AM-5).
+    pub may_be_queue: bool,
     /// Other consumers share the subscription (AM-4).
     pub sharing: Option<Sharing>,
     /// Treatment of a durable subscription that exists with another definition.
@@ -220,6 +222,7 @@ impl ConsumerSpec {
             browse: false,
             presettled: false,
             durable: None,
+            may_be_queue: false,
             sharing: None,
             if_other: IfOther::Redefine,
             expiry: Expiry::default(),

@@ -1,8 +1,8 @@
 //! The properties of an event that selectors see: those of the message as it was published, read where it lies
 //! (FIL-3), and those of a dead letter's header (DLQ-3).
 
-use postroad_amqp_codec::message::ValueRef;
-use postroad_model::message::Message;
+use postroad_amqp_codec::message::{ValueRef, find_in_map};
+use postroad_model::message::{Message, UNTYPED};
 use postroad_record::{DeadLetter, HeaderValue, StoredEvent};
 use postroad_selector::{LIKE_WEIGHT, Properties, Value};
 
@@ -30,6 +30,10 @@ impl Properties for View<'_> {
                 .dead_letter(identifier)
                 .unwrap_or_else(|| value(self.message.application_property(identifier))),
         }
+    }
+
+    fn converts_texts(&self) -> bool {
+        self.message.annotations().is_some_and(|all| find_in_map(all, UNTYPED).is_some())
     }
 }
 

@@ -167,7 +167,7 @@ fn bad(whole: &str, why: &str) -> Refusal {
 }
 
 /// Decodes `%HH`; a `%` that two hex digits do not follow is itself (ADR-5).
-fn unescape(text: &str) -> String {
+pub(crate) fn unescape(text: &str) -> String {
     if !text.contains('%') {
         return text.to_owned();
     }

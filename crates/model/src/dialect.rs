@@ -1,6 +1,23 @@
-//! The dialect of a listener.
+//! The dialect of a listener, and the names of ActiveMQ and Artemis (DIA-1 to DIA-7).
 
+use crate::address::{Address, Kind};
+use crate::name::{MAX_NAME_BYTES, is_in_queue_names, shorten};
+use crate::refusal::{Code, Refusal};
+use postroad_topics::{DOTTED, has_wildcards};
 use serde::{Deserialize, Serialize};
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+/// The prefix of ActiveMQ's advisory topics.
+pub const ADVISORY: &str = "ActiveMQ.Advisory.";
+/// ActiveMQ's name for the dead-letter queue.
+pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
+/// Destinations in a composite one.
+pub const MAX_PARTS: usize = 100;
+/// Queues from which one consumer with a wildcard takes at most.
+pub const MAX_QUEUES: usize = 1_000;
+/// The log's line for a name that [`Names::misses_dialect`].
+pub const MISSING: &str = "a client uses a name of ActiveMQ or Artemis, which has another meaning here: set dialect = \"activemq\" on its listener";
 
 /// The way in which the clients of a listener write the names of queues and topics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,4 +28,343 @@ pub enum Dialect {
     Postroad,
     /// The names of ActiveMQ and Artemis.
     ActiveMq,
+}
+
+/// Whether a name has ActiveMQ's wildcards.
+#[must_use]
+pub fn is_pattern(name: &str) -> bool {
+    name.split('.').any(|level| matches!(level, "*" | ">"))
+}
+
+/// The topic whose publications the queue `Consumer.NAME.VirtualTopic.TOPIC` gets (OW-14).
+#[must_use]
+pub fn virtual_topic(queue: &str) -> Option<&str> {
+    let (_, topic) = queue.strip_prefix("Consumer.")?.split_once('.')?;
+    topic.starts_with("VirtualTopic.").then_some(topic)
+}
+
+/// The names between the commas of a composite destination, each once.
+///
+/// # Errors
+/// `BAD_ADDRESS` for none, or more than [`MAX_PARTS`].
+pub fn split(whole: &str) -> Result<Vec<&str>, Refusal> {
+    let mut names = Vec::new();
+    for name in whole.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+        if names.len() <= MAX_PARTS && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    if (1..=MAX_PARTS).contains(&names.len()) {
+        return Ok(names);
+    }
+    Err(refusal(Code::BadAddress, whole, &format!("must name 1 to {MAX_PARTS} destinations")))
+}
+
+/// Whether a consumer goes on without a queue that its wildcard has found.
+#[must_use]
+pub const fn is_passed_over(code: Code) -> bool {
+    matches!(code, Code::NotAuthorized | Code::Deleted | Code::UnknownQueue | Code::GetInhibited)
+}
+
+/// A topic as a client of the dialect has written it.
+#[must_use]
+pub fn topic_as_written(topic: &str) -> String {
+    topic.replace("%2B", "+").replace("%23", "#")
+}
+
+/// The names of one connection.
+#[derive(Clone, Debug, Default)]
+pub struct Names {
+    /// The queue that [`DEAD_LETTERS`] means; `None` in Postroad's own dialect.
+    dead_letters: Option<Arc<str>>,
+    /// The log has said that the client seems to need the dialect.
+    is_reported: bool,
+}
+
+/// The place of a consumer, or one of them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Source {
+    /// A queue, a topic or a filter of topics.
+    pub address: Address,
+    /// The topic that is to fill the queue.
+    pub virtual_topic: Option<String>,
+    /// The address has wildcards, and means all queues that match.
+    pub is_queue_pattern: bool,
+}
+
+/// ActiveMQ's destination options.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsumerOptions {
+    /// `consumer.exclusive`.
+    pub exclusive: bool,
+    /// `consumer.noLocal`.
+    pub no_local: bool,
+    /// `consumer.priority`.
+    pub priority: Option<i32>,
+    /// `consumer.prefetchSize`.
+    pub prefetch: Option<u64>,
+    /// `consumer.selector`.
+    pub selector: Option<String>,
+}
+
+impl Names {
+    /// The names of a listener's client. `dead_letters` is the queue that [`DEAD_LETTERS`] means.
+    #[must_use]
+    pub fn new(dialect: Dialect, dead_letters: &Arc<str>) -> Self {
+        let dead_letters = (dialect == Dialect::ActiveMq).then(|| Arc::clone(dead_letters));
+        Self { dead_letters, is_reported: false }
+    }
+
+    /// Whether the client writes the names of ActiveMQ and Artemis.
+    #[must_use]
+    pub const fn is_activemq(&self) -> bool {
+        self.dead_letters.is_some()
+    }
+
+    /// Whether a queue is the broker's dead-letter queue, which no wildcard matches.
+    #[must_use]
+    pub fn is_dead_letter_queue(&self, queue: &str) -> bool {
+        self.dead_letters.as_deref() == Some(queue)
+    }
+
+    /// True for the connection's first name that has a meaning in ActiveMQ or Artemis which it lacks on this listener.
+    pub fn misses_dialect(&mut self, text: &str) -> bool {
+        if self.is_reported || self.is_activemq() {
+            return false;
+        }
+        let name = kind_and_name(text, None).1;
+        self.is_reported = name.contains(',')
+            || is_pattern(name)
+            || name.ends_with(".#")
+            || name.contains("?consumer.")
+            || name.starts_with("ActiveMQ.")
+            || name.starts_with("VirtualTopic.")
+            || virtual_topic(name).is_some()
+            || name.split_once("::").is_some_and(|(address, queue)| address == queue);
+        self.is_reported
+    }
+
+    /// The addresses to which a client of the dialect sends. `kind` is what its protocol says.
+    ///
+    /// # Errors
+    /// `BAD_ADDRESS`, or `NOT_SUPPORTED` for wildcards and advisory topics.
+    pub fn targets(&self, text: &str, kind: Option<Kind>) -> Result<Vec<Address>, Refusal> {
+        let (sources, _) = self.read(text, kind)?;
+        if sources.iter().any(|it| it.is_queue_pattern || it.address.name.starts_with(DOTTED)) {
+            let why = "has wildcards, which only consumers may write: name the destinations";
+            return Err(refusal(Code::NotSupported, text, why));
+        }
+        Ok(sources.into_iter().map(|source| source.address).collect())
+    }
+
+    /// The places from which a client of the dialect receives. A topic is left out if one of the wildcards has it, too.
+    ///
+    /// # Errors
+    /// `BAD_ADDRESS`, or `NOT_SUPPORTED` for advisory topics and for wildcards that this broker lacks.
+    pub fn sources(&self, text: &str, kind: Option<Kind>) -> Result<(Vec<Source>, ConsumerOptions), Refusal> {
+        let (mut sources, options) = self.read(text, kind)?;
+        let names = sources.iter().map(|it| &it.address.name);
+        let filters: Vec<String> = names.filter(|name| name.starts_with(DOTTED)).cloned().collect();
+        sources.retain(|Source { address: Address { kind, name, .. }, .. }| {
+            *kind != Some(Kind::Topic)
+                || has_wildcards(name)
+                || !filters.iter().any(|filter| postroad_topics::matches(filter, name))
+        });
+        Ok((sources, options))
+    }
+
+    fn read(&self, text: &str, kind: Option<Kind>) -> Result<(Vec<Source>, ConsumerOptions), Refusal> {
+        let (names, options, others) = match text.split_once('?') {
+            Some((names, query)) => read_options(text, query).map(|(ours, others)| (names, ours, others))?,
+            None => (text, ConsumerOptions::default(), String::new()),
+        };
+        let (kind, mut sources) = (kind_and_name(names, kind).0, Vec::new());
+        for name in split(names)? {
+            let source = self.source(&format!("{name}{others}"), kind)?;
+            if !sources.contains(&source) {
+                sources.push(source);
+            }
+        }
+        Ok((sources, options))
+    }
+
+    fn source(&self, text: &str, kind: Option<Kind>) -> Result<Source, Refusal> {
+        let plain = |address| Source { address, virtual_topic: None, is_queue_pattern: false };
+        let (kind, name) = kind_and_name(text, kind);
+        if ["$", "channel://", "topic-object://", "queue:///"].iter().any(|own| name.starts_with(own)) {
+            return Address::parse(name, kind).map(plain);
+        }
+        if name.starts_with(ADVISORY) {
+            let why = "is an advisory topic, which only clients of OpenWire get: ask the REST interface";
+            return Err(refusal(Code::NotSupported, name, why));
+        }
+        if let Some((address, queue)) = name.split_once("::") {
+            let mut source = self.queue(Address::parse(queue, Some(Kind::Queue))?);
+            if address != queue || kind == Some(Kind::Topic) {
+                source.virtual_topic = Some(topics(address)?);
+            }
+            return Ok(source);
+        }
+        let has_any = name.split('.').any(|level| level == "#");
+        if kind == Some(Kind::Topic) || (kind.is_none() && (has_any || has_wildcards(name))) {
+            return Address::parse(&topics(name)?, Some(Kind::Topic)).map(plain);
+        }
+        let Some(pattern) = pattern(name)? else {
+            return Address::parse(name, kind).map(|it| self.queue(it));
+        };
+        if pattern.len() > MAX_NAME_BYTES || pattern.contains(['@', '?']) || virtual_topic(&pattern).is_some()
+        {
+            let why = "can't have wildcards: name the queues, with commas between them";
+            return Err(refusal(Code::NotSupported, name, why));
+        }
+        let name = escaped(&pattern, |c| is_in_queue_names(c) || matches!(c, '*' | '>'));
+        let address = Address { kind: Some(Kind::Queue), name, ..Address::default() };
+        Ok(Source { is_queue_pattern: true, ..plain(address) })
+    }
+
+    fn queue(&self, mut address: Address) -> Source {
+        let is_here = address.broker.is_none();
+        let topic = virtual_topic(&address.name).filter(|_| is_here).map(escaped_topic);
+        address.name = match &self.dead_letters {
+            Some(queue) if is_here && address.name == DEAD_LETTERS => queue.to_string(),
+            _ => escaped(&address.name, is_in_queue_names),
+        };
+        address.kind = address.kind.or(topic.as_ref().map(|_| Kind::Queue));
+        Source { address, virtual_topic: topic, is_queue_pattern: false }
+    }
+}
+
+/// Takes the prefix off that names a kind.
+fn kind_and_name(text: &str, kind: Option<Kind>) -> (Option<Kind>, &str) {
+    let prefixes = [
+        ("queue://", Kind::Queue),
+        ("topic://", Kind::Topic),
+        ("/queue/", Kind::Queue),
+        ("/topic/", Kind::Topic),
+    ];
+    let found =
+        prefixes.into_iter().find_map(|(prefix, kind)| Some((Some(kind), text.strip_prefix(prefix)?)));
+    found.filter(|_| !text.starts_with("queue:///")).unwrap_or((kind, text))
+}
+
+/// The pattern that a name with wildcards is. Artemis writes `#` where ActiveMQ writes `>`.
+fn pattern(name: &str) -> Result<Option<String>, Refusal> {
+    let name = match name.strip_suffix('#').filter(|head| head.is_empty() || head.ends_with('.')) {
+        Some(head) => format!("{head}>"),
+        None => name.to_owned(),
+    };
+    if name.split('.').any(|level| level == "#") {
+        let why = "has # before its last level: write * for each level, or # at the end";
+        return Err(refusal(Code::NotSupported, &name, why));
+    }
+    Ok(is_pattern(&name).then_some(name))
+}
+
+/// The topic or filter for a name. Wildcards between slashes keep their meaning.
+fn topics(name: &str) -> Result<String, Refusal> {
+    if has_wildcards(name) {
+        return Ok(name.to_owned());
+    }
+    Ok(pattern(name)?.map_or_else(|| escaped_topic(name), |it| format!("{DOTTED}{}", escaped_topic(&it))))
+}
+
+fn escaped_topic(name: &str) -> String {
+    escaped(name, |c| !matches!(c, '+' | '#'))
+}
+
+/// The name with `%HH` for each byte of a character that is not allowed.
+fn escaped(name: &str, is_allowed: impl Fn(char) -> bool) -> String {
+    let mut text = String::with_capacity(name.len());
+    for c in name.chars() {
+        if is_allowed(c) {
+            text.push(c);
+            continue;
+        }
+        for byte in c.encode_utf8(&mut [0; 4]).bytes() {
+            // Invariant: writing to a String can't fail.
+            let _ = write!(text, "%{byte:02X}");
+        }
+    }
+    text
+}
+
+/// The options of a consumer, and the rest of the query with its `?`.
+fn read_options(whole: &str, query: &str) -> Result<(ConsumerOptions, String), Refusal> {
+    let (mut options, mut others) = (ConsumerOptions::default(), String::new());
+    for pair in query.split('&') {
+        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let bad = |what| refusal(Code::BadAddress, whole, &format!("can't be used: {} {what}", shorten(key)));
+        let flag = || value.to_ascii_lowercase().parse::<bool>().map_err(|_| bad("is true or false"));
+        let no_number = |_| bad("is a whole number");
+        match key {
+            "consumer.exclusive" | "exclusive" => options.exclusive = flag()?,
+            "consumer.noLocal" => options.no_local = flag()?,
+            "consumer.priority" | "consumer-priority" => {
+                options.priority = Some(value.parse().map_err(no_number)?);
+            }
+            "consumer.prefetchSize" => options.prefetch = Some(value.parse().map_err(no_number)?),
+            "consumer.selector" => {
+                options.selector = Some(crate::address::unescape(&value.replace('+', " ")));
+            }
+            // A new subscription always begins with the retained publications.
+            "consumer.dispatchAsync" | "consumer.retroactive" => _ = flag()?,
+            "consumer.maximumPendingMessageLimit" if matches!(value, "0" | "-1") => {}
+            _ if key.starts_with("consumer.") => return Err(bad("is not supported: leave it out")),
+            _ => others = format!("{others}{}{pair}", if others.is_empty() { '?' } else { '&' }),
+        }
+    }
+    Ok((options, others))
+}
+
+fn refusal(code: Code, name: &str, why: &str) -> Refusal {
+    Refusal::new(code, shorten(name), format!("'{}' {why}", shorten(name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sources(text: &str, kind: Option<Kind>) -> Result<Vec<String>, Code> {
+        let names = Names::new(Dialect::ActiveMq, &"DLQ".into());
+        let shown = |it: Source| match (it.virtual_topic, it.is_queue_pattern) {
+            (Some(topic), _) => format!("{} from {topic}", it.address),
+            (None, true) => format!("all {}", it.address.name),
+            (None, false) => it.address.to_string(),
+        };
+        let (sources, _) = names.sources(text, kind).map_err(|refusal| refusal.code)?;
+        Ok(sources.into_iter().map(shown).collect())
+    }
+
+    #[test]
+    fn names_of_activemq_and_artemis_become_addresses() {
+        let (queue, topic) = (Some(Kind::Queue), Some(Kind::Topic));
+        for (text, kind, expected) in [
+            ("a, b,/topic/c,queue://a", queue, &["queue:///a", "queue:///b", "topic://c"][..]),
+            ("topic://a.*,a.b,c", None, &["topic://+/$dots/a.*", "topic://c"]),
+            ("a.#", None, &["topic://+/$dots/a.>"]),
+            ("a.#", queue, &["all a.>"]),
+            ("a/+/b", topic, &["topic://a/+/b"]),
+            ("sms.+49", topic, &["topic://sms.%2B49"]),
+            ("a b|c%40d", queue, &["queue:///a%2520b%257Cc%2540d"]),
+            ("a@site?consumer.exclusive=true&priority=3", queue, &["queue:///a@site?priority=3"]),
+            ("a::a", None, &["queue:///a"]),
+            ("t::q", queue, &["queue:///q from t"]),
+            ("channel://c::o", None, &["channel://c::o"]),
+            ("Consumer.A.VirtualTopic.X", None, &["queue:///Consumer.A.VirtualTopic.X from VirtualTopic.X"]),
+            ("ActiveMQ.DLQ", queue, &["queue:///DLQ"]),
+        ] {
+            assert_eq!(sources(text, kind).unwrap(), expected, "{text}");
+        }
+        for (text, code) in [
+            ("a.#.b", Code::NotSupported),
+            ("ActiveMQ.Advisory.Queue", Code::NotSupported),
+            ("Consumer.*.VirtualTopic.X", Code::NotSupported),
+            (" , ", Code::BadAddress),
+            ("a::", Code::BadAddress),
+            ("a?consumer.priority=high", Code::BadAddress),
+            ("a?consumer.maximumPendingMessageLimit=5", Code::BadAddress),
+        ] {
+            assert_eq!(sources(text, queue), Err(code), "{text}");
+        }
+    }
 }

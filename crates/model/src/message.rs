@@ -17,10 +17,19 @@ use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
 /// The property with which ActiveMQ's clients ask for a later delivery, in milliseconds (QU-8).
 const DELAY: &str = "AMQ_SCHEDULED_DELAY";
-/// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapter of OpenWire takes them out (QU-10).
+/// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapters of OpenWire, AMQP and STOMP take them out (QU-10).
 const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
+/// The beginning of the names of Artemis' properties.
+const ARTEMIS_PREFIX: &str = "_AMQ_";
+/// The property with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
+const DELIVERY_TIME: &str = "_AMQ_SCHED_DELIVERY";
+/// The beginning of an [`Incoming::message_id`] that is made of Artemis' property `_AMQ_DUPL_ID`. Every store recognises it (DUP-12).
+pub const DUPLICATE_ID: &str = "_AMQ_DUPL_ID=";
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
 const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
+
+/// The annotation of a message whose protocol has only texts for properties. Selectors read numbers and truth values in them.
+pub const UNTYPED: &str = "x-opt-untyped";
 
 /// The annotation in which JMS clients write the kind of a message, and its value for bytes.
 const JMS_TYPE: &str = "x-opt-jms-msg-type";
@@ -356,7 +365,7 @@ pub struct Incoming {
     pub to: Option<String>,
     /// The kind of `to`, as `x-opt-jms-dest` gives it (ADR-6).
     pub to_kind: Option<Kind>,
-    /// Properties: the message-id as text.
+    /// Properties: the message-id as text, or the duplicate id behind [`DUPLICATE_ID`].
     pub message_id: Option<String>,
     /// Annotations or properties: when it is to be delivered at the earliest (QU-8).
     pub delay: Option<Delay>,
@@ -368,6 +377,8 @@ pub struct Incoming {
     pub report: ReportOptions,
     /// Its sender waits for no answer, so it is a dead letter if it is refused (RES-10).
     pub is_unanswered: bool,
+    /// Its sender has named no kind. The queue in `to` is a topic if only a topic has that name (ADR-6).
+    pub may_mean_topic: bool,
 }
 
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
@@ -432,7 +443,8 @@ impl Incoming {
             );
             return Err(Refusal::new(Code::MsgTooBig, "message", text));
         }
-        let Asks { may_retain, asks_for_reports, has_delay } = check_maps(sent, sections, trusted)?;
+        let Asks { may_retain, asks_for_reports, has_delay, is_of_artemis } =
+            check_maps(sent, sections, trusted)?;
         let header = match sections.header {
             Some(span) => Header::read(sent, span).map_err(bad_message)?,
             None => Header::default(),
@@ -448,6 +460,9 @@ impl Incoming {
         };
         // At a neighbour the message has waited already.
         let delay = if has_delay && !trusted { delay.or(delay_of(&message)?) } else { delay };
+        let (duplicate_id, time) =
+            if is_of_artemis && !trusted { of_artemis(&message) } else { (None, None) };
+        let delay = delay.or(time);
         let expiry = properties.as_ref().and_then(PropertiesRef::absolute_expiry_time);
         let message_id = properties.as_ref().and_then(PropertiesRef::message_id);
         let retain = noted.retain || (may_retain && RETAINS.into_iter().any(|name| is_set(&message, name)));
@@ -462,19 +477,21 @@ impl Incoming {
             absolute_expiry: expiry.and_then(|at| u64::try_from(at).ok()),
             to: properties.as_ref().and_then(PropertiesRef::to).map(str::to_owned),
             to_kind,
-            message_id: message_id.map(id_text),
+            message_id: duplicate_id.or_else(|| message_id.map(id_text)),
             delay,
             repeat: None,
             retain,
             report,
             is_unanswered: false,
+            may_mean_topic: false,
         })
     }
 }
 
 /// A message whose sections are none.
 #[allow(clippy::needless_pass_by_value)] // as what `map_err` hands on
-pub(crate) fn bad_message(error: DecodeError) -> Refusal {
+#[must_use]
+pub fn bad_message(error: DecodeError) -> Refusal {
     let text = format!("the message can't be read as AMQP 1.0 message sections: {error}");
     Refusal::new(Code::BadMessage, "message", text)
 }
@@ -490,11 +507,25 @@ fn is_set(message: &Message, name: &str) -> bool {
 /// The delay that [`DELAY`] asks for. JMS reads a text of digits as a number, too.
 #[cold]
 fn delay_of(message: &Message) -> Result<Option<Delay>, Refusal> {
-    let value = match message.application_property(DELAY).unwrap_or(ValueRef::Null) {
+    Ok(milliseconds(message, DELAY)?.map(Delay::For))
+}
+
+fn milliseconds(message: &Message, name: &'static str) -> Result<Option<u64>, Refusal> {
+    let value = match message.application_property(name).unwrap_or(ValueRef::Null) {
         ValueRef::Text(text) => text.parse().map_or(ValueRef::Text(text), ValueRef::Uint),
         value => value,
     };
-    Ok(annotations::milliseconds(DELAY, value)?.filter(|ms| *ms > 0).map(Delay::For))
+    Ok(annotations::milliseconds(name, value)?.filter(|ms| *ms > 0))
+}
+
+/// The duplicate id and the delivery time of a message for Artemis.
+#[cold]
+fn of_artemis(message: &Message) -> (Option<String>, Option<Delay>) {
+    let id = message.application_property(DUPLICATE_ID.trim_end_matches('='));
+    let id = id.filter(|id| !matches!(id, ValueRef::Null | ValueRef::Text("")));
+    // A value that is no time is an ordinary property.
+    let time = milliseconds(message, DELIVERY_TIME).ok().flatten();
+    (id.map(|id| format!("{DUPLICATE_ID}{}", id_text(id))), time.map(Delay::Until))
 }
 
 /// Application properties of a message that the broker has to read.
@@ -504,6 +535,7 @@ struct Asks {
     may_retain: bool,
     asks_for_reports: bool,
     has_delay: bool,
+    is_of_artemis: bool,
 }
 
 /// Checks what consumers will read of the message besides its body.
@@ -521,6 +553,7 @@ fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<
             repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
             asks.has_delay |= key == DELAY.as_bytes();
         }
+        asks.is_of_artemis |= key.starts_with(ARTEMIS_PREFIX.as_bytes());
         asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
         asks.asks_for_reports |=
             key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
@@ -528,7 +561,7 @@ fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<
     .map_err(bad_message)?;
     let Some(name) = repeats else { return Ok(asks) };
     let text = format!(
-        "the property {name} asks for repeated deliveries, which this broker makes only for clients of OpenWire: send the message each time"
+        "the property {name} asks for repeated deliveries, which this broker makes only for clients of OpenWire, AMQP and STOMP: send the message each time"
     );
     Err(Refusal::new(Code::NotSupported, name, text))
 }

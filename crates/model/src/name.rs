@@ -18,8 +18,12 @@ pub fn check_queue_name(name: &str) -> Result<(), Refusal> {
     if name.contains("::") {
         return Err(bad(name, "'::' separates a channel from a named object and can't be part of a name"));
     }
-    let allowed = |c: char| c.is_alphanumeric() || "._-/%:$~(),;=".contains(c);
-    first_bad(name, allowed)
+    first_bad(name, is_in_queue_names)
+}
+
+/// Whether the name of a queue may have this character.
+pub(crate) fn is_in_queue_names(c: char) -> bool {
+    c.is_alphanumeric() || "._-/%:$~(),;=".contains(c)
 }
 
 /// Longest name of a broker in bytes.

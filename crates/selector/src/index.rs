@@ -193,7 +193,11 @@ impl<K: Ord + Clone> SelectorIndex<K> {
     ) -> impl Iterator<Item = &'i Group<K>> {
         self.identifiers
             .iter()
-            .filter_map(|filed| filed.under(properties.property(&filed.name)))
+            .flat_map(|filed| {
+                let value = properties.property(&filed.name);
+                [filed.under(value), filed.under_spelled(value, properties)]
+            })
+            .flatten()
             .flat_map(|g| &g.0)
     }
 
@@ -242,6 +246,15 @@ impl<K> Filed<K> {
             Value::Bool(false) => Some(&self.false_),
             Value::Null | Value::Opaque => None,
         }
+    }
+
+    /// The selectors that compare a text as the number or truth value that it spells.
+    fn under_spelled<P: Properties + ?Sized>(&self, value: Value<'_>, properties: &P) -> Option<&Groups<K>> {
+        let has_only_texts = self.numbers.is_empty() && self.false_.0.is_empty() && self.true_.0.is_empty();
+        if has_only_texts || !matches!(value, Value::Text(_)) {
+            return None;
+        }
+        self.under(Some(value.typed(properties)).filter(|typed| *typed != value)?)
     }
 
     /// Everything that is filed here, in no order that could be relied on.

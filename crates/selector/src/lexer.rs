@@ -17,6 +17,8 @@ pub(crate) enum Token {
     Number(Number),
     /// A sign.
     Sign(Sign),
+    /// The prefix `convert_string_expressions:` of ActiveMQ and Artemis.
+    Convert,
     /// Behind the last token.
     End,
 }
@@ -106,6 +108,15 @@ impl<'s> Lexer<'s> {
         let word = self.take(length);
         if let Some(&keyword) = Keyword::ALL.iter().find(|k| k.text().eq_ignore_ascii_case(word)) {
             return Ok(Token::Keyword(keyword));
+        }
+        if word == "convert_string_expressions" && self.rest.starts_with(':') {
+            self.take(1);
+            return Ok(Token::Convert);
+        }
+        if word == "hyphenated_props" && self.rest.starts_with(':') {
+            let advice =
+                "leave hyphenated_props: out, and put names with hyphens in double quotes, as in \"a-b\"";
+            return Err(SyntaxError::new(column, advice));
         }
         let mut behind = self.rest.chars();
         if behind.next() == Some('.') && behind.next().is_some_and(is_start) {
@@ -203,6 +214,7 @@ impl std::fmt::Display for Token {
             Token::Text(_) => f.write_str("a text"),
             Token::Number(_) => f.write_str("a number"),
             Token::Sign(sign) => f.write_str(sign.text()),
+            Token::Convert => f.write_str("convert_string_expressions:"),
             Token::End => f.write_str("the end"),
         }
     }

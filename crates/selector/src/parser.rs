@@ -116,6 +116,14 @@ struct Parser<'s> {
 
 impl Parser<'_> {
     fn disjunction(&mut self) -> Result<Operand, SyntaxError> {
+        let column = self.column;
+        if !self.accept(&Token::Convert)? {
+            return self.alternatives();
+        }
+        Ok(Operand::of(column, Condition::Converting(Box::new(self.alternatives()?.into_condition()?))))
+    }
+
+    fn alternatives(&mut self) -> Result<Operand, SyntaxError> {
         let first = self.conjunction()?;
         if self.token != Token::Keyword(Keyword::Or) {
             return Ok(first);

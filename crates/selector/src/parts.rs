@@ -11,8 +11,8 @@ pub(crate) fn parts(source: &str) -> Vec<&str> {
             Token::End => break,
             Token::Sign(Sign::Open) => depth += 1,
             Token::Sign(Sign::Close) => depth = depth.saturating_sub(1),
-            Token::Keyword(_) if depth > 0 => {}
-            Token::Keyword(Keyword::Or) => return vec![source.trim()],
+            Token::Keyword(_) | Token::Convert if depth > 0 => {}
+            Token::Keyword(Keyword::Or) | Token::Convert => return vec![source.trim()],
             Token::Keyword(Keyword::Between) => between = true,
             // The first AND behind BETWEEN belongs to it.
             Token::Keyword(Keyword::And) if !std::mem::take(&mut between) => cuts.push(column - 1),

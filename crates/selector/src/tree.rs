@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use crate::like::Pattern;
 use crate::selector::LIKE_WEIGHT;
-use crate::value::{Properties, Value};
+use crate::value::{Converting, Properties, Value};
 
 /// The name of a property or header field.
 pub(crate) type Name = Box<str>;
@@ -67,6 +67,8 @@ pub(crate) enum Condition {
     Constant(bool),
     Identifier(Name),
     Not(Box<Condition>),
+    /// The condition behind `convert_string_expressions:`.
+    Converting(Box<Condition>),
     /// Two or more, none of them an `And`.
     And(Box<[Condition]>),
     /// Two or more, none of them an `Or`.
@@ -129,14 +131,21 @@ impl Term {
         }
     }
 
+    /// The term's value where a number or a truth value may be needed. A literal text stays a text.
+    fn typed<'v, P: Properties + ?Sized>(&self, value: Value<'v>, properties: &P) -> Value<'v> {
+        if matches!(self, Term::Identifier(_)) { value.typed(properties) } else { value }
+    }
+
     fn value<'v, P: Properties + ?Sized>(&'v self, properties: &'v P) -> Value<'v> {
         match self {
             Term::Literal(literal) => literal.value(),
             Term::Identifier(name) => properties.property(name),
-            Term::Signed { negative, operand } => signed(*negative, operand.value(properties)),
+            Term::Signed { negative, operand } => {
+                signed(*negative, operand.value(properties).typed(properties))
+            }
             Term::Chain { first, rest } => {
-                rest.iter().fold(first.value(properties), |left, (operator, right)| {
-                    operator.apply(left, right.value(properties))
+                rest.iter().fold(first.value(properties).typed(properties), |left, (operator, right)| {
+                    operator.apply(left, right.value(properties).typed(properties))
                 })
             }
             Term::Condition(condition) => condition.evaluate(properties).map_or(Value::Null, Value::Bool),
@@ -228,6 +237,10 @@ impl Comparison {
         }
     }
 
+    const fn is_equality(self) -> bool {
+        matches!(self, Comparison::Equal | Comparison::NotEqual)
+    }
+
     fn accepts_equality(self, equal: bool) -> bool {
         match self {
             Comparison::Equal => equal,
@@ -260,7 +273,7 @@ impl Condition {
             Condition::Constant(_) => 0,
             Condition::Identifier(_) | Condition::In { .. } | Condition::IsNull { .. } => 1,
             Condition::Like { .. } => LIKE_WEIGHT + 1,
-            Condition::Not(inner) => inner.weight(),
+            Condition::Not(inner) | Condition::Converting(inner) => inner.weight(),
             Condition::And(parts) | Condition::Or(parts) => {
                 parts.iter().map(|part| part.weight().max(1)).sum()
             }
@@ -275,7 +288,8 @@ impl Condition {
     pub(crate) fn evaluate<P: Properties + ?Sized>(&self, properties: &P) -> Option<bool> {
         match self {
             Condition::Constant(value) => Some(*value),
-            Condition::Identifier(name) => match properties.property(name) {
+            Condition::Converting(inner) => inner.evaluate(&Converting(&properties)),
+            Condition::Identifier(name) => match properties.property(name).typed(properties) {
                 Value::Bool(value) => Some(value),
                 _ => None,
             },
@@ -283,11 +297,20 @@ impl Condition {
             Condition::And(parts) => conjunction(parts, properties),
             Condition::Or(parts) => disjunction(parts, properties),
             Condition::Compare { left, operator, right } => {
-                operator.apply(left.value(properties), right.value(properties))
+                match (left.value(properties), right.value(properties)) {
+                    (left @ Value::Text(_), right @ Value::Text(_)) if operator.is_equality() => {
+                        operator.apply(left, right)
+                    }
+                    values => {
+                        operator.apply(left.typed(values.0, properties), right.typed(values.1, properties))
+                    }
+                }
             }
             Condition::Between { negated, terms } => {
                 let BetweenTerms { value, low, high } = &**terms;
-                between(value.value(properties), *negated, low.value(properties), high.value(properties))
+                let [value, low, high] =
+                    [value, low, high].map(|term| term.value(properties).typed(properties));
+                between(value, *negated, low, high)
             }
             Condition::In { name, negated, texts } => match properties.property(name) {
                 Value::Null => None,

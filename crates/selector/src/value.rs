@@ -29,10 +29,56 @@ pub trait Properties {
     /// `PERSISTENT` or `NON_PERSISTENT`), `JMSPriority`, `JMSMessageID`, `JMSTimestamp` (milliseconds since
     /// 1970), `JMSCorrelationID` and `JMSType` (Jakarta Messaging 3.1, 3.8.1.1 and 3.8.1.3).
     fn property(&self, identifier: &str) -> Value<'_>;
+
+    /// Whether a text counts as the number or truth value that it spells, where a selector needs one. It is asked only then.
+    fn converts_texts(&self) -> bool {
+        false
+    }
 }
 
 impl<P: Properties + ?Sized> Properties for &P {
     fn property(&self, identifier: &str) -> Value<'_> {
         (**self).property(identifier)
     }
+
+    fn converts_texts(&self) -> bool {
+        (**self).converts_texts()
+    }
+}
+
+/// Properties under the prefix `convert_string_expressions:`.
+pub(crate) struct Converting<'p>(pub(crate) &'p dyn Properties);
+
+impl Properties for Converting<'_> {
+    fn property(&self, identifier: &str) -> Value<'_> {
+        self.0.property(identifier)
+    }
+
+    fn converts_texts(&self) -> bool {
+        true
+    }
+}
+
+impl Value<'_> {
+    /// The number or truth value that a text spells, if these properties convert texts; else the value itself.
+    #[inline]
+    pub(crate) fn typed<P: Properties + ?Sized>(self, properties: &P) -> Self {
+        match self {
+            Value::Text(text) => spelled(text).filter(|_| properties.converts_texts()).unwrap_or(self),
+            _ => self,
+        }
+    }
+}
+
+#[cold]
+fn spelled(text: &str) -> Option<Value<'static>> {
+    /// Longer texts are not read: the cost of a comparison does not depend on its values.
+    const LONGEST: usize = 64;
+    if text.len() > LONGEST {
+        return None;
+    }
+    let truth =
+        [("true", true), ("false", false)].into_iter().find(|(word, _)| text.eq_ignore_ascii_case(word));
+    let double = || text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Double);
+    truth.map(|(_, truth)| Value::Bool(truth)).or_else(|| text.parse().ok().map(Value::Long)).or_else(double)
 }

@@ -19,8 +19,7 @@ impl Clock {
     /// Wall time and monotonic time in milliseconds.
     #[must_use]
     pub(crate) fn now(&self) -> Now {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Now { wall: millis(wall), mono: self.mono() }
+        Now { wall: wall(), mono: self.mono() }
     }
 
     /// Monotonic milliseconds since the clock was made.
@@ -48,6 +47,11 @@ impl Default for Clock {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Milliseconds since 1970.
+pub(crate) fn wall() -> u64 {
+    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Monotonic time that goes on while the machine is suspended, unlike [`Instant`]: the lease of a leader must end meanwhile.

@@ -3,7 +3,6 @@
 //! Only AMQP's form is stored, as Qpid JMS writes it. What that form can't hold stands in annotations.
 
 mod read;
-mod schedule;
 mod values;
 mod write;
 

@@ -1,6 +1,5 @@
 //! From a stored message of any protocol to one for a client.
 
-use super::schedule::DELAY;
 use super::values::{Translator, is_nested};
 use super::{
     COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
@@ -10,6 +9,7 @@ use crate::adapter::AdapterConfig;
 use crate::destination::virtual_topic;
 use bytes::Bytes;
 use miniz_oxide::deflate::compress_to_vec_zlib;
+use postroad_adapter::schedule::DELAY;
 use postroad_adapter::{Body, Draft, Note};
 use postroad_amqp_codec::Reader;
 use postroad_amqp_codec::message::{ValueRef, find_in_map, map_entries};

@@ -3,13 +3,14 @@
 use super::values::{is_nested, to_amqp};
 use super::{
     COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
-    id_text, schedule,
+    id_text,
 };
 use crate::adapter::AdapterConfig;
 use crate::fault::{Fault, required};
 use bytes::{Bytes, BytesMut};
 use miniz_oxide::inflate::{TINFLStatus, decompress_to_vec_zlib_with_limit};
 use postroad_adapter::id_of;
+use postroad_adapter::schedule;
 use postroad_amqp_codec::message::{
     Body, Header, Properties, write_application_properties, write_message_annotations,
 };

@@ -55,6 +55,10 @@ pub struct Draft {
     pub delay: Option<Delay>,
     /// The message group, whose messages go to one consumer.
     pub group: Option<String>,
+    /// Its number in the group; the largest ends the group.
+    pub group_sequence: Option<u32>,
+    /// When it was sent, in milliseconds since 1970.
+    pub created_at: Option<i64>,
     /// Its kind, as the application calls it: `JMSType`.
     pub subject: Option<String>,
 }

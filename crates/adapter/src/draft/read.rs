@@ -30,6 +30,8 @@ impl Draft {
             }),
             expires_at: properties.absolute_expiry_time.map(|time| time.0),
             group: properties.group_id,
+            group_sequence: properties.group_sequence,
+            created_at: properties.creation_time.map(|time| time.0),
             subject: properties.subject,
             reply_to,
             correlation_id: properties.correlation_id,

@@ -1,6 +1,7 @@
 //! From a draft to a message that enters the broker.
 
 use super::{Body, CONTENT_TYPE, Destination, Draft, Note, RETAIN};
+use crate::schedule;
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::message::{
     Body as Sections, Header, Properties, write_application_properties, write_message_annotations,
@@ -37,7 +38,19 @@ impl Draft {
     ///
     /// # Errors
     /// As [`Incoming::parse`].
-    pub fn into_incoming(mut self) -> Result<Incoming, Refusal> {
+    pub fn into_incoming(self) -> Result<Incoming, Refusal> {
+        self.write(Incoming::parse_owned)
+    }
+
+    /// The same for a client that may ask for repeated deliveries (QU-10).
+    ///
+    /// # Errors
+    /// As [`schedule::read_again`].
+    pub fn into_scheduled(self) -> Result<Incoming, Refusal> {
+        self.write(|sent| Incoming::parse_owned(sent).or_else(|refusal| schedule::read_again(sent, refusal)))
+    }
+
+    fn write(mut self, parse: impl FnOnce(&Bytes) -> Result<Incoming, Refusal>) -> Result<Incoming, Refusal> {
         let content_type = self.content_type.as_deref().and_then(|kind| Symbol::new(kind).ok());
         if let Some(kind) = self.content_type.take().filter(|_| content_type.is_none()) {
             self.notes.push((CONTENT_TYPE, Note::Binary(kind.into())));
@@ -57,6 +70,8 @@ impl Draft {
             content_type,
             absolute_expiry_time: self.expires_at.map(Timestamp),
             group_id: self.group,
+            group_sequence: self.group_sequence,
+            creation_time: self.created_at.map(Timestamp),
             subject: self.subject,
             ..Properties::default()
         };
@@ -72,8 +87,8 @@ impl Draft {
             Body::Text(text) => Sections::Value(Value::String(text)),
         }
         .encode(&mut out);
-        let incoming = Incoming::parse_owned(&out.freeze())?;
-        Ok(Incoming { to: Some(address_of(to)), delay: self.delay, ..incoming })
+        let incoming = parse(&out.freeze())?;
+        Ok(Incoming { to: Some(address_of(to)), delay: self.delay.or(incoming.delay), ..incoming })
     }
 
     fn write_annotations(&self, out: &mut BytesMut) {

@@ -186,7 +186,8 @@ impl Broker {
     ) -> Result<Place, Refusal> {
         let is_queue = self.storage.state.store(store).is_some_and(Store::is_queue);
         let native = address.and_then(|a| a.object.clone());
-        if is_queue && (native.is_some() || spec.durable.is_some() || spec.sharing.is_some()) {
+        let subscribes = spec.sharing.is_some() || (spec.durable.is_some() && !spec.may_be_queue);
+        if is_queue && (native.is_some() || subscribes) {
             let name = self.storage.state.address_of(store);
             let text = format!("'{name}' is a queue: it has no named objects, every consumer takes from it");
             return Err(Refusal::new(Code::ObjectNotAllowedHere, name, text));

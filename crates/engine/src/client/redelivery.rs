@@ -63,10 +63,13 @@ impl Tries {
         let failed = self.failed.saturating_add(1);
         let after = Self { failed, counted: self.counted.saturating_add(u32::from(counts)) };
         let limit = u32::try_from(settings.max_delivery_attempts).ok();
-        if counts && limit.is_some_and(|limit| after.counted >= limit) {
+        if !counts {
+            return (after, Fate::Again { delay: 0 });
+        }
+        if limit.is_some_and(|limit| after.counted >= limit) {
             return (after, Fate::DeadLetter);
         }
-        (after, Fate::Again { delay: settings.delay_ms(failed, chance(failed)) })
+        (after, Fate::Again { delay: settings.delay_ms(after.counted, chance(failed)) })
     }
 }
 
@@ -75,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_failed_is_delayed_and_only_what_counts_is_dead_lettered() {
+    fn only_counted_attempts_delay_and_make_dead_letters() {
         let settings = RedeliverySettings {
             max_delivery_attempts: 3,
             redelivery_delay: 100,
@@ -89,12 +92,12 @@ mod tests {
             (Return::LinkEnded, (0, 0), (1, 0), again(0)),
             (Return::LinkEnded, (5, 2), (5, 2), again(0)),
             (Return::Failed, (0, 0), (1, 1), again(100)),
-            (Return::Failed, (5, 1), (6, 2), again(1_000)),
+            (Return::Failed, (5, 1), (6, 2), again(200)),
             (Return::Failed, (5, 2), (6, 3), Fate::DeadLetter),
-            (later, (1, 0), (2, 0), again(200)),
-            (later, (9, 2), (10, 2), again(1_000)),
+            (later, (1, 0), (2, 0), again(0)),
+            (later, (9, 2), (10, 2), again(0)),
             // The limit was higher before.
-            (later, (9, 9), (10, 9), again(1_000)),
+            (later, (9, 9), (10, 9), again(0)),
             (Return::ConnectionLost { oldest: true }, (2, 2), (3, 3), Fate::DeadLetter),
         ] {
             let tries = Tries { failed, counted };

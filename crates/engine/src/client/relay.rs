@@ -9,7 +9,7 @@ use postroad_model::definition::Right;
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_resolver::Intent;
+use postroad_resolver::{Intent, Tables};
 
 /// The topic of a connection's latest message. Its place and the user's right hold until the definitions change.
 #[derive(Debug)]
@@ -45,7 +45,10 @@ impl Broker {
         {
             return Ok((self.place_literal(conn, topic)?, Options::default()));
         }
-        let address = relay_address(message)?;
+        let mut address = relay_address(message)?;
+        if message.may_mean_topic && self.is_only_a_topic(&address) {
+            address.kind = Some(Kind::Topic);
+        }
         self.check_address(conn, &address, Right::Send)?;
         super::place::check_no_leading_slash(self, conn, &address)?;
         let (placed, options) = (self.place_for(conn, &address, Intent::Put)?, address.options);
@@ -57,6 +60,15 @@ impl Broker {
             conn.latest_topic = Some(Box::new(latest));
         }
         Ok((placed, options))
+    }
+
+    /// Whether a channel or a subscription has the name of an address, and no queue.
+    fn is_only_a_topic(&self, address: &Address) -> bool {
+        let state = &self.storage.state;
+        address.broker.is_none()
+            && state.object(&address.name).is_none()
+            && (state.channels.contains_key(address.name.as_str())
+                || state.topics.abroad.has_filter(&address.name))
     }
 
     /// A topic of MQTT that would mean something else as an address.

@@ -4,7 +4,6 @@ use crate::state::State;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::PublisherDedupe;
 
 impl State {
     /// The largest message that a store takes, in bytes.
@@ -48,7 +47,7 @@ fn too_big(store: &Store, size: u64, limit: u64) -> Refusal {
 /// `BAD_MESSAGE` for a long one.
 pub(crate) fn check_message_id(store: &Store, message_id: Option<&str>) -> Result<(), Refusal> {
     let length = message_id.map_or(0, str::len);
-    if length <= MAX_KNOWN_ID || store.publisher_dedupe() != PublisherDedupe::MessageId {
+    if length <= MAX_KNOWN_ID || !message_id.is_some_and(|id| store.recognises(id)) {
         return Ok(());
     }
     let text = format!(

@@ -16,10 +16,9 @@ use crate::store::Store;
 use postroad_model::address::Options;
 use postroad_model::annotations::Repeat;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
-use postroad_model::message::{Incoming, Message};
+use postroad_model::message::{DUPLICATE_ID, Incoming, Message};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_model::settings::PublisherDedupe;
 use postroad_model::transit::Transit;
 use postroad_record::{Extra, PreparedSend, StoredEvent};
 use std::sync::Arc;
@@ -163,6 +162,9 @@ impl Broker {
             let text = "the queue or channel was deleted: attach again";
             return Err(Refusal::new(Code::Deleted, String::new(), text));
         }
+        if let Some(id) = message.message_id.as_mut().filter(|id| id.starts_with(DUPLICATE_ID)) {
+            add_destination(id, &placed);
+        }
         self.screen(placed.store, source, message.message.len() as u64, message.message_id.as_deref())?;
         let admitted = self.storage.state.prepare(placed, options, message)?;
         let candidate = Candidate {
@@ -216,14 +218,17 @@ impl Broker {
         let transit =
             user.map(|user| Arc::new(Transit { user: Some(user), ..Transit::default() })).or(envelope);
         // The step of a commit is large enough without copies.
-        let may_skip_log = store.is_hidden && matches!(sent, Sent::New(_));
+        // Only the log remembers a duplicate id.
+        let may_skip_log = store.is_hidden
+            && matches!(sent, Sent::New(_))
+            && !message_id.as_ref().is_some_and(|id| id.starts_with(DUPLICATE_ID));
         // A member of level 1 would take a sender beside a client id for another client id.
         let user = client
             .filter(|_| knows_users && (!named || self.storage.state.level >= 2))
             .map(|client| &*client.user);
         let client_id = client.filter(|_| named).map(|client| &*client.id);
         let topic = store.is_hidden.then(|| name.clone());
-        let message_id = message_id.filter(|_| store.publisher_dedupe() == PublisherDedupe::MessageId);
+        let message_id = message_id.filter(|id| store.recognises(id));
         let mut extra = if user.is_none()
             && client_id.is_none()
             && message_id.is_none()
@@ -253,6 +258,17 @@ impl Broker {
             self.store_event(key, body, &facts, extra);
         }
         Step(0)
+    }
+}
+
+/// Adds the destination to a duplicate id, where one store serves many: each destination has ids of its own (DUP-12).
+#[cold]
+fn add_destination(id: &mut String, placed: &Placed) {
+    let away = placed.envelope.as_ref().and_then(|envelope| envelope.destination.as_ref());
+    let topic = placed.topic.iter().map(|topic| &*topic.name);
+    for name in topic.chain(away.into_iter().flat_map(|to| [to.store.as_str(), to.broker.as_str()])) {
+        id.push('\0');
+        id.push_str(name);
     }
 }
 
@@ -307,10 +323,8 @@ impl State {
 
     /// The event that this message repeats, if the store recognises repeated message-ids (DUP-11).
     pub(crate) fn repeats(&self, store: &Store, message_id: Option<&str>) -> Option<EventId> {
-        if store.publisher_dedupe() != PublisherDedupe::MessageId {
-            return None;
-        }
-        store.message_ids.find(message_id?, self.now.wall, store.publisher_dedupe_window())
+        let message_id = message_id.filter(|id| store.recognises(id))?;
+        store.message_ids.find(message_id, self.now.wall, store.publisher_dedupe_window())
     }
 
     /// What a message becomes at its place, if that admits it.

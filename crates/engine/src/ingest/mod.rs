@@ -22,7 +22,6 @@ use event::Facts;
 use postroad_model::id::{BodyId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
-use postroad_model::settings::PublisherDedupe;
 use postroad_record::Extra;
 use std::sync::Arc;
 
@@ -189,8 +188,7 @@ impl Broker {
         if candidate.fate == Fate::Dropped {
             return Ok(());
         }
-        let knows_id =
-            candidate.message_id.is_some() && store.publisher_dedupe() == PublisherDedupe::MessageId;
+        let knows_id = candidate.message_id.is_some_and(|id| store.recognises(id));
         let message = match candidate.body {
             _ if !knows_id && !store.has_publish_keys() => None,
             Body::New(message) => Some(message),

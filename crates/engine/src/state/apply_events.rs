@@ -11,7 +11,6 @@ use crate::store::message_ids::{MAX_KNOWN_ID, Seen};
 use crate::store::{Arrival, Kind, Store, taken_origin};
 use crate::view::View;
 use postroad_model::id::{BodyId, EventId, Origin, StoreKey, WallMs};
-use postroad_model::settings::PublisherDedupe;
 use postroad_record::{IdRange, PagedEvent, Removal, StoredEvent};
 use postroad_selector::{Properties, Value};
 
@@ -373,7 +372,7 @@ impl Store {
     pub(crate) fn remember_id_of(&mut self, event: &StoredEvent, durable: bool) {
         let message_id = event.extra.as_ref().and_then(|extra| extra.message_id.as_deref());
         if let Some(message_id) = message_id.filter(|id| id.len() <= MAX_KNOWN_ID)
-            && self.publisher_dedupe() == PublisherDedupe::MessageId
+            && self.recognises(message_id)
         {
             self.remember_message_id(message_id, event.id, event.arrived, durable);
         }

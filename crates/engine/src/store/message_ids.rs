@@ -30,6 +30,14 @@ pub(crate) struct Seen {
     pub(crate) has_moved: bool,
 }
 
+impl crate::store::Store {
+    /// Whether the store drops a second message with this id (DUP-11, DUP-12).
+    pub(crate) fn recognises(&self, id: &str) -> bool {
+        self.publisher_dedupe() == postroad_model::settings::PublisherDedupe::MessageId
+            || id.starts_with(postroad_model::message::DUPLICATE_ID)
+    }
+}
+
 impl MessageIds {
     /// The event that this message-id became, if it was seen within the window before `now`.
     #[must_use]

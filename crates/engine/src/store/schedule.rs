@@ -21,7 +21,6 @@ use postroad_model::definition::{Definition, Right};
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::PublisherDedupe;
 use postroad_record::{Extra, Feedback, IdRange, Record, StoredEvent, Unscheduling};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -502,10 +501,9 @@ impl State {
 fn extra_when_due(state: &State, store: &Store, extra: Extra) -> Extra {
     let is_left_out = store.channel().is_some_and(|channel| channel.readers.no_local > 0)
         || hooks::has_no_local_topics(state);
-    let is_recognised = store.publisher_dedupe() == PublisherDedupe::MessageId;
     Extra {
         publisher: Extra::publisher_of(extra.sender(), extra.client_id().filter(|_| is_left_out)),
-        message_id: extra.message_id.filter(|_| is_recognised),
+        message_id: extra.message_id.filter(|id| store.recognises(id)),
         ..extra
     }
 }

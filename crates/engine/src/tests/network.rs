@@ -385,6 +385,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         retain: false,
         report: ReportOptions::default(),
         is_unanswered: false,
+        may_mean_topic: false,
     };
     Arriving { tag, number, stored, message, carried, foreign: None }
 }

@@ -156,7 +156,10 @@ impl Importer<'_> {
         } else {
             host
         };
-        self.out.listener(protocol, &format!("{host}:{port}"), tls);
+        let listener = self.out.listener(protocol, &format!("{host}:{port}"), tls);
+        if protocol != "openwire" {
+            listener.set("dialect", "activemq");
+        }
         if !matches!(host, "localhost" | "127.0.0.1" | "[::1]") {
             self.is_reachable = true;
         }

@@ -121,10 +121,12 @@ address = "0.0.0.0:61616"
 [[listener]]
 protocol = "amqp"
 address = "0.0.0.0:5672"
+dialect = "activemq"
 
 [[listener]]
 protocol = "stomp"
 address = "0.0.0.0:61613"
+dialect = "activemq"
 
 [[listener]]
 protocol = "openwire"

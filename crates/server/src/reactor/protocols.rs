@@ -9,6 +9,7 @@ use postroad_adapter_stomp as stomp;
 use postroad_amqp::AcceptSasl;
 use postroad_config::{Config, DeadLetterCompat, Protocol, SecurityMode};
 use postroad_engine::ConnId;
+use postroad_model::dialect::Names;
 use postroad_wire::Budget;
 use std::sync::Arc;
 
@@ -39,7 +40,7 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         subprotocols: &["amqp"],
         is_text: false,
         unsent: 256 << 10,
-        configure: |_, all| amqp_factory(Arc::clone(&all.links)),
+        configure: |config, all| amqp_factory(Arc::clone(&all.links), dead_letter_queue(config).into()),
     },
     Row {
         protocol: Protocol::Mqtt,
@@ -57,7 +58,9 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         subprotocols: &["v12.stomp", "v11.stomp", "v10.stomp", "stomp"],
         is_text: true,
         unsent: 256 << 10,
-        configure: |config, _| stomp_factory(Arc::new(stomp_config(config))),
+        configure: |config, _| {
+            stomp_factory(Arc::new(stomp_config(config)), dead_letter_queue(config).into())
+        },
     },
     Row {
         protocol: Protocol::Openwire,
@@ -67,7 +70,10 @@ pub(crate) const PROTOCOLS: &[Row] = &[
         is_text: false,
         unsent: 256 << 10,
         configure: |config, all| {
-            openwire_factory(Arc::new(openwire_config(config)), amqp_factory(Arc::clone(&all.links)))
+            openwire_factory(
+                Arc::new(openwire_config(config)),
+                amqp_factory(Arc::clone(&all.links), dead_letter_queue(config).into()),
+            )
         },
     },
 ];
@@ -125,10 +131,11 @@ impl Adapters {
     }
 }
 
-fn amqp_factory(settings: Arc<AdapterConfig>) -> Factory {
+fn amqp_factory(settings: Arc<AdapterConfig>, dead_letters: Arc<str>) -> Factory {
     Box::new(move |client| {
         let mut adapter = amqp::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
         adapter.check_user_ids(client.checks_user_id);
+        adapter.use_names(Names::new(client.dialect, &dead_letters));
         if let Some(members) = (client.members)() {
             adapter.offer_members(members);
         }
@@ -144,9 +151,10 @@ fn mqtt_factory(settings: Arc<mqtt::AdapterConfig>) -> Factory {
     })
 }
 
-fn stomp_factory(settings: Arc<stomp::AdapterConfig>) -> Factory {
+fn stomp_factory(settings: Arc<stomp::AdapterConfig>, dead_letters: Arc<str>) -> Factory {
     Box::new(move |client| {
         let mut adapter = stomp::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
+        adapter.use_names(Names::new(client.dialect, &dead_letters));
         if client.is_websocket {
             adapter.keep_frames_apart();
         }
@@ -169,11 +177,9 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
     let broker = &config.broker;
     let max_message = usize::try_from(broker.max_message_size).unwrap_or(usize::MAX);
     let memory = usize::try_from(broker.memory / 4).unwrap_or(usize::MAX);
-    let is_defined = config.definitions.iter().any(|defined| defined.written.name == openwire::DEAD_LETTERS);
     openwire::AdapterConfig {
         broker: broker.name.clone(),
-        dead_letter_queue: if is_defined { openwire::DEAD_LETTERS } else { &broker.dead_letter_queue }
-            .to_owned(),
+        dead_letter_queue: dead_letter_queue(config).to_owned(),
         anonymous,
         open_timeout_ms,
         max_message,
@@ -204,9 +210,16 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
 }
 
 fn stomp_config(config: &Config) -> stomp::AdapterConfig {
-    let mqtt::AdapterConfig { anonymous, open_timeout_ms, max_packet, unfinished, seed, .. } =
-        mqtt_config(config);
-    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame: max_packet.min(4 << 20), unfinished, seed }
+    let mqtt::AdapterConfig { anonymous, open_timeout_ms, seed, .. } = mqtt_config(config);
+    let openwire::AdapterConfig { max_message: max_frame, unfinished, .. } = openwire_config(config);
+    let wall_clock = || crate::clock::wall().cast_signed();
+    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame, unfinished, seed, wall_clock }
+}
+
+/// The queue that ActiveMQ's name for the dead-letter queue means.
+fn dead_letter_queue(config: &Config) -> &str {
+    let is_defined = config.definitions.iter().any(|defined| defined.written.name == openwire::DEAD_LETTERS);
+    if is_defined { openwire::DEAD_LETTERS } else { &config.broker.dead_letter_queue }
 }
 
 /// The settings of AMQP's adapter.

@@ -1,0 +1,232 @@
+"""Names and headers of ActiveMQ, Artemis and RabbitMQ over STOMP and AMQP: the rows of docs/coming-from/headers.md."""
+
+import pathlib
+import re
+import time
+
+import pytest
+
+from harness import eventually, proves
+from harness.client import Refused
+from harness.stomp import Program
+
+PAGE = (pathlib.Path(__file__).parents[2] / "docs/coming-from/headers.md").read_text(encoding="utf-8")
+
+
+def rows(section, *verdicts):
+    """The first cells of a section's rows with one of these verdicts, without their quotes."""
+    text = PAGE.split(f"\n## {section}\n")[1].split("\n## ")[0]
+    found = re.findall(r"^\| (.+?) \| .+? \| (\w+) \|", text, re.MULTILINE)
+    cells = [cell.replace("`", "") for cell, verdict in found if verdict in verdicts]
+    assert cells, section
+    return cells
+
+
+def in_dialect(make, **options):
+    broker = make(start=False, **options)
+    broker.config.write_text(re.sub(r'protocol = "(amqp|stomp)"', r'\g<0>\ndialect = "activemq"', broker.config.read_text()))
+    return broker.start()
+
+
+@pytest.fixture(scope="module")
+def shared(make_shared_broker):
+    return in_dialect(make_shared_broker, auto_create=True)
+
+
+@pytest.fixture(scope="module")
+def for_amqp(make_shared_broker):
+    return in_dialect(make_shared_broker, auto_create=True)
+
+
+@pytest.fixture(scope="module")
+def plain(make_shared_broker):
+    return make_shared_broker(auto_create=True)
+
+
+@pytest.mark.parametrize("row", rows("STOMP: names", "dialect", "works"))
+def test_names_of_stomp(shared, row):
+    source, target = row.split(" gets ")
+    program = Program(shared)
+    program.subscribe(source)
+    program.send(target, row)
+    assert program.take(1) == [row]
+    program.do("UNSUBSCRIBE", id=source)
+    program.do("DISCONNECT")
+    proves("DIA-2", "DIA-4", "DIA-5", "DIA-6", "DIA-7")
+
+
+@pytest.mark.parametrize("row", rows("AMQP: names", "dialect"))
+def test_names_of_amqp(for_amqp, row):
+    source, target = row.split(" gets ")
+    client = for_amqp.connect()
+    receiver = client.receiver(source, credit=2)
+    client.sender(target).send(row)
+    client.sender(None).send("relayed", address=target)
+    assert [receiver.receive().body for _ in range(2)] == [row, "relayed"]
+
+
+def test_refused_names_and_headers(shared):
+    for name in rows("STOMP: names", "refused"):
+        assert name.split("/")[-1] in Program(shared).refusal("SUBSCRIBE", id="1", destination=name)
+    for name, value in (row.split(":", 1) for row in rows("STOMP: headers", "refused")):
+        assert "leave" in Program(shared).refusal("SUBSCRIBE", id="1", destination="/queue/refused", **{name: value})
+    for address in rows("AMQP: names", "refused"):
+        with pytest.raises(Refused, match="attach a link to each"):
+            shared.connect().receiver(address)
+
+
+@pytest.mark.parametrize("row", rows("STOMP: headers", "warning"))
+def test_a_header_without_effect_is_in_the_log(shared, row):
+    name, value = row.split(":")
+    Program(shared).subscribe("/queue/warned", **{name: value})
+    eventually(lambda: bool(re.search(f'has no effect here.*header="?{name}[" ]', shared.tail(1_000))))
+    proves("STOMP-13")
+
+
+def test_the_log_names_the_missing_dialect(plain):
+    Program(plain).subscribe("/queue/Consumer.A.VirtualTopic.X")
+    plain.connect().sender("one,two")
+    for name in ("Consumer.A.VirtualTopic.X", "one,two"):
+        eventually(lambda name=name: bool(re.search(f"set dialect.*{name}", plain.tail(1_000))))
+    proves("DIA-1")
+
+
+def selector(_, program, queue):
+    program.subscribe(queue, selector="amount > 100 AND urgent = TRUE AND code = '007'")
+    for body, amount in (("low", "99"), ("word", "many"), ("high", "150.5")):
+        program.send(queue, body, amount=amount, urgent="true", code="007")
+    assert program.take(1) == ["high"]
+    program.subscribe("/topic/numbers", selector="amount = 7")
+    for amount in ("8", "7"):
+        program.send("/topic/numbers", amount, amount=amount)
+    assert program.take(1) == ["7"]
+    proves("STOMP-14")
+
+
+def exclusive(broker, program, queue):
+    Program(broker).subscribe(queue)
+    program.subscribe(queue, **{"activemq.exclusive": "true"})
+    for body in "123":
+        program.send(queue, body)
+    assert program.take(3) == list("123")
+
+
+def group_sequence(_, program, queue):
+    program.subscribe(queue)
+    for sequence in ("1", "-1", "1"):
+        program.send(queue, "x", JMSXGroupID="g", JMSXGroupSeq=sequence)
+    assert [program.receive().headers.get("JMSXGroupFirstForConsumer") for _ in range(3)] == ["true", None, "true"]
+
+
+def group_id(_, program, queue):
+    program.subscribe(queue)
+    program.send(queue, "x", _AMQ_GROUP_ID="g")
+    assert program.receive().headers["JMSXGroupID"] == "g"
+
+
+def duplicate_id(_, program, queue):
+    program.subscribe(queue)
+    program.subscribe("/topic/twice/+")
+    for place in (queue, "/topic/twice/1", "/topic/twice/2"):
+        for body, name in (("first", "a"), ("again", "a"), ("other", "b")):
+            program.send(place, body, _AMQ_DUPL_ID=name)
+        assert program.take(2) == ["first", "other"]
+
+
+def repeat(_, program, queue):
+    program.subscribe(queue)
+    program.send(queue, "x", AMQ_SCHEDULED_REPEAT="2", AMQ_SCHEDULED_PERIOD="10")
+    headers = [program.receive().headers for _ in range(3)]
+    assert len({each["message-id"] for each in headers}) == 3 and "AMQ_SCHEDULED_REPEAT" not in headers[0]
+
+
+def timestamp(_, program, queue):
+    program.subscribe(queue)
+    program.send(queue, "x")
+    program.send(queue, "x", timestamp="5")
+    assert abs(int(program.receive().headers["timestamp"]) / 1_000 - time.time()) < 3_600
+    assert program.receive().headers["timestamp"] == "5"
+
+
+def message_id(broker, _, queue):
+    ids = set()
+    for _ in range(2):
+        broker.connect().sender(queue.removeprefix("/queue/")).send("x")
+        program = Program(broker, "1.1")
+        program.subscribe(queue, ack="client")
+        name = program.receive().headers["message-id"]
+        program.do("ACK", **{"message-id": name})
+        program.do("DISCONNECT")
+        ids.add(name)
+    assert len(ids) == 2 and broker.depth(queue.removeprefix("/queue/"), "queues") == 0
+
+
+def reply_to(_, program, queue):
+    program.subscribe(queue)
+    for name in ("", "/reply-queue/abc"):
+        program.send(queue, "x", **{"reply-to": name})
+        assert program.receive().headers["reply-to"] == name
+
+
+def message_ttl(broker, program, queue):
+    program.send(queue, "x", **{"x-message-ttl": "3600000"})
+    program.send(queue, "y", **{"x-message-ttl": "1"})
+    eventually(lambda: broker.depth(queue.removeprefix("/queue/"), "queues"), 1)
+
+
+STOMP = {
+    "selector": selector, "activemq.exclusive": exclusive, "JMSXGroupSeq": group_sequence, "_AMQ_GROUP_ID": group_id,
+    "_AMQ_DUPL_ID": duplicate_id, "AMQ_SCHEDULED_REPEAT": repeat, "timestamp": timestamp, "message-id": message_id,
+    "reply-to": reply_to, "x-message-ttl": message_ttl,
+}
+
+
+@pytest.mark.parametrize("row", rows("STOMP: headers", "works"))
+def test_headers_of_stomp(plain, row):
+    STOMP[row](plain, Program(plain), f"/queue/stomp-{row}")
+
+
+# The options of the receiver, the properties of the messages 0, 1, ..., and the messages that arrive.
+AMQP = {
+    "_AMQ_DUPL_ID": ({}, [{"_AMQ_DUPL_ID": name} for name in "aab"], [0, 2]),
+    "_AMQ_SCHED_DELIVERY": ({}, [{"_AMQ_SCHED_DELIVERY": int(time.time() + 86_400) * 1_000}, {}], [1]),
+    "AMQ_SCHEDULED_REPEAT": ({}, [{"AMQ_SCHEDULED_REPEAT": 2, "AMQ_SCHEDULED_PERIOD": 10}], [0, 0, 0]),
+    "convert_string_expressions:": ({"selector": "convert_string_expressions:n > 5"}, [{"n": "5"}, {"n": "10"}], [1]),
+    "durable source": ({"durable": True}, [{}], [0]),
+}
+
+
+@pytest.mark.parametrize("row", rows("AMQP: properties", "works"))
+def test_properties_of_amqp(plain, row):
+    (options, sent, expected), queue = AMQP[row], f"amqp-{list(AMQP).index(row)}"
+    client = plain.connect()
+    sender = client.sender(queue, capability="queue")
+    for number, properties in enumerate(sent):
+        sender.send(number, properties=properties)
+    receiver = client.receiver(queue, credit=10, **options)
+    assert [receiver.receive().body for _ in expected] == expected
+
+
+def test_composites_are_whole_and_duplicate_ids_outlive_a_crash(make_broker):
+    broker = in_dialect(make_broker)
+    broker.queues("a", "b")
+    assert "missing" in Program(broker).refusal("SEND", destination="/queue/a,/queue/missing")
+    for _ in range(2):
+        Program(broker).send("/queue/a,b", "x", persistent="true", _AMQ_DUPL_ID="1")
+        assert broker.restart().depths("queue:a", "queue:b") == [1, 1]
+    program = Program(broker)
+    program.subscribe("/queue/*", ack="client")
+    frames = [program.receive() for _ in range(2)]
+    assert {frame.headers["destination"] for frame in frames} == {"/queue/a", "/queue/b"}
+    program.do("ACK", id=frames[1].headers["ack"])
+    assert broker.depths("queue:a", "queue:b") == [0, 0]
+    proves("DIA-3", "DUP-12")
+
+
+def test_a_bare_name_reaches_a_topic_and_a_large_body_arrives(plain):
+    program = Program(plain)
+    program.subscribe("bare", **{"subscription-type": "MULTICAST"})
+    program.send("bare", "x")
+    assert program.take(1) == ["x"]
+    program.send("/queue/large", "x" * (5 << 20))
+    assert plain.depth("large", "queues") == 1
