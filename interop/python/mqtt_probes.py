@@ -133,7 +133,7 @@ def large(connect, t):
     return reader.receive().payload == payload
 
 
-@probe("topics that begin with `$`", ["$dollar/dollar/a"])
+@probe("topics that begin with `$`", ["$dollar/dollar/a"], activemq=["$dollar/dollar/b", "$dollar/dollar/a"])
 def dollar(connect, t):
     reader, writer = pair(connect, f"+/{t}/b", f"${t}/{t}/a")
     for topic in (f"${t}/{t}/b", f"${t}/{t}/a"):

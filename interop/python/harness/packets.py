@@ -35,7 +35,7 @@ class Raw:
 
     def __init__(self, port, client_id, version=5, clean=True, properties=b"", will=None):
         self.socket, self.version = socket.create_connection(("127.0.0.1", port), PATIENCE_S), version
-        self.input = self.socket.makefile("rb")
+        self.input, self.early = self.socket.makefile("rb"), []
         flags = 2 * clean | (4 | will[1] if will else 0)
         last = self.properties(will[2]) + text(will[0]) + text("will") if will else b""
         name = text("MQIsdp" if version == 3 else "MQTT")
@@ -67,7 +67,10 @@ class Raw:
     def subscribe(self, *filters, **more):
         """The codes of the answer."""
         self.ask(*filters, **more)
-        return list(self.expect(SUBACK)[-len(filters):])
+        # Retained messages may come before it.
+        while (packet := self.read())[0] >> 4 != SUBACK:
+            self.early.append(packet)
+        return list(packet[1][-len(filters):])
 
     def post(self, topic, payload=b"x", qos=0, retain=False, properties=b""):
         self.send(0x30 | qos << 1 | retain, text(topic) + b"\0\2" * (qos > 0) + self.properties(properties) + payload)
@@ -79,7 +82,7 @@ class Raw:
 
     def receive(self):
         """The next message. Its `id` is empty with QoS 0."""
-        first, body = self.read()
+        first, body = self.early.pop(0) if self.early else self.read()
         assert first >> 4 == PUBLISH, (first, body)
         qos, end = first >> 1 & 3, 2 + int.from_bytes(body[:2])
         topic, number, rest = body[2:end].decode(), body[end:end + 2 * (qos > 0)], body[end + 2 * (qos > 0):]
