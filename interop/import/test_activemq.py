@@ -32,8 +32,15 @@ EAST = """
   <compositeTopic name="orders">
     <forwardTo><queue physicalName="billing"/><queue physicalName="audit"/></forwardTo>
   </compositeTopic>
+  <compositeQueue name="shop.in"><forwardTo>
+    <queue physicalName="both"/><filteredDestination selector="size = 'big'" queue="big"/>
+  </forwardTo></compositeQueue>
+  <compositeQueue name="both" forwardOnly="false"><forwardTo><queue physicalName="copies"/></forwardTo></compositeQueue>
 </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>
 <destinationPolicy><policyMap><policyEntries>
+  <policyEntry topic=">">
+    <pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="3"/></pendingMessageLimitStrategy>
+  </policyEntry>
   <policyEntry queue="urgent" prioritizedMessages="true"/>
   <policyEntry queue="brief" expireMessagesPeriod="100"/>
   <policyEntry queue="own" expireMessagesPeriod="100"><deadLetterStrategy><sharedDeadLetterStrategy>
@@ -59,9 +66,13 @@ EAST = """
   </authorizationEntries></authorizationMap></map></authorizationPlugin>
 </plugins>"""
 
+SMALL = """
+<persistenceAdapter><kahaDB directory="store" journalMaxFileLength="1mb"/></persistenceAdapter>
+<systemUsage><systemUsage sendFailIfNoSpace="true"><storeUsage><storeUsage limit="4 mb"/></storeUsage></systemUsage></systemUsage>"""
+
 
 def write_file(folder, name, broker, neighbour):
-    body = EAST.format(port=neighbour.amqp_port, password=PASSWORD) if neighbour else ""
+    body = EAST.format(port=neighbour.amqp_port, password=PASSWORD) if neighbour else {"small": SMALL}.get(name, "")
     (folder / "activemq.xml").write_text(BROKER.format(name=name, body=body, broker=broker))
 
 
@@ -143,6 +154,49 @@ def test_a_composite_topic_fills_each_of_its_queues(at):
         assert east.take(1) == ["order"]
 
 
+def test_a_composite_queue_fills_its_destinations(at):
+    east = at("east")
+    for size in ("small", "big"):
+        east.send("/queue/shop.in", size, size=size, persistent="true")
+    for queue, bodies in [("both", ["small", "big"]), ("copies", ["small", "big"]), ("big", ["big"])]:
+        east.subscribe(f"/queue/{queue}")
+        assert east.take(len(bodies)) == bodies
+
+
+def test_a_slow_subscriber_gets_the_newest_publications(at):
+    slow, fast, bodies = at("east"), at("east"), [str(number) for number in range(10)]
+    slow.subscribe("/topic/prices", ack="client-individual", **{"activemq.prefetchSize": "1"})
+    fast.subscribe("/topic/prices")
+    for body in bodies:
+        fast.send("/topic/prices", body)
+        assert fast.take(1) == [body]
+    fast.send("/queue/marker", "all are published")
+    got = []
+    while "9" not in got:
+        message = slow.receive()
+        got.append(message.body)
+        slow.do("ACK", id=message.headers["ack"])
+    assert got == ["0", "7", "8", "9"]
+
+
+@pytest.mark.parametrize("start", [original, imported])
+def test_a_full_store_refuses_senders_and_loses_nothing(start, tmp_path):
+    with contextlib.ExitStack() as stack:
+        broker, taken = start(stack, tmp_path, "small", None), []
+        sender, receiver = Program(broker), Program(broker)
+        for number in range(100):
+            body = f"{number:02}" * 50_000
+            sender.client.send("/queue/full", body, headers={"receipt": "sent", "persistent": "true"})
+            eventually(lambda: not (sender.receipts.empty() and sender.errors.empty()))
+            if not sender.errors.empty():
+                break
+            sender.receipts.get()
+            taken.append(body)
+        assert 20 < len(taken) < 60
+        receiver.subscribe("/queue/full")
+        assert receiver.take(len(taken)) == taken
+
+
 @pytest.mark.parametrize(("source", "destination"), [("east", "west"), ("west", "east")])
 def test_an_excluded_queue_stays_at_its_broker(at, source, destination):
     here, there = at(source), at(destination)
@@ -159,6 +213,7 @@ def test_an_excluded_queue_stays_at_its_broker(at, source, destination):
     [
         ("SEND", "/queue/shop.sales", True),
         ("SEND", "/queue/rates", False),
+        ("SEND", "/queue/both", False),
         ("SEND", "/topic/orders", False),
         ("SUBSCRIBE", "/queue/shop.prices", True),
         ("SUBSCRIBE", "/queue/rates", True),

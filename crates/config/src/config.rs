@@ -3,6 +3,7 @@
 use crate::company::{LdapSettings, OauthSettings, Provider};
 use crate::names::Names;
 use crate::telemetry::{LogSettings, TraceSettings};
+use ipnet::IpNet;
 use postroad_api::Written;
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Refusal;
@@ -354,8 +355,17 @@ pub struct Listener {
 }
 
 /// Switches of a listener.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ListenerOptions {
+    /// The networks whose clients may connect. None: all that `deny_from` does not name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow_from: Vec<IpNet>,
+    /// The networks whose clients may not.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deny_from: Vec<IpNet>,
+    /// A listener for HTTP serves clients over WebSocket, and neither REST nor the console.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub websocket_only: bool,
     /// Each connection begins with a header of the PROXY protocol, which names the client behind a load balancer.
     pub proxy_protocol: bool,
     /// Messages whose `user-id` is not the user of their login are refused.
@@ -364,7 +374,27 @@ pub struct ListenerOptions {
     pub dialect: postroad_model::dialect::Dialect,
 }
 
+impl ListenerOptions {
+    /// Whether a client may connect: the smallest network with its address decides, and `deny_from` where both lists have it (LIM-3).
+    #[must_use]
+    pub fn admits(&self, client: IpAddr) -> bool {
+        let client = client.to_canonical();
+        let best =
+            |list: &[IpNet]| list.iter().filter(|net| net.contains(&client)).map(IpNet::prefix_len).max();
+        match (best(&self.allow_from), best(&self.deny_from)) {
+            (None, None) => self.allow_from.is_empty(),
+            (allowed, denied) => allowed > denied,
+        }
+    }
+}
+
 impl Listener {
+    /// Whether it serves REST, and with that operators and other members of a cluster.
+    #[must_use]
+    pub fn serves_rest(&self) -> bool {
+        self.protocol == Protocol::Http && !self.options.websocket_only
+    }
+
     /// The listeners of a broker that was told none: AMQP, MQTT and HTTP on loopback.
     #[must_use]
     pub fn loopback() -> Vec<Self> {
@@ -564,6 +594,21 @@ mod tests {
         {
             assert!(listener(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn the_smallest_network_decides_who_may_connect() {
+        let admitted = |allow: &[&str], deny: &[&str]| {
+            let read = |list: &[&str]| list.iter().map(|net| net.parse().unwrap()).collect();
+            let options =
+                ListenerOptions { allow_from: read(allow), deny_from: read(deny), ..Default::default() };
+            ["10.0.0.1", "::ffff:10.1.0.1", "10.1.2.3", "::1"]
+                .map(|client| options.admits(client.parse().unwrap()))
+        };
+        assert_eq!(admitted(&[], &[]), [true; 4]);
+        assert_eq!(admitted(&[], &["10.1.0.0/16"]), [true, false, false, true]);
+        assert_eq!(admitted(&["10.0.0.0/8", "10.1.2.3/32"], &["10.1.0.0/16"]), [true, false, true, false]);
+        assert_eq!(admitted(&["10.0.0.0/8"], &["10.0.0.0/8"]), [false; 4]);
     }
 
     #[test]

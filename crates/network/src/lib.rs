@@ -332,6 +332,12 @@ impl Network {
         self.ways.graph.is_joined(broker)
     }
 
+    /// Whether a way led to a broker when ways were last asked for.
+    #[must_use]
+    pub fn was_reached(&self, broker: BrokerId) -> bool {
+        self.ways.graph.is_reached(broker)
+    }
+
     /// The name of a broker.
     #[must_use]
     pub fn name(&self, broker: BrokerId) -> Option<&Name> {

@@ -78,7 +78,10 @@ fn why(tables: &impl Tables, row: Row, name: &str) -> String {
         Row::B2 if tables.is_own(name) => "this broker".to_owned(),
         Row::B2 => format!("this broker is {}", tables.settings().name),
         Row::NoQueue => "no queue was written".to_owned(),
-        Row::L7 => "this broker is in no cluster".to_owned(),
+        Row::L7 => tables.host_of(name).map_or_else(
+            || "no advertised queue is known or used".to_owned(),
+            |host| format!("{host} advertises it"),
+        ),
         Row::Object => match tables.topic_string(&name.replace("%2F", "/")) {
             Some("") => "a topic object at the root".to_owned(),
             Some(string) => format!("the topic object stands at {string}"),

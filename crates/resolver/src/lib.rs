@@ -34,7 +34,7 @@
 //! ```
 //!
 //! **What is not in it.** Rights, capacity, and the path of a message (ARR-6): the caller checks them. Options of an address
-//! (`?priority=7`) are the sender's. Cluster queues (RES-L7, and the choice of an instance in RES-L1) come with clusters.
+//! (`?priority=7`) are the sender's.
 
 mod explain;
 mod refusals;
@@ -92,6 +92,11 @@ pub trait Tables {
 
     /// The topic string of the topic object that has this name (TO-2).
     fn topic_string(&self, _object: &str) -> Option<&str> {
+        None
+    }
+
+    /// The broker that gets the messages for a queue which other brokers advertise (RES-L7).
+    fn host_of(&self, _queue: &str) -> Option<&str> {
         None
     }
 

@@ -80,7 +80,7 @@ rows! {
     L5 = "RES-L5", Queue;
     /// An alias of a remote queue.
     L6 = "RES-L6", Queue;
-    /// A queue of the cluster.
+    /// A queue that another broker advertises.
     L7 = "RES-L7", Queue;
     /// A remote queue.
     L8 = "RES-L8", Queue;

@@ -155,7 +155,7 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
         }
     }
 
-    /// Rows L2, L13 and L14: no queue or definition has the name.
+    /// Rows L2, L7, L13 and L14: no queue or definition has the name.
     fn nothing(&mut self, name: &str) -> Found {
         let channel = channel_name(name);
         let has_channel = self.tables.has_channel(&channel);
@@ -171,6 +171,10 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
         if self.ask.kind.is_none() && self.ask.intent == Intent::Get && has_wildcards(name) {
             return self.channel(name);
         }
+        if let Some(host) = self.host_of(name) {
+            self.decided(Row::L7, name);
+            return self.away(name, &host, |this| this.xmitq(&host, name, ""));
+        }
         let created = is_command_queue(name)
             || settings.auto_create_queues.iter().any(|p| queue_pattern_matches(p, name));
         if created && self.ask.intent != Intent::Arrive && !name.starts_with('$') {
@@ -180,6 +184,12 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
         }
         self.decided(Row::L14, name);
         Err(refuse::no_queue(name, &settings.name, has_channel, self.tables.nearest(name)))
+    }
+
+    /// The other broker to which a client's message for a queue goes, unless its address names a broker.
+    fn host_of(&self, queue: &str) -> Option<String> {
+        let may_leave = self.ask.intent == Intent::Put && self.ask.broker.is_none_or(str::is_empty);
+        may_leave.then(|| self.tables.host_of(queue)).flatten().map(str::to_owned)
     }
 
     /// The same rows for an address that must be a channel.
@@ -250,8 +260,11 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
         if self.ask.intent == Intent::Arrive && rename == ArrivalRename::None {
             return self.second_rename(name, &alias.target);
         }
-        let target = alias.target.as_str();
-        let object = match alias.kind {
+        let (target, kind) = match &alias.get_from {
+            Some(queue) if self.ask.intent == Intent::Get => (queue.as_str(), DestinationKind::Queue),
+            _ => (alias.target.as_str(), alias.kind),
+        };
+        let object = match kind {
             DestinationKind::Queue => self.tables.object(target),
             DestinationKind::Topic => None,
         };
@@ -273,6 +286,11 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             None => {
                 let channel = channel_name(target);
                 if !self.tables.has_channel(&channel) {
+                    if let Some(host) = self.host_of(target).filter(|_| kind == DestinationKind::Queue) {
+                        self.decided(Row::L7, target);
+                        refuse::unless_open(name, alias, self.ask.intent)?;
+                        return self.away(target, &host, |this| this.xmitq(&host, name, ""));
+                    }
                     self.decided(Row::L11, name);
                     return Err(refuse::alias_of_nothing(name, target));
                 }

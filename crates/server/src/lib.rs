@@ -340,7 +340,7 @@ pub fn configuration(options: &ServeOptions) -> Result<Config, ServeError> {
     }
     if options.isolated {
         config.is_isolated = true;
-        config.listeners.retain(|listener| listener.protocol == postroad_config::Protocol::Http);
+        config.listeners.retain(postroad_config::Listener::serves_rest);
         tracing::warn!("this broker is isolated: it serves no clients and no links");
     }
     Ok(config)

@@ -33,7 +33,9 @@ pub(super) fn check(draft: &Draft, sink: &Sink<'_>) {
             _ => continue,
         };
         let refusal = definition.and_then(|definition| leads_nowhere(&names, &written.name, &definition));
-        if let Some(refusal) = refusal {
+        // Another broker may advertise the target.
+        let may_be_elsewhere = |code| code == Code::AliasBaseNotFound && draft.config.broker.use_advertised;
+        if let Some(refusal) = refusal.filter(|refusal| !may_be_elsewhere(refusal.code)) {
             sink.warn(refusal.code, defined.places.of(key), refusal.message, "");
         }
     }

@@ -55,6 +55,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
         broker.default_xmitq = queue.value;
     }
     set(&mut broker.routing, table.word("routing"));
+    set(&mut broker.use_advertised, table.boolean("use_advertised"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));
     set(&mut broker.max_transit_queues, table.integer("max_transit_queues", 0..=1_000_000));
@@ -79,6 +80,11 @@ pub(super) fn auto_create(mut table: Table<'_>, broker: &mut BrokerSettings) {
     let queues = patterns(&mut table, "match", '.', "*", ">");
     let channels = patterns(&mut table, "channels", '/', "+", "#");
     set(&mut broker.delete_unused_after, table.duration("delete_after"));
+    set(&mut broker.delete_unused_queues, patterns(&mut table, "delete_match", '.', "*", ">"));
+    if table.has("delete_match") && broker.delete_unused_queues.is_empty() {
+        let advice = "write patterns of queues; delete_after = \"0s\" keeps all";
+        table.bad_value("delete_match", table.place("delete_match"), "names no queue", advice);
+    }
     if enabled {
         let everything = queues.is_none() && channels.is_none();
         let all = |pattern: &str| if everything { vec![pattern.to_owned()] } else { Vec::new() };
@@ -150,6 +156,8 @@ pub(super) fn limits(mut table: Table<'_>, limits: &mut LimitSettings, broker: &
     set(&mut limits.idle_timeout, at_least_one(&mut table, "idle_timeout"));
     set(&mut limits.login_timeout, at_least_one(&mut table, "login_timeout"));
     limits.admin_disk = table.size("admin_disk", 0..=1 << 50);
+    set(&mut broker.max_stored, table.size("max_stored", 0..=1 << 50));
+    set(&mut broker.max_pending, table.integer("max_pending", 0..=u32::MAX));
     limits.sized = ["memory", "client_memory", "cache"].map(|key| table.has(key));
     set(&mut broker.memory, table.size("memory", 1 << 20..=1 << 50));
     set(&mut broker.client_memory, table.size("client_memory", 1 << 20..=1 << 50));

@@ -5,7 +5,9 @@ use crate::config::{Listener, ListenerOptions, Protocol};
 use crate::source::Located;
 use crate::table::Table;
 use crate::value::{quote, word};
+use ipnet::IpNet;
 use postroad_model::refusal::Code;
+use std::net::IpAddr;
 
 /// Protocols that are known and not part of this version.
 const LATER: &[&str] = &["ws", "wss"];
@@ -28,10 +30,17 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
     let address = table.text("address");
     let tls = table.boolean("tls").unwrap_or_default();
     let options = ListenerOptions {
+        allow_from: networks(&mut table, "allow_from"),
+        deny_from: networks(&mut table, "deny_from"),
+        websocket_only: table.boolean("websocket_only").unwrap_or_default(),
         proxy_protocol: table.boolean("proxy_protocol").unwrap_or_default(),
         check_user_id: table.boolean("check_user_id").unwrap_or_default(),
         dialect: table.word("dialect").unwrap_or_default(),
     };
+    if options.websocket_only && protocol.is_some_and(|protocol| protocol != Protocol::Http) {
+        let at = table.place("websocket_only");
+        table.bad_value("websocket_only", at, "belongs to a listener for HTTP", "write protocol = \"http\"");
+    }
     table.unsupported(&["address_style", "allow_anonymous"]);
     let value = protocol.and_then(|protocol| {
         let text = address.as_ref().map_or("127.0.0.1", |written| written.value.as_str());
@@ -46,6 +55,25 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
     });
     let places = table.finish();
     Some(Defined { value: value?, places })
+}
+
+/// A list of IP addresses and networks. An empty one is refused: it would let everybody in.
+fn networks(table: &mut Table<'_>, key: &'static str) -> Vec<IpNet> {
+    let Some(written) = table.texts(key) else { return Vec::new() };
+    let advice = "write IP addresses or networks, such as [\"10.1.2.3\", \"192.168.0.0/16\"]";
+    if written.is_empty() {
+        table.bad_value(key, table.place(key), "is empty", advice);
+    }
+    let read = |text: &Located<String>| {
+        let net = text.value.parse().ok().or_else(|| text.value.parse::<IpAddr>().ok().map(IpNet::from));
+        // Clients are compared by their IPv4 address, so its IPv6 form would match nobody.
+        let net = net.filter(|net: &IpNet| net.addr().to_canonical() == net.addr());
+        if net.is_none() {
+            table.bad_value(key, text.span, &format!("can't hold {}", quote(&text.value)), advice);
+        }
+        net
+    };
+    written.iter().filter_map(read).collect()
 }
 
 fn protocol(table: &Table<'_>, written: &Located<String>) -> Option<Protocol> {

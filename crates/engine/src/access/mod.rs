@@ -162,6 +162,10 @@ impl Tables for SeenBy<'_> {
         self.state.way_to(broker)
     }
 
+    fn host_of(&self, queue: &str) -> Option<&str> {
+        self.state.host_of(queue)
+    }
+
     fn nearest(&self, name: &str) -> Option<&str> {
         self.state.nearest(name).filter(|name| {
             let subject = match self.state.queues.contains_key(*name) {

@@ -109,6 +109,7 @@ impl State {
             Definition::Topic(topic) if topic.subscriptions.is_some() => {
                 "the setting 'subscriptions' of topic objects"
             }
+            Definition::Alias(alias) if alias.get_from.is_some() => "the setting 'get_from' of aliases",
             Definition::Bridge(_) => "bridges",
             Definition::Link(link) if link.address.iter().any(|address| address.starts_with("openwire")) => {
                 "links to ActiveMQ"

@@ -3,7 +3,7 @@
 
 use crate::broker::Broker;
 use crate::command::ConnId;
-use crate::link::routing::plan;
+use crate::link::routing::{advertised, demand, plan};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -175,6 +175,9 @@ impl Storage {
         let record = Record::StoreCreated { store, uid, name: name.to_owned(), definition, made_by };
         self.record(record, durable);
         self.join_destination_appeared();
+        if advertised::is_advertised(&self.state.stores[store]) {
+            demand::note_demand(self, store);
+        }
         if plan::may_leave(&self.state, name) {
             self.work.schedule(Task::PlanRoutes(store));
         }
@@ -239,6 +242,10 @@ impl Tables for State {
         let queue = self.links.ways.get(broker).filter(|_| !self.links.rosters.is_retired(broker))?;
         let key = self.queues.get(&**queue)?;
         self.store(*key).is_some_and(Store::is_transmission).then_some(&**queue)
+    }
+
+    fn host_of(&self, queue: &str) -> Option<&str> {
+        advertised::host_of(self, queue)
     }
 
     fn renamed(&self, broker: &str) -> Option<&str> {

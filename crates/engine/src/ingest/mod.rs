@@ -60,7 +60,7 @@ enum Indexes {
 /// Which checks a message gets besides that for room in its store.
 struct Checks {
     size: bool,
-    /// The length of the message-id, and the memory for messages.
+    /// The length of the message-id, the memory for messages, and `max_stored`.
     client: bool,
     /// The memory for message-ids and publish keys.
     keys: bool,
@@ -213,6 +213,9 @@ impl Broker {
             message.map_or_else(Vec::new, |message| state.values_for_room(store, message, candidate))
         };
         let durable = checks.disk && store.keeps_on_disk(facts.durable || facts.stays_on_disk);
+        if checks.client && durable && state.has_stored_enough() {
+            return Err(state.stored_enough(&store.name));
+        }
         if let Some(conn) = checks.reserve {
             self.check_kept_room(conn, durable || candidate.is_retained)?;
         }

@@ -6,6 +6,7 @@ use crate::admin::{DeletedRequest, DeletedView, Response, StoreKind};
 use crate::broker::Broker;
 use crate::engine::Engine;
 use crate::link::routing::plan;
+use crate::link::routing::{advertised, demand};
 use crate::manage::{definitions, views};
 use crate::scheduler::Task;
 use crate::state::State;
@@ -68,7 +69,7 @@ fn is_needed(state: &State, store: StoreKey) -> bool {
         return true;
     }
     // One after the other, the largest first: that one may be enough.
-    state.disk_full
+    (state.disk_full || state.has_stored_enough())
         && !state.jobs.values().any(|job| matches!(job.work, Work::Delete { .. }))
         && kept(state).all(|(_, other, _)| other.bytes <= state.stores[store].bytes)
 }
@@ -169,6 +170,9 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
         warnings.push(text.to_owned());
     }
     storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
+    if advertised::is_advertised(&storage.state.stores[key]) {
+        demand::note_demand(storage, key);
+    }
     storage.join_destination_appeared();
     wake(storage, key);
     warnings

@@ -4,6 +4,7 @@ use crate::admin::{Response, Selection, StoreKind, StoreView};
 use crate::broker::Broker;
 use crate::client::consume::parse_selector;
 use crate::link::flow;
+use crate::link::routing::{advertised, demand};
 use crate::manage;
 use crate::manage::{configure, definitions, views};
 use crate::scheduler::Task;
@@ -21,7 +22,7 @@ use postroad_model::suggest::{did_you_mean, nearest_in};
 use postroad_record::{MadeBy, Record, StoreDefinition, Work};
 use std::ops::Bound;
 
-/// The level of records from which on every member knows the setting `paused`.
+/// The level of records from which on every member knows the settings `paused` and `advertise`.
 const PAUSE_LEVEL: u8 = 2;
 
 pub(super) fn put_channel(
@@ -72,6 +73,11 @@ pub(super) fn put_queue(
         let text = "an older member of this cluster would go on delivering: upgrade all members before you pause a queue";
         return Err(Refusal::new(Code::NotSupported, name, text));
     }
+    if settings.advertise && broker.storage.state.level < PAUSE_LEVEL {
+        let text =
+            "a member of this cluster does not know the setting 'advertise': upgrade all members first";
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
     let key = broker.storage.state.queues.get(name).copied();
     if key.is_none() {
         definitions::check_name_is_free(&broker.storage.state, name, None)?;
@@ -106,7 +112,11 @@ fn put_store(
         configure::check_changeable(&broker.storage.state, noun_of(store), name)?;
     }
     if held != definition || store.made_by != made_by {
+        let was_advertised = advertised::is_advertised(store);
         broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
+        if was_advertised != advertised::is_advertised(&broker.storage.state.stores[key]) {
+            demand::note_demand(&mut broker.storage, key);
+        }
         reconsider(broker, key);
     }
     store_response(broker, key, false)

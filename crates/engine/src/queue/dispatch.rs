@@ -102,7 +102,7 @@ impl Broker {
             let stay = if queue.keeps_up || leave_soon { 0 } else { queue.ready.len() };
             store.log.keep_hot(store.log.len().saturating_sub(stay));
         }
-        matches!(done, Done::Part | Done::Searching)
+        matches!(done, Done::Part | Done::Searching) || (matches!(done, Done::All) && self.drop_pending(key))
     }
 
     fn dispatch_some(&mut self, key: StoreKey) -> Done {

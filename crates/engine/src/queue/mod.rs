@@ -6,6 +6,7 @@ pub(crate) mod groups;
 pub(crate) mod id_set;
 pub(crate) mod outcome;
 pub(crate) mod owners;
+pub(crate) mod pending;
 pub(crate) mod ready;
 pub(crate) mod rings;
 pub(crate) mod routes;

@@ -414,6 +414,22 @@ impl State {
         Err(Refusal::new(Code::DiskFull, name, text))
     }
 
+    /// Whether the messages have reached `max_stored` (LIM-1).
+    #[inline]
+    pub(crate) const fn has_stored_enough(&self) -> bool {
+        self.settings.max_stored > 0 && self.bodies.bytes() >= self.settings.max_stored
+    }
+
+    /// The refusal of a client's message then.
+    #[cold]
+    pub(crate) fn stored_enough(&self, name: &str) -> Refusal {
+        let text = format!(
+            "this broker holds the {} of messages that max_stored under [limits] allows: consume some, or raise it",
+            postroad_model::fields::unit::show_size(self.settings.max_stored)
+        );
+        Refusal::new(Code::DiskFull, name, text)
+    }
+
     /// Refuses where what is held for joins has reached its limit (FWD-2).
     fn check_spool(&self, store: &Store) -> Result<(), Refusal> {
         let events = (store.spool.len() + store.arrivals.len()) as u64;

@@ -11,6 +11,7 @@ use crate::store::Store;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Definition;
 use postroad_model::id::{EventId, StoreKey};
+use postroad_model::name::queue_pattern_matches;
 use postroad_record::MadeBy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -106,7 +107,11 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     let store = state.stores.peek(key)?;
     // The broker's own queues for commands, and temporary ones, have their own rules.
     let is_own = store.is_hidden || store.queue().is_some_and(|queue| queue.settings.stream);
-    if store.made_by != MadeBy::FirstUse || store.owner.is_some() || is_own {
+    let patterns = &state.settings.delete_unused_queues;
+    let is_spared = store.is_queue()
+        && !patterns.is_empty()
+        && !patterns.iter().any(|it| queue_pattern_matches(it, &store.name));
+    if store.made_by != MadeBy::FirstUse || store.owner.is_some() || is_own || is_spared {
         return None;
     }
     let is_one_of_few = !store.is_queue() && state.channels.len() <= FEW_CHANNELS;
@@ -141,11 +146,15 @@ fn named_stores(state: &State) -> BTreeSet<String> {
     let subscriptions = subscriptions.filter(|topics| !topics.to.is_empty());
     let expiry =
         state.queues.values().filter_map(|key| state.stores.peek(*key)?.expiry_queue().map(str::to_owned));
-    let aliases = state.definitions.values().filter_map(|defined| match &defined.definition {
-        Definition::Alias(alias) => Some(alias.target.clone()),
-        Definition::Remote(remote) => Some(remote.queue.clone()),
-        _ => None,
-    });
+    let aliases = state
+        .definitions
+        .values()
+        .flat_map(|defined| match &defined.definition {
+            Definition::Alias(alias) => [Some(alias.target.clone()), alias.get_from.clone()],
+            Definition::Remote(remote) => [Some(remote.queue.clone()), None],
+            _ => [None, None],
+        })
+        .flatten();
     (joins.map(|store| store.name.to_string()))
         .chain(
             subscriptions.filter_map(|topics| Some(Address::parse(&topics.to, Some(Kind::Queue)).ok()?.name)),

@@ -3,6 +3,7 @@
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
 use crate::link::routing::stays;
+use crate::queue::pending::PRIVATE;
 use crate::session;
 use crate::storage::Storage;
 use crate::topic::{abroad, deliver, figures, filter_cost, network, retained};
@@ -12,9 +13,6 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, TopicReader};
 use postroad_record::{MadeBy, Owner};
 use postroad_selector::Selector;
-
-/// Prefix of the names of subscriptions that have no name and end with their consumer.
-const PRIVATE: &str = "$sub/";
 
 /// The subscription of a consumer to the topics that a filter matches.
 pub(crate) fn subscription_to(
@@ -69,7 +67,7 @@ fn find_or_subscribe(
 }
 
 /// The name of a channel, if a consumer subscribes to it in `$topics`: a new subscription that begins with a retained
-/// publication, or one that is there already.
+/// publication or has a limit, or one that is there already.
 pub(crate) fn read_as_topic(
     broker: &Broker,
     conn: ConnId,
@@ -80,7 +78,12 @@ pub(crate) fn read_as_topic(
     let store = Some(&state.stores[channel]).filter(|store| !store.is_queue())?;
     let has_retained = !spec.browse && !spec.skips_retained && retained::is_retained(state, &store.name);
     let Some(name) = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref()) else {
-        return has_retained.then(|| store.name.to_string());
+        // `max_pending` counts in the subscription's own queue.
+        let is_limited = state.settings.max_pending > 0
+            && !spec.browse
+            && store.made_by == MadeBy::FirstUse
+            && !store.in_memory;
+        return (has_retained || is_limited).then(|| store.name.to_string());
     };
     let owner = match &spec.sharing {
         Some(sharing) if sharing.global => Owner::Global,

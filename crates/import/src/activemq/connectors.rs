@@ -132,9 +132,6 @@ impl Importer<'_> {
         if scheme == "vm" {
             return (Fate::Needless, "clients are never in the broker's process".to_owned());
         }
-        if matches!(scheme, "ws" | "wss") {
-            return missing("browsers reach MQTT over WebSocket at the listener for HTTP, path /mqtt");
-        }
         let Some(Served { protocol, tls, port }) = served(scheme) else {
             return missing("of ActiveMQ's protocols, this version speaks OpenWire, AMQP, MQTT and STOMP");
         };
@@ -157,6 +154,15 @@ impl Importer<'_> {
             host
         };
         let listener = self.out.listener(protocol, &format!("{host}:{port}"), tls);
+        if protocol == "http" {
+            listener.set("websocket_only", true);
+            if !has_passwords {
+                notes.push(
+                    "without logins, pages of other sites are refused: define a [[user]] for browsers"
+                        .to_owned(),
+                );
+            }
+        }
         if protocol != "openwire" {
             listener.set("dialect", "activemq");
         }
@@ -181,24 +187,49 @@ impl Importer<'_> {
             self.reading.container(element);
             match tag(element) {
                 "memoryUsage" => self.memory(element),
-                "storeUsage" => {
-                    let note =
-                        "the broker uses the disk until it is full; then producers wait and consumers go on";
-                    self.reading.known(
-                        element,
-                        &[(&["limit", "percentLimit", "total", "name"], Fate::Missing, note)],
-                    );
-                }
+                "storeUsage" => self.disk(element),
                 "tempUsage" => {
                     self.reading.known(element, &[(&["limit", "percentLimit", "name"], Fate::Needless, "")]);
                 }
                 _ => {
                     let names = &["sendFailIfNoSpace", "sendFailIfNoSpaceAfterTimeout"];
-                    let note = "producers wait until there is room";
+                    let note = "producers wait while memory is short, and are refused at once at the limit of the disk";
                     self.reading.known(element, &[(names, Fate::Missing, note)]);
                 }
             }
         }
+    }
+
+    fn disk(&mut self, element: Element<'_>) {
+        self.reading.attribute(element, "name", Fate::Needless, "");
+        // A percentage goes before the limit.
+        let percent =
+            self.reading.number(element, "percentLimit", 0..=100_u64).filter(|percent| *percent > 0);
+        let (limit, names) = match percent {
+            Some(percent) => {
+                let total =
+                    self.reading.parsed(element, "total", bytes, "is no size").filter(|total| *total > 0);
+                (total.map(|total| (total / 100 * percent).max(1)), &["limit", "percentLimit", "total"][..])
+            }
+            None => (self.reading.parsed(element, "limit", bytes, "is no size"), &["limit"][..]),
+        };
+        let (fate, note) = match limit {
+            Some(0) => (Fate::Taken, "no limit, as by default"),
+            Some(limit) => {
+                self.out.table(Head::Limits).set("max_stored", show_size(limit.min(1 << 50)));
+                (
+                    Fate::Changed,
+                    "[limits] max_stored: it counts the bytes of messages, not of files. At the limit clients are refused, \
+                                 and do not wait; messages of other brokers still come",
+                )
+            }
+            None if percent.is_some() => {
+                (Fate::Missing, "the size of the disk is not known here: write [limits] max_stored")
+            }
+            None => return self.reading.known(element, &[(&["percentLimit", "total"], Fate::Needless, "")]),
+        };
+        names.iter().for_each(|name| self.reading.attribute(element, name, fate, note));
+        self.reading.known(element, &[(&["percentLimit", "total"], Fate::Needless, "")]);
     }
 
     fn memory(&mut self, element: Element<'_>) {
@@ -247,11 +278,12 @@ struct Served {
 fn served(scheme: &str) -> Option<Served> {
     let mut words = scheme.split('+');
     let first = words.next()?;
-    let tls = first == "ssl" || words.clone().any(|word| word == "ssl");
+    let tls = matches!(first, "ssl" | "wss") || words.clone().any(|word| word == "ssl");
     let (protocol, port) = match first {
         "amqp" => ("amqp", if tls { 5671 } else { 5672 }),
         "mqtt" => ("mqtt", if tls { 8883 } else { 1883 }),
         "stomp" => ("stomp", if tls { 61612 } else { 61613 }),
+        "ws" | "wss" => ("http", 61614),
         "tcp" | "nio" | "ssl" | "auto" | "openwire" => ("openwire", if tls { 61617 } else { 61616 }),
         _ => return None,
     };

@@ -69,6 +69,9 @@ impl Importer<'_> {
         if name == DEAD_LETTERS {
             return Ok("the broker's dead-letter queue is always there".to_owned());
         }
+        if self.composite_queues.contains(name) {
+            return Ok("the [[alias]] of a composite queue".to_owned());
+        }
         if !self.queues.contains(name) {
             let settings = self.settings_of(name);
             let defined = self.out.define(Head::Queue, name, &settings, &self.queue_base);
@@ -95,7 +98,7 @@ impl Importer<'_> {
         Ok("[[channel]]".to_owned())
     }
 
-    fn join(&mut self, topic: &str, to: &Address, filter: Option<String>) -> Result<(), String> {
+    pub(super) fn join(&mut self, topic: &str, to: &Address, filter: Option<String>) -> Result<(), String> {
         self.topic(topic)?;
         let source = normalise_channel_name(topic);
         self.out.join(&format!("{source}->{}", to.name), &source, to, filter)
@@ -142,93 +145,16 @@ impl Importer<'_> {
             found.then(|| topic.to_owned())
         })
     }
-
-    /// Composite topics become channels with joins.
-    pub(super) fn composites(&mut self, block: Element<'_>) {
-        self.reading.container(block);
-        for interceptor in children(block).filter(|element| tag(*element) == "virtualDestinationInterceptor")
-        {
-            self.reading.container(interceptor);
-            children(interceptor).for_each(|list| self.reading.container(list));
-        }
-        for rule in block.descendants().filter(Element::is_element) {
-            match tag(rule) {
-                "compositeTopic" => self.composite_topic(rule),
-                "compositeQueue" | "mirroredQueue" => {
-                    let note = "queues pass nothing on: let programs send to a topic, and join its channel to the queues";
-                    self.reading.whole(rule, Fate::Missing, note);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn composite_topic(&mut self, rule: Element<'_>) {
-        let Some(topic) = self.reading.text(rule, "name") else { return };
-        if let Err(why) = self.topic(&topic) {
-            return self.reading.whole(rule, Fate::Missing, &why);
-        }
-        let note = "a [[channel]]: only what is published at this broker is forwarded";
-        self.reading.note(rule, Fate::Changed, note);
-        self.reading.attribute(rule, "name", Fate::Changed, note);
-        if self.reading.flag(rule, "forwardOnly") == Some(false) {
-            self.reading.attribute(
-                rule,
-                "forwardOnly",
-                Fate::Taken,
-                "a channel has subscribers beside its joins",
-            );
-        } else {
-            let note = "subscribers of the topic itself get its messages too";
-            self.reading.note(rule, Fate::Changed, note);
-            self.reading.attribute(rule, "forwardOnly", Fate::Changed, note);
-        }
-        for forward in children(rule).filter(|element| tag(*element) == "forwardTo") {
-            self.reading.container(forward);
-            for destination in children(forward) {
-                match self.forward(&topic, destination) {
-                    Ok(1) => self.reading.whole(destination, Fate::Taken, "[[join]]"),
-                    Ok(_) => {
-                        let note = "a [[join]] for each name; ActiveMQ does not split a list in forwardTo";
-                        self.reading.whole(destination, Fate::Changed, note);
-                    }
-                    Err(why) => self.reading.whole(destination, Fate::Missing, &why),
-                }
-            }
-        }
-    }
-
-    /// Makes the joins for one element of `forwardTo`, and counts them.
-    fn forward(&mut self, topic: &str, destination: Element<'_>) -> Result<usize, String> {
-        let is_filtered = tag(destination) == "filteredDestination";
-        let attribute = |kind: &'static str| if is_filtered { kind } else { "physicalName" };
-        let filter = self.reading.text(destination, "selector").filter(|_| is_filtered);
-        let is_queue =
-            if is_filtered { destination.has_attribute("queue") } else { tag(destination) == "queue" };
-        let kind = if is_queue { "queue" } else { "topic" };
-        let list = self.reading.text(destination, attribute(kind)).ok_or("it names no queue and no topic")?;
-        for (name, is_topic) in destinations(&list, !is_queue) {
-            let to = if is_topic {
-                self.topic(name)?;
-                address(Kind::Channel, &normalise_channel_name(name))
-            } else {
-                self.queue(name)?;
-                address(Kind::Queue, name)
-            };
-            self.join(topic, &to, filter.clone())?;
-        }
-        Ok(list.split(',').count())
-    }
 }
 
-fn address(kind: Kind, name: &str) -> Address {
+pub(super) fn address(kind: Kind, name: &str) -> Address {
     // A queue needs no kind: an address without one means the queue.
     let kind = Some(kind).filter(|kind| *kind == Kind::Channel);
     Address { kind, name: name.to_owned(), ..Address::default() }
 }
 
 /// The rules in the interceptors of a broker.
-fn interceptors(broker: Element<'_>) -> impl Iterator<Item = Element<'_>> {
+pub(super) fn interceptors(broker: Element<'_>) -> impl Iterator<Item = Element<'_>> {
     let blocks = children(broker).filter(|block| tag(*block) == "destinationInterceptors");
     blocks.flat_map(|block| block.descendants().filter(Element::is_element))
 }

@@ -1,5 +1,7 @@
 //! The XML configuration of ActiveMQ Classic.
 
+mod cleaning;
+mod composites;
 mod connectors;
 mod destinations;
 mod links;
@@ -98,6 +100,10 @@ struct Importer<'o> {
     redeliveries: patterns::Patterns<RedeliverySettings>,
     /// The time after which an unused queue goes, in milliseconds. 0: never.
     delete_after: u64,
+    /// The patterns of the queues that go so.
+    deleted: BTreeSet<String>,
+    /// The names of the composite queues.
+    composite_queues: BTreeSet<String>,
     /// The topics that the file names.
     topics: BTreeSet<String>,
     virtual_topics: Vec<destinations::VirtualTopic>,
@@ -133,6 +139,8 @@ impl<'o> Importer<'o> {
             policies: patterns::Patterns::default(),
             redeliveries: patterns::Patterns::default(),
             delete_after: 0,
+            deleted: BTreeSet::new(),
+            composite_queues: BTreeSet::new(),
             topics: BTreeSet::new(),
             virtual_topics: Vec::new(),
             queues: BTreeSet::new(),
@@ -229,6 +237,7 @@ impl<'o> Importer<'o> {
         self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS);
         self.policies(broker);
         self.virtual_topics(broker);
+        self.find_composite_queues(broker);
         self.write_defaults();
         let note = "unlike in ActiveMQ by default, messages that are not persistent become dead letters too, also when they expire; \
                     the broker counts failed deliveries, and repeats them at once unless there is a redelivery_delay";
@@ -295,6 +304,9 @@ impl<'o> Importer<'o> {
         let made = self.out.table(Head::AutoCreate);
         made.comment("ActiveMQ makes queues and topics when they are first used.").set("enabled", true);
         made.set("delete_after", format!("{}s", self.delete_after.div_ceil(1_000)));
+        if !self.deleted.is_empty() && !self.deleted.contains(">") {
+            made.set("delete_match", self.deleted.iter().map(String::as_str).collect::<Vec<_>>());
+        }
         let queues = self.out.table(Head::DefaultQueue);
         queues.comment("What every queue starts from, also one that is made by first use.");
         crate::document::differences(queues, &self.queue_base, &QueueSettings::default());

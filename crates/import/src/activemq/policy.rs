@@ -63,8 +63,8 @@ const ENTRY: &[Known] = &[
             "inactiveTimoutBeforeGC",
             "gcWithNetworkConsumers",
         ],
-        Fate::Missing,
-        "[auto_create] delete_after is one time for all queues that were made by first use",
+        Fate::Needless,
+        "nothing is deleted by it",
     ),
     (
         &[
@@ -117,6 +117,8 @@ impl Importer<'_> {
                 }
             }
         }
+        self.idle_queues(broker, &entries);
+        self.slow_subscribers(&entries);
         let is_for_all = |entry: &Element<'_>| self.reading.peek(*entry, "queue").as_deref() == Some(">");
         let is_fallback = |entry: &Element<'_>| tag_of_parent(*entry) == "defaultEntry";
         let (mut first, others): (Vec<_>, Vec<_>) =
@@ -124,7 +126,6 @@ impl Importer<'_> {
         first.sort_by_key(is_fallback);
         self.queue_base = self.original.clone();
         if let Some((entry, rest)) = first.split_first() {
-            self.idle_queues(broker, *entry);
             self.queue_base = self.policy(*entry, true);
             let note = format!("the entry in line {} counts for all queues", self.reading.line(*entry));
             rest.iter().for_each(|other| self.reading.whole(*other, Fate::Missing, &note));
@@ -137,26 +138,6 @@ impl Importer<'_> {
             }
         }
         self.redelivery(broker);
-    }
-
-    /// The deletion of idle queues, from the policy for all queues. ActiveMQ does it only where the broker has a period for it.
-    fn idle_queues(&mut self, broker: Element<'_>, entry: Element<'_>) {
-        if self.reading.flag(entry, "gcInactiveDestinations") != Some(true) {
-            return;
-        }
-        let times = ["inactiveTimoutBeforeGC", "inactiveTimeoutBeforeGC"];
-        let period = self.reading.number(broker, "schedulePeriodForDestinationPurge", 0..=u32::MAX);
-        let (fate, note) = if period.unwrap_or(0) > 0 {
-            let time =
-                times.iter().find_map(|name| self.reading.number(entry, name, 1..=u64::from(u32::MAX)));
-            self.delete_after = time.unwrap_or(60_000);
-            (Fate::Changed, "[auto_create] delete_after, for all queues that were made by first use")
-        } else {
-            (Fate::Needless, "it counts with schedulePeriodForDestinationPurge only")
-        };
-        for name in times.into_iter().chain(["gcInactiveDestinations"]) {
-            self.reading.attribute(entry, name, fate, note);
-        }
     }
 
     fn policy(&mut self, entry: Element<'_>, is_default: bool) -> QueueSettings {
@@ -206,12 +187,8 @@ impl Importer<'_> {
                     let note = "a message does not go back to a broker that it has passed";
                     self.reading.whole(child, Fate::Missing, note);
                 }
-                "pendingMessageLimitStrategy" | "slowConsumerStrategy" => {
-                    self.reading.whole(
-                        child,
-                        Fate::Missing,
-                        "slow consumers keep all their messages, on disk",
-                    );
+                "slowConsumerStrategy" => {
+                    self.reading.whole(child, Fate::Missing, "slow consumers stay connected");
                 }
                 "subscriptionRecoveryPolicy" => {
                     let note =
@@ -341,6 +318,6 @@ impl Importer<'_> {
     }
 }
 
-fn tag_of_parent(element: Element<'_>) -> &str {
+pub(super) fn tag_of_parent(element: Element<'_>) -> &str {
     element.parent_element().map_or("", |parent| parent.tag_name().name())
 }

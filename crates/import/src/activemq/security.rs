@@ -268,6 +268,9 @@ impl Importer<'_> {
             places.iter().flat_map(|place| allowed.iter().map(move |it| (place, it)))
         {
             let who = if *group == "*" { "anyone".to_owned() } else { format!("group:{group}") };
+            if !queue.is_empty() && allow.contains(&Right::Send) {
+                self.allow_composites(&who, queue)?;
+            }
             let (queue, topic, allow) = (queue.clone(), topic.clone(), allow.clone());
             self.out.authority(&AuthoritySettings {
                 topic,

@@ -6,9 +6,16 @@ use super::{Importer, keywords};
 use crate::Fate;
 use crate::document::{CERTIFICATE, DISABLED_FOR_TLS, Head};
 use postroad_model::definition::{DestinationPattern, Direction, Initiate, LinkAuth, LinkSettings};
+use postroad_model::name::check_broker_name;
+
+/// IBM MQ's limit for the name of a channel. One that is so long may have been cut.
+const LONGEST_NAME: usize = 20;
 
 impl Importer {
     pub(super) fn channel(&mut self, mut object: Object) {
+        if matches!(object.text("CHLTYPE"), "CLUSSDR" | "CLUSRCVR") {
+            self.out.table(Head::Broker).set("use_advertised", true);
+        }
         let is_called = object.text("CONNAME").trim().is_empty();
         match object.text("CHLTYPE") {
             "SVRCONN" => {
@@ -28,7 +35,15 @@ impl Importer {
             "SVR" => self.link(object, Direction::Out, Initiate::Never),
             "RCVR" | "RQSTR" => self.link(object, Direction::In, Initiate::Never),
             "CLUSSDR" => {
-                let note = "a link for both directions, over which the other members are reached too; write its member's name into to";
+                let note = match self.member_of(&object) {
+                    Some(_) => {
+                        "a link for both directions, over which the other members are reached too. Its member's name in to \
+                                is taken from the channel's name: check it"
+                    }
+                    None => {
+                        "a link for both directions, over which the other members are reached too; write its member's name into to"
+                    }
+                };
                 self.value(&mut object, "CLUSTER", Fate::Changed, note);
                 self.value(&mut object, "CLUSNL", Fate::Changed, note);
                 self.link(object, Direction::Both, Initiate::Always);
@@ -50,12 +65,26 @@ impl Importer {
         }
     }
 
+    /// The member that a cluster sender calls. The sender has the name of that member's receiver, which is probably formed as the own one is.
+    fn member_of(&self, sender: &Object) -> Option<String> {
+        let is_whole = sender.text("CHLTYPE") == "CLUSSDR" && sender.name.len() < LONGEST_NAME;
+        let own = self.own_name.as_deref().filter(|_| is_whole)?;
+        let is_apart = |(before, after): &(&str, &str)| {
+            !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
+        };
+        let forms = self.cluster_receivers.iter().filter_map(|name| name.rsplit_once(own)).filter(is_apart);
+        let mut names =
+            forms.filter_map(|(before, after)| sender.name.strip_prefix(before)?.strip_suffix(after));
+        names.find(|name| *name != own && check_broker_name(name).is_ok()).map(str::to_owned)
+    }
+
     /// A channel that is called at the listeners of the queue manager.
     fn called(&mut self, object: &mut Object) {
         self.is_reachable = true;
         let note = "the listener has TLS only if all channels that are called have SSLCIPH; else add one with tls = true";
         let tls = self.tls(object, note);
         self.called_with_tls.insert(tls);
+        self.called.push(object.name.clone());
     }
 
     /// Whether a channel has TLS.
@@ -78,7 +107,11 @@ impl Importer {
         };
         let tls = self.tls(&mut object, &format!("tls = true, with the ciphers of Postroad: {CERTIFICATE}"));
         let description = self.description(&mut object);
-        self.out.listener(protocol, &address, tls).comment(&description);
+        let listener = self.out.listener(protocol, &address, tls).comment(&description);
+        // Channels for MQTT have no CHLAUTH.
+        if protocol == "amqp" {
+            self.rules.write(listener, std::slice::from_ref(&object.name), false);
+        }
         self.lost(&mut object, keywords::CLIENTS);
         self.whole(object, Fate::Changed, "a [[listener]]; clients log in as a [[user]]");
     }
@@ -89,6 +122,7 @@ impl Importer {
         let description = self.description(&mut object);
         let is_tls = !object.text("SSLCIPH").trim().is_empty();
         let mut link = LinkSettings {
+            to: self.member_of(&object).unwrap_or_default(),
             direction,
             initiate,
             enabled: !is_tls && self.started.get(&("CHANNEL", object.name.clone())) != Some(&false),

@@ -44,8 +44,7 @@ const EVERYWHERE: &[Known] = &[
         &["CLUSTER", "CLUSNL"],
         &[],
         Fate::Changed,
-        "other members reach it as NAME@BROKER, or by a [[remote]] that you define there; to share the messages of queues \
-         of one name, take them out of exclude at the links",
+        "only local queues are advertised: other members reach it as NAME@BROKER, or by a [[remote]] that you define there",
     ),
     (&["CLCHNAME", "DEFBIND"], &[], Fate::Needless, "it counts in clusters only"),
     (

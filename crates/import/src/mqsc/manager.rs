@@ -104,6 +104,7 @@ impl Importer {
         let tls = self.called_with_tls.first() == Some(&true);
         for (address, comment) in &self.listeners {
             let listener = self.out.listener("amqp", address, tls).comment(comment);
+            self.rules.write(listener, &self.called, true);
             if tls {
                 listener.comment(&format!("All channels that are called have SSLCIPH: {CERTIFICATE}."));
             }

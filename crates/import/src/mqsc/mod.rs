@@ -1,5 +1,6 @@
 //! Scripts of IBM MQ.
 
+mod addresses;
 mod channels;
 mod keywords;
 mod manager;
@@ -22,11 +23,6 @@ use std::str::FromStr;
 
 /// Commands that define nothing, with what to do instead.
 const OTHERS: &[(&str, Fate, &str)] = &[
-    (
-        "SET CHLAUTH",
-        Fate::Missing,
-        "everybody logs in as a user, by password or certificate; filter addresses with a firewall",
-    ),
     (
         "SET POLICY",
         Fate::Missing,
@@ -66,6 +62,7 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
         );
     }
     let (mut objects, mut records, mut started) = (Objects::default(), Vec::new(), BTreeMap::new());
+    let mut rules = Vec::new();
     for command in script.commands {
         if matches!(
             (command.verb, command.kind()),
@@ -76,6 +73,8 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
         }
         if rights::is_record(&command) {
             records.push(command);
+        } else if addresses::is_rule(&command) {
+            rules.push(command);
         } else if !objects.apply(&command, &mut accountant) {
             let words = format!("{} {}", command.verb, command.kind());
             let other = OTHERS.iter().find(|(verb, ..)| *verb == words || *verb == command.verb);
@@ -90,8 +89,12 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
         }
     }
     let name = options.broker_name.clone().or(script.queue_manager);
-    let mut importer = Importer { accountant, started, ..Importer::default() };
-    importer.objects(objects.finish(), name.as_deref());
+    let objects = objects.finish();
+    let is_disabled =
+        objects.iter().any(|object| object.kind == "QMGR" && object.text("CHLAUTH") == "DISABLED");
+    let rules = addresses::Rules::read(&rules, !is_disabled, &mut accountant);
+    let mut importer = Importer { accountant, started, rules, ..Importer::default() };
+    importer.objects(objects, name.as_deref());
     importer.rights(&records);
     let account = importer.accountant.finish();
     Ok(Imported { config: importer.out.text("a script of IBM MQ", &account), account })
@@ -122,8 +125,13 @@ struct Importer {
     listeners: Vec<(String, String)>,
     /// The port under which other members of a cluster know the queue manager.
     cluster_port: Option<u16>,
+    /// The names of its cluster receivers.
+    cluster_receivers: Vec<String>,
     /// For each channel that is called at those listeners, whether it has TLS.
     called_with_tls: BTreeSet<bool>,
+    /// The names of those channels.
+    called: Vec<String>,
+    rules: addresses::Rules,
     /// The channels and listeners that the script starts (true) or stops.
     started: BTreeMap<(&'static str, String), bool>,
     /// Messages come from other brokers.
@@ -150,6 +158,9 @@ impl Importer {
             match object.kind {
                 "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => {
                     self.queues.insert(object.name.clone(), object.kind);
+                }
+                "CHANNEL" if object.text("CHLTYPE") == "CLUSRCVR" => {
+                    self.cluster_receivers.push(object.name.clone());
                 }
                 "TOPIC" if object.name != BASE_TOPIC => {
                     self.topics.insert(object.name.clone(), object.text("TOPICSTR").to_owned());
@@ -183,7 +194,7 @@ impl Importer {
                 "NAMELIST" => self.whole(
                     object,
                     Fate::Missing,
-                    "only the list of streams is imported; a [[link]] to each neighbour replaces clusters",
+                    "only the list of streams is imported; all clusters become one network",
                 ),
                 _ => self.whole(object, Fate::Missing, "it has no counterpart"),
             }

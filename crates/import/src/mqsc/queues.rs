@@ -52,7 +52,12 @@ impl Importer {
     }
 
     pub(super) fn local_queue(&mut self, mut object: Object) {
-        let (queue, description) = self.queue(&mut object);
+        let (mut queue, description) = self.queue(&mut object);
+        let note = "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
+                    Of several instances, each broker sends to one";
+        for keyword in if queue.transmission { &[][..] } else { &["CLUSTER", "CLUSNL"] } {
+            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some();
+        }
         if self.define(Head::Queue, &object, &queue, &description) {
             self.subject(&object, Fate::Taken, "[[queue]]");
             if !queue.transmission {

@@ -58,7 +58,7 @@ fn authorities(list: &str, is_topic: bool) -> impl Iterator<Item = &str> {
 }
 
 /// Profiles are compared from the left: a character is more specific than `?`, that than `*`, and that than `**`.
-fn rank(profile: &str) -> Vec<u8> {
+pub(super) fn rank(profile: &str) -> Vec<u8> {
     let of = |sign| match sign {
         '\0' => 0,
         '*' => 1,
@@ -69,7 +69,7 @@ fn rank(profile: &str) -> Vec<u8> {
 }
 
 /// Whether a pattern matches, in which `many` stands for any number of items.
-fn matches<T: Copy + PartialEq>(
+pub(super) fn matches<T: Copy + PartialEq>(
     pattern: impl Iterator<Item = T>,
     text: &[T],
     many: T,

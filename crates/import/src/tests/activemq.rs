@@ -135,6 +135,12 @@ tls = true
 
 [[listener]]
 protocol = "http"
+address = "0.0.0.0:61614"
+websocket_only = true
+dialect = "activemq"
+
+[[listener]]
+protocol = "http"
 address = "127.0.0.1:8161"
 
 [tls]
@@ -186,7 +192,6 @@ fn a_broker_is_imported_with_everything_in_it() {
         "line 8: queue 'not a name?': no counterpart: 'not a name?' can't be used as a name: the character ' ' is not allowed in this kind of name",
         "line 21: ourPlugin: no counterpart: the importer does not know it",
         "line 24: transportConnector 'openwire': no counterpart: option maximumConnections: [limits] max_connections is left as it is, because it holds for all listeners",
-        "line 28: transportConnector 'ws' uri=\"ws://0.0.0.0:61614\": no counterpart: browsers reach MQTT over WebSocket at the listener for HTTP, path /mqtt",
     ];
     assert_eq!(entries(&imported, Fate::Missing), missing);
 }
@@ -220,6 +225,7 @@ fn topics_are_forwarded_to_queues_by_joins() {
     let expected = [
         "[[join]]\nname = \"all->eu\"\ndestination = \"eu\"\nfilter = \"region = 'EU'\"\nsource = \"all\"",
         "[[join]]\nname = \"all->copy\"\ndestination = \"channel://copy\"\nsource = \"all\"",
+        "[[join]]\nname = \"composite-queues/q->r\"\ndestination = \"r\"\nsource = \"composite-queues/q\"",
     ];
     assert_eq!(joins, expected);
     let missing = entries(&imported, Fate::Missing);
@@ -227,7 +233,7 @@ fn topics_are_forwarded_to_queues_by_joins() {
         missing[0].contains("line 4") && missing[0].contains("the selector does not parse"),
         "{missing:?}"
     );
-    assert!(missing[1].starts_with("line 7: compositeQueue 'q': no counterpart"), "{missing:?}");
+    assert_eq!(missing.len(), 1, "{missing:?}");
 }
 
 #[test]

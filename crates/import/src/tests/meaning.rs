@@ -293,8 +293,152 @@ fn a_member_of_a_cluster_gets_its_links_and_its_listener() {
         "DEF CHL(TO.EAST) CHLTYPE(CLUSRCVR) CONNAME('east(1821)') CLUSTER(SHOP)
          DEF CHL(TO.WEST) CHLTYPE(CLUSSDR) CONNAME('west(1822)') CLUSTER(SHOP)\nDEF QL(ORDERS) CLUSTER(SHOP)",
     );
-    expect(&imported, &["+0.0.0.0:1821", "+amqp://west:1822", "-direction", "!ORDERS|[[remote]]"]);
+    expect(
+        &imported,
+        &[
+            "+0.0.0.0:1821",
+            "+amqp://west:1822",
+            "-direction",
+            "+use_advertised = true",
+            "+advertise = true",
+            "!ORDERS|advertise",
+        ],
+    );
+    expect(&imported, &["-to = ", "!TO.WEST|write its member's name"]);
+    let named = |receiver: &str, sender: &str| {
+        let text = format!(
+            "DEF CHL({sender}) CHLTYPE(CLUSSDR) CONNAME(west) CLUSTER(C)\nDEF CHL({receiver}) CHLTYPE(CLUSRCVR) CLUSTER(C)"
+        );
+        mqsc(&text, &Options { broker_name: Some("QM1".into()), ..options() }).unwrap()
+    };
+    expect(&named("C.QM1", "C.QM2"), &["+to = \"QM2\"", "!C.QM2|check it"]);
+    expect(&named("C.QM10", "C.QM20"), &["-to = "]);
+    expect(&named("C.QM1", "TO.QM2"), &["-to = "]);
     proves("IMP-11");
+}
+
+#[test]
+fn limits_for_the_disk_become_max_stored() {
+    let usage = |it: &str| {
+        broker(&format!(
+            "<systemUsage><systemUsage><storeUsage><storeUsage {it}/></storeUsage></systemUsage></systemUsage>"
+        ))
+    };
+    expect(&usage("limit='100 gb'"), &["+max_stored = \"100GiB\"", "!limit|refused"]);
+    expect(&usage("limit='1 gb' percentLimit='50' total='100 gb'"), &["+max_stored = \"50GiB\""]);
+    expect(&usage("limit='1 gb' percentLimit='50'"), &["-max_stored", "!percentLimit|max_stored"]);
+    expect(&usage("limit='${disk}'"), &["-max_stored", "!--properties"]);
+    expect(&usage("limit='0'"), &["-max_stored"]);
+}
+
+#[test]
+fn no_subscriber_gets_a_lower_limit_than_it_had() {
+    let entry = |topic: &str, limit: i32| {
+        format!(
+            "<policyEntry topic='{topic}'><pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit='{limit}'/></pendingMessageLimitStrategy></policyEntry>"
+        )
+    };
+    let of = |list: &[String]| broker(&policies(&list.concat()));
+    expect(
+        &of(&[entry(">", 1000), "<policyEntry queue='>'/>".into()]),
+        &["+max_pending = 1000", "!max_pending"],
+    );
+    expect(&of(&[entry(">", 10), entry("a.>", 50)]), &["+max_pending = 50"]);
+    for list in [
+        [entry("a.>", 10), entry("b", 10)],
+        [entry(">", 10), entry("b", -1)],
+        [entry(">", 10), "<policyEntry topic='b'/>".into()],
+    ] {
+        expect(&of(&list), &["-max_pending", "!no counterpart|slow subscribers"]);
+    }
+}
+
+#[test]
+fn only_the_idle_queues_of_a_policy_go() {
+    let list = policies(
+        "<policyEntry queue='a.>,b.*' gcInactiveDestinations='true' inactiveTimeoutBeforeGC='90000'/>
+         <policyEntry queue='c.>' gcInactiveDestinations='true'/><policyEntry queue='d*' gcInactiveDestinations='true'/>",
+    );
+    let imported =
+        activemq(&format!("<broker schedulePeriodForDestinationPurge='1'>{list}</broker>"), &options())
+            .unwrap();
+    expect(
+        &imported,
+        &["+delete_after = \"90s\"\ndelete_match = [\"a.>\", \"b.*\", \"c.>\"]", "!its queues stay"],
+    );
+    expect(&broker(&list), &["+delete_after = \"0s\"", "-delete_match"]);
+}
+
+#[test]
+fn a_composite_queue_is_an_alias_of_a_channel() {
+    let imported = broker(
+        "<destinations><queue physicalName='in'/></destinations>
+         <destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
+           <compositeQueue name='in'><forwardTo><queue physicalName='next'/><topic physicalName='t'/></forwardTo></compositeQueue>
+           <compositeQueue name='next' forwardOnly='false'><forwardTo><filteredDestination queue='big' selector='n > 1'/></forwardTo></compositeQueue>
+           <compositeQueue name='all.>'><forwardTo><queue physicalName='never'/></forwardTo></compositeQueue>
+         </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>",
+    );
+    let joins = ["+in->composite-queues/next", "+in->t", "+next->next.own", "+filter = \"n > 1\""];
+    expect(&imported, &joins);
+    expect(
+        &imported,
+        &["-[[queue]]\nname = \"in\"", "+get = false", "+get_from = \"next.own\"", "-never", "!plain name"],
+    );
+}
+
+#[test]
+fn a_connector_for_websocket_opens_no_rest_interface() {
+    let imported = listeners(&["ws://0.0.0.0:61614", "wss://0.0.0.0:61619"], "");
+    expect(
+        &imported,
+        &[
+            "+61614\"\nwebsocket_only = true",
+            "+61619\"\ntls = true\nwebsocket_only = true",
+            "+127.0.0.1:8161",
+        ],
+    );
+}
+
+#[test]
+fn a_listener_admits_the_addresses_that_one_of_its_channels_did() {
+    let admitted = |rules: &str| {
+        let config = checked(&script(&format!(
+            "DEF CHL(APP.A) CHLTYPE(SVRCONN)\nDEF CHL(APP.B) CHLTYPE(SVRCONN)\n{rules}"
+        )));
+        let clients = ["10.1.0.1", "10.1.2.3", "10.2.0.1", "::1"];
+        clients.map(|client| config.listeners[0].options.admits(client.parse().unwrap()))
+    };
+    let map = |profile: &str, address: &str, more: &str| {
+        format!("SET CHLAUTH('{profile}') TYPE(ADDRESSMAP) ADDRESS('{address}') {more}\n")
+    };
+    let (closed, open) = (map("*", "*", "USERSRC(NOACCESS)"), map("APP.A", "10.1.*", "USERSRC(CHANNEL)"));
+    let block = "SET CHLAUTH('*') TYPE(BLOCKADDR) ADDRLIST('10.1.2.1-9', '::1')\n";
+    let user = "SET CHLAUTH(APP.B) TYPE(USERMAP) CLNTUSER('u') ADDRESS('10.2.*') USERSRC(CHANNEL)";
+    for (rules, wanted) in [
+        (closed.clone(), [false; 4]),
+        (format!("{closed}{open}"), [true, true, false, false]),
+        (format!("{closed}{open}{block}"), [true, false, false, false]),
+        (format!("{closed}{user}"), [false, false, true, false]),
+        (format!("{closed}{open}{}", map("APP.A", "10.1.*", "ACTION(REMOVE)")), [false; 4]),
+        (format!("{closed}{}", map("APP.A", "*.example.com", "USERSRC(CHANNEL)")), [false; 4]),
+        (
+            format!(
+                "{}{}",
+                map("*", "10.1.2.3", "USERSRC(CHANNEL)"),
+                map("APP.*", "10.*", "USERSRC(NOACCESS)")
+            ),
+            [false, false, false, true],
+        ),
+        (block.to_owned(), [true, false, true, false]),
+        (map("APP.A", "*", "USERSRC(NOACCESS)"), [true; 4]),
+        (map("*", "*", "USERSRC(NOACCESS) WARN(YES)"), [true; 4]),
+        (format!("{closed}ALTER QMGR CHLAUTH(DISABLED)"), [true; 4]),
+    ] {
+        assert_eq!(admitted(&rules), wanted, "{rules}");
+    }
+    expect(&script(&map("*", "*.example.com", "USERSRC(NOACCESS)")), &["!no counterpart|deny_from"]);
+    proves("IMP-12");
 }
 
 #[test]

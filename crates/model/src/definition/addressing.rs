@@ -20,6 +20,10 @@ pub struct AliasSettings {
     pub put: bool,
     /// Whether messages may be consumed from this name.
     pub get: bool,
+    /// The queue that consumers of this name read. Not set: the target.
+    // Cluster members of level 1 refuse a definition with this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub get_from: Option<String>,
     /// The priority of messages that are sent to this name without one.
     #[schemars(range(max = 9))]
     pub default_priority: Option<u8>,
@@ -34,6 +38,7 @@ impl Default for AliasSettings {
             kind: DestinationKind::default(),
             put: true,
             get: true,
+            get_from: None,
             default_priority: None,
             default_persistent: None,
         }
@@ -52,7 +57,8 @@ impl Settings for AliasSettings {
             DestinationKind::Queue => bad_name("target", check_queue_name(target)),
             DestinationKind::Topic => bad_name("target", check_channel_name(&normalise_channel_name(target))),
         };
-        fault.into_iter().collect()
+        let source = self.get_from.as_deref().and_then(|queue| bad_name("get_from", check_queue_name(queue)));
+        fault.into_iter().chain(source).collect()
     }
 }
 

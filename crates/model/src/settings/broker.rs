@@ -135,6 +135,14 @@ pub struct BrokerSettings {
     pub auto_create_channels: Vec<String>,
     /// Milliseconds without messages and clients after which a queue goes that first use made; 0: never (STOMP-12).
     pub delete_unused_after: u64,
+    /// Only queues whose names match one of these patterns go so. None: all.
+    pub delete_unused_queues: Vec<String>,
+    /// Whether a name that means nothing here leads to a queue that another broker advertises (RES-L7).
+    pub use_advertised: bool,
+    /// Bytes of all messages from which on clients can't add any to the disk; 0: no limit (LIM-1).
+    pub max_stored: u64,
+    /// Publications that wait for a subscriber who is neither durable nor shared, at most; 0: no limit (LIM-2).
+    pub max_pending: u32,
     /// Defaults for stores that are made when first used.
     pub defaults: Defaults,
     /// Events held for joins beyond what the source shows, at most (FWD-2).
@@ -181,6 +189,7 @@ impl BrokerSettings {
         followed.dead_letter_rules.clone_from(&new.dead_letter_rules);
         followed.default_xmitq.clone_from(&new.default_xmitq);
         followed.user_limits.clone_from(&new.user_limits);
+        followed.max_stored = new.max_stored;
         followed.routing = new.routing;
         followed.arrival_rename = new.arrival_rename;
         followed.max_hops = new.max_hops;
@@ -212,6 +221,10 @@ impl Default for BrokerSettings {
             auto_create_queues: Vec::new(),
             auto_create_channels: Vec::new(),
             delete_unused_after: 3_600_000,
+            delete_unused_queues: Vec::new(),
+            use_advertised: false,
+            max_stored: 0,
+            max_pending: 0,
             defaults: Defaults::default(),
             spool_max_events: 1_000_000,
             spool_max_bytes: 1024 * 1024 * 1024,

@@ -48,6 +48,10 @@ pub struct QueueSettings {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub paused: bool,
+    /// Whether linked brokers with use_advertised send to it by its name alone, also while it has no consumer.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub advertise: bool,
     /// Whether one consumer at a time gets messages, and the others wait.
     pub exclusive: bool,
     /// How many consumers must be there before any of them gets a message. 0: one.
@@ -100,6 +104,7 @@ impl Default for QueueSettings {
             transmission: false,
             stream: false,
             paused: false,
+            advertise: false,
             exclusive: false,
             consumers_before_dispatch: 0,
             delay_before_dispatch: 0,

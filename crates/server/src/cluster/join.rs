@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::BytesMut;
 use futures_util::StreamExt;
 use postroad_cluster::{MemberId, Vote};
-use postroad_config::{Config, Protocol, member_url};
+use postroad_config::{Config, member_url};
 use postroad_durable::member::{Identity, StateWriter};
 use postroad_journal::FileDisk;
 use postroad_tls::Vouching;
@@ -57,7 +57,7 @@ impl Contact {
 /// The URL that `[cluster] advertise` gives this member; the parts that it leaves out are those of the HTTP listener.
 pub(crate) fn advertised(config: &Config) -> Result<Option<String>, MemberError> {
     let Some(text) = &config.cluster.advertise else { return Ok(None) };
-    let http = config.listeners.iter().filter(|listener| listener.protocol == Protocol::Http);
+    let http = config.listeners.iter().filter(|listener| listener.serves_rest());
     let http =
         http.min_by_key(|listener| (listener.is_loopback(), !listener.tls)).ok_or(MemberError::NoListener)?;
     member_url(text, http.tls, http.port).map(Some).map_err(|why| MemberError::Address(text.clone(), why))
@@ -93,7 +93,7 @@ async fn ask_everywhere(
     places: &[String],
     certificates: &Certificates,
 ) -> Result<(), ServeError> {
-    let http = bound.iter().filter(|bound| bound.protocol == Protocol::Http);
+    let http = bound.iter().filter(|bound| bound.serves_rest());
     let http = http.min_by_key(|bound| (bound.loopback, !bound.tls)).ok_or(MemberError::NoListener)?;
     let contacts =
         places.iter().map(|place| Contact::parse(place, http.tls)).collect::<Result<Vec<_>, _>>()?;

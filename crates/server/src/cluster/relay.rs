@@ -93,7 +93,8 @@ impl Relay {
         }
         let certificates = tls.then(|| self.certificates.clone());
         let (_stop, stopped) = watch::channel(false);
-        Places::new(Limits::default()).serve(listener, certificates, self.router(gate), stopped).await;
+        let router = if listener.options.websocket_only { self.websockets() } else { self.router(gate) };
+        Places::new(Limits::default()).serve(listener, certificates, router, stopped).await;
     }
 
     async fn serve_clients(self, mut listener: Entrance, (protocol, tls): (Protocol, bool)) {
@@ -103,11 +104,11 @@ impl Relay {
                 continue;
             };
             let Some((seat, arrival)) = self.places.arrive(Via { protocol, peer }).await else { continue };
-            let (relay, options) = (self.clone(), listener.options);
+            let (relay, options) = (self.clone(), listener.options.clone());
             tokio::task::spawn_local(async move {
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
-                relay.pass_on(stream, (protocol, tls), options, arrival).await;
+                relay.pass_on(stream, (protocol, tls), &options, arrival).await;
                 drop(seat);
             });
         }
@@ -118,7 +119,7 @@ impl Relay {
         &self,
         stream: TcpStream,
         (protocol, tls): (Protocol, bool),
-        options: ListenerOptions,
+        options: &ListenerOptions,
         mut arrival: Arrival,
     ) {
         let peer = arrival.via.peer;
@@ -182,6 +183,15 @@ impl Relay {
         let _ = self.leader.clone().wait_for(|known| known.as_deref() != Some(leader)).await;
     }
 
+    /// The routes of a listener with `websocket_only`.
+    fn websockets(self) -> Router {
+        let pass = async |relay: State<Self>, request: Request| {
+            let is_client = crate::http::is_websocket_client(&request);
+            if is_client { ask_leader(relay, request).await } else { StatusCode::NOT_FOUND.into_response() }
+        };
+        Router::new().fallback(pass).with_state(self)
+    }
+
     /// The member's own paths; everything else is the leader's.
     fn router(self, gate: MemberGate) -> Router {
         let ready = |State(relay): State<Self>| async move {
@@ -231,7 +241,7 @@ pub(super) async fn turning_away<T>(
             };
             let router = Router::new().route("/healthz", get(healthy)).fallback(refusal);
             let tls = bound.tls.then(|| certificates.clone());
-            let listener = Entrance::new(listener, bound.options);
+            let listener = Entrance::new(listener, bound.options.clone());
             tasks.spawn_local(Places::new(Limits::default()).serve(listener, tls, router, stopped.clone()));
         } else {
             tasks.spawn_local(async move {

@@ -17,7 +17,7 @@ use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};
 use crate::startup::storage::{Storage, refused, start_writer};
 use crate::{End, ServeError, ServeOptions, Signals, StorageError, watch};
 use postroad_cluster::{Fault, Vote};
-use postroad_config::{Config, Protocol};
+use postroad_config::Config;
 use postroad_durable::member::Identity;
 use postroad_durable::{OpenedFollower, Reading};
 use postroad_journal::Error;
@@ -77,7 +77,7 @@ impl Node<'_> {
     }
 
     fn roles(&mut self, first: Reading) -> Result<(), ServeError> {
-        if !self.bound.iter().any(|bound| bound.protocol == Protocol::Http) {
+        if !self.bound.iter().any(|bound| bound.serves_rest()) {
             return Err(MemberError::NoListener.into());
         }
         let certificates = Certificates::watched(&self.config.tls)?;
@@ -116,13 +116,16 @@ impl Node<'_> {
         }
         let mut info = MemberInfo::new(&self.config, address.clone());
         let of = |protocol| self.bound.iter().filter(move |bound| bound.protocol == protocol);
-        let http = of(Protocol::Http).min_by_key(|bound| bound.loopback).map(|bound| bound.address.ip());
+        let http = self
+            .bound
+            .iter()
+            .filter(|bound| bound.serves_rest())
+            .min_by_key(|bound| bound.loopback)
+            .map(|bound| bound.address.ip());
         let amqp = of(amqp_listeners(&self.config))
             .filter(|bound| bound.address.ip().is_unspecified() || Some(bound.address.ip()) == http);
         info.amqp = amqp.map(|bound| (bound.address.port(), bound.tls)).collect();
-        if !info.has_tls()
-            && self.bound.iter().any(|bound| bound.protocol == Protocol::Http && !bound.loopback)
-        {
+        if !info.has_tls() && self.bound.iter().any(|bound| bound.serves_rest() && !bound.loopback) {
             tracing::warn!(
                 address,
                 "the members talk without TLS: anybody on their network can read all messages, and pose as a member"

@@ -128,14 +128,14 @@ impl Places {
                 tokio::time::sleep(crate::reactor::listener::REST).await;
                 continue;
             };
-            let options = listener.options;
+            let options = listener.options.clone();
             let (newcomer, give_way) = self.newcomers.enter(peer.ip());
             let stage = Mutex::new(Stage::New(newcomer));
             let visitor = Visitor { place: Arc::new(Place { places: self.clone(), peer, stage }) };
             let (tls, router, stop) = (tls.clone(), router.clone(), stop.clone());
             tokio::task::spawn_local(async move {
                 if let Some((stream, give_way)) = welcome(stream, tls.clone(), peer, give_way).await {
-                    let origin = Origin::new(peer, tls.is_some(), stream.certified(tls.as_ref()), options);
+                    let origin = Origin::new(peer, tls.is_some(), stream.certified(tls.as_ref()), &options);
                     serve_one(stream, origin, visitor, give_way, router, stop).await;
                 }
             });

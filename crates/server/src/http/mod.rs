@@ -69,7 +69,7 @@ pub(crate) use origin::Origin;
 pub(crate) use remote::answer_remote;
 pub use routes::{Path, paths};
 pub(crate) use streams::compare_streams;
-pub(crate) use upgrade::with_websockets;
+pub(crate) use upgrade::{is_websocket_client, with_websockets};
 pub(crate) use users::keep_accepted;
 
 use crate::auth::login::{Logins, Users};

@@ -36,7 +36,7 @@ impl Origin {
         peer: SocketAddr,
         tls: bool,
         certified: Option<Certified>,
-        options: ListenerOptions,
+        options: &ListenerOptions,
     ) -> Self {
         let (certified, path) = certified.map(|Certified { name, path }| (name, path)).unzip();
         let (checks_user_id, dialect) = (options.check_user_id, options.dialect);
@@ -50,7 +50,7 @@ impl Origin {
 
     /// The origin of a request. One that came over no socket has the address 0.0.0.0.
     pub(super) fn of(request: &Request) -> Self {
-        let nowhere = Self::new(([0, 0, 0, 0], 0).into(), false, None, ListenerOptions::default());
+        let nowhere = Self::new(([0, 0, 0, 0], 0).into(), false, None, &ListenerOptions::default());
         request.extensions().get().cloned().unwrap_or(nowhere)
     }
 

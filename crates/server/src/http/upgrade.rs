@@ -39,12 +39,16 @@ pub(crate) fn with_websockets(
     })
 }
 
-/// Takes a request for WebSocket away from the console and from REST. Members of a cluster call a path of their own.
-async fn divert(gate: State<Gate>, request: Request, next: Next) -> Response {
-    let is_client = request.method() == Method::GET
+/// Whether a client asks for WebSocket. Members of a cluster call a path of their own.
+pub(crate) fn is_websocket_client(request: &Request) -> bool {
+    request.method() == Method::GET
         && names(request.headers(), header::UPGRADE, "websocket")
-        && request.uri().path() != crate::cluster::PACKETS;
-    if is_client { upgrade(gate, request).await } else { next.run(request).await }
+        && request.uri().path() != crate::cluster::PACKETS
+}
+
+/// Takes such a request away from the console and from REST.
+async fn divert(gate: State<Gate>, request: Request, next: Next) -> Response {
+    if is_websocket_client(&request) { upgrade(gate, request).await } else { next.run(request).await }
 }
 
 async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {

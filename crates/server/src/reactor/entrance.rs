@@ -6,7 +6,7 @@ use ppp::{v1, v2};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
@@ -20,6 +20,8 @@ const LONGEST_LINE: usize = 107;
 const FIXED_PART: usize = 16;
 /// Bytes behind that part at most.
 const LONGEST_REST: usize = 4_096;
+/// The least time between two lines of the log about refused addresses.
+const TELL_EVERY: Duration = Duration::from_secs(1);
 
 /// The socket of a listener.
 #[derive(Debug)]
@@ -28,15 +30,32 @@ pub(crate) struct Entrance {
     pub(crate) options: ListenerOptions,
     reading: JoinSet<Option<(TcpStream, SocketAddr)>>,
     by_age: VecDeque<AbortHandle>,
+    /// Connections that were closed for their address, and when the log last said so.
+    refused: u64,
+    told: Option<Instant>,
 }
 
 impl Entrance {
     pub(crate) fn new(socket: TcpListener, options: ListenerOptions) -> Self {
-        Self { socket, options, reading: JoinSet::new(), by_age: VecDeque::new() }
+        Self { socket, options, reading: JoinSet::new(), by_age: VecDeque::new(), refused: 0, told: None }
     }
 
-    /// The next client, and its address. Nothing is lost if the wait is given up.
+    /// The next client that may connect, and its address. Nothing is lost if the wait is given up.
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            let (stream, peer) = self.next().await?;
+            if self.options.admits(peer.ip()) {
+                return Ok((stream, peer));
+            }
+            self.refused += 1;
+            if self.told.is_none_or(|told| told.elapsed() >= TELL_EVERY) {
+                self.told = Some(Instant::now());
+                tracing::warn!(%peer, so_far = self.refused, "a connection is closed: allow_from or deny_from of its listener keeps the address out");
+            }
+        }
+    }
+
+    async fn next(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         if !self.options.proxy_protocol {
             return self.socket.accept().await;
         }

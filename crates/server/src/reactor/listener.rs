@@ -118,7 +118,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener
 pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound) {
     let Bound { protocol, address, tls, options, socket, .. } = bound;
     let mut listener = match tokio::net::TcpListener::from_std(socket) {
-        Ok(socket) => Entrance::new(socket, options),
+        Ok(socket) => Entrance::new(socket, options.clone()),
         Err(error) => return tracing::error!(%address, %error, "the listener can't be served"),
     };
     tracing::info!(tls, %address, "serving {}", row.title);

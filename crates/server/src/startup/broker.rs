@@ -52,7 +52,12 @@ pub(crate) struct Bound {
 impl Bound {
     /// The same socket once more, so that clients can connect while this member changes its role.
     pub(crate) fn again(&self) -> std::io::Result<Self> {
-        Ok(Self { socket: self.socket.try_clone()?, ..*self })
+        Ok(Self { socket: self.socket.try_clone()?, options: self.options.clone(), ..*self })
+    }
+
+    /// As [`Listener::serves_rest`].
+    pub(crate) fn serves_rest(&self) -> bool {
+        self.protocol == Protocol::Http && !self.options.websocket_only
     }
 }
 
@@ -357,7 +362,14 @@ pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {
     let socket = bind(address).map_err(refused)?;
     let address = socket.local_addr().map_err(refused)?;
     let (loopback, tls) = (listener.is_loopback(), listener.tls);
-    Ok(Bound { protocol: listener.protocol, address, loopback, tls, options: listener.options, socket })
+    Ok(Bound {
+        protocol: listener.protocol,
+        address,
+        loopback,
+        tls,
+        options: listener.options.clone(),
+        socket,
+    })
 }
 
 fn spawn_threads(
@@ -452,9 +464,13 @@ async fn serve_http(
     for Bound { address, loopback, tls, options, socket, .. } in bound {
         // An operator who let others in without logins has said that everybody may, by whatever name.
         let info = ServerInfo { any_host: !loopback, ..info.clone() };
-        let router = crate::http::router(handle.clone(), info.clone());
+        let serves_rest = !options.websocket_only;
+        let router = match serves_rest {
+            true => crate::http::router(handle.clone(), info.clone()),
+            false => axum::Router::new().fallback(async || axum::http::StatusCode::NOT_FOUND),
+        };
         let router = crate::http::with_websockets(router, &sockets, &info);
-        let router = match &info.gate {
+        let router = match info.gate.as_ref().filter(|_| serves_rest) {
             Some(gate) => router
                 .merge(crate::http::member_routes(gate.clone(), Some(sockets.clone())))
                 .layer(axum::middleware::map_request_with_state(
@@ -465,7 +481,7 @@ async fn serve_http(
         };
         match tokio::net::TcpListener::from_std(socket).map(|socket| Entrance::new(socket, options)) {
             Ok(listener) => {
-                let console = format!("http{}://{address}/", if tls { "s" } else { "" });
+                let console = serves_rest.then(|| format!("http{}://{address}/", if tls { "s" } else { "" }));
                 tracing::info!(tls, console, %address, "serving HTTP");
                 let certificates = tls.then(|| certificates.clone());
                 let serving = places.clone().serve(listener, certificates, router, stop.clone());

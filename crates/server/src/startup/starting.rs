@@ -7,7 +7,7 @@ use crate::startup::broker::bind_one;
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
-use postroad_config::{Config, Protocol};
+use postroad_config::Config;
 use serde_json::json;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -39,12 +39,12 @@ async fn answer(config: &Config, mut over: watch::Receiver<bool>) -> Result<(), 
     }
     tracing::info!("the journal is still being read");
     let (certificates, places) = (Certificates::read(&config.tls)?, Places::new(Limits::default()));
-    for listener in config.listeners.iter().filter(|listener| listener.protocol == Protocol::Http) {
+    for listener in config.listeners.iter().filter(|listener| listener.serves_rest()) {
         let socket = TcpListener::from_std(bind_one(listener)?.socket)
             .map_err(|source| ServeError::Bind { address: listener.address(), source })?;
         let certificates = listener.tls.then(|| certificates.clone());
         tokio::task::spawn_local(places.clone().serve(
-            crate::reactor::entrance::Entrance::new(socket, listener.options),
+            crate::reactor::entrance::Entrance::new(socket, listener.options.clone()),
             certificates,
             routes(),
             over.clone(),

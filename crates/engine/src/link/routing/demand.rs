@@ -8,7 +8,7 @@ use crate::link::owner::agree;
 use crate::link::roster::KEEPS;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
-use crate::link::routing::{gossip, idle, plan, stays};
+use crate::link::routing::{advertised, gossip, idle, plan, stays};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -133,10 +133,14 @@ pub(super) fn tell_demand(broker: &mut Broker) {
     let now = broker.storage.state.now.mono;
     for key in broker.storage.state.links.demand.take_changed(now) {
         let store = broker.storage.state.store(key).filter(|store| is_public_queue(store) && !store.deleted);
+        let is_advertised = store.is_some_and(advertised::is_advertised);
         let Some(name) = store.map(|store| Arc::clone(&store.name)) else {
             broker.storage.state.links.demand.forget(key);
             continue;
         };
+        if let Some(network) = broker.storage.state.links.network.as_mut() {
+            advertised::tell(network, &name, is_advertised, now);
+        }
         // Other brokers must know that a consumer is exclusive before they know of the consumer.
         agree::review(broker, &name);
         let wanted = wanted(broker, key).filter(|_| !broker.storage.state.is_out_of_reach(&name));
@@ -265,7 +269,7 @@ pub(super) fn tidy_routes(broker: &mut Broker) {
     }
 }
 
-/// Consumers of a queue came or went.
+/// Consumers of a queue came or went, or it may be advertised now or no more.
 pub(crate) fn note_demand(storage: &mut Storage, queue: StoreKey) {
     network::note_queue(storage, queue);
     let demand = &mut storage.state.links.demand;
@@ -282,6 +286,7 @@ pub(crate) fn withdraw_demand(storage: &mut Storage, key: StoreKey) {
     links.demand.forget(key);
     if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
         network.set(Key::Queue(Arc::clone(&name)), None, now);
+        advertised::tell(network, &name, false, now);
         links.contests.look_at(name);
         storage.work.schedule(Task::Talk);
     }
@@ -289,7 +294,9 @@ pub(crate) fn withdraw_demand(storage: &mut Storage, key: StoreKey) {
 
 /// The first neighbour is there: all consumers count that came before.
 pub(crate) fn tell_all_demand(state: &mut State) {
-    let wanted = |store: &Peek<'_>| store.queue().is_some_and(|queue| !queue.rings.is_empty());
+    let wanted = |store: &Peek<'_>| {
+        store.queue().is_some_and(|queue| !queue.rings.is_empty() || queue.settings.advertise)
+    };
     let queues: Vec<StoreKey> = state.all_stores().filter(wanted).map(|store| store.key).collect();
     state.links.demand.changed.extend(queues);
 }

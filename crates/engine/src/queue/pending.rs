@@ -1,0 +1,50 @@
+//! The limit for slow subscribers (LIM-2): a subscription that ends with its one consumer loses its oldest publications.
+
+use crate::broker::Broker;
+use crate::state::State;
+use postroad_model::id::{EventId, ObjectKey, StoreKey};
+use postroad_record::{Record, Removal};
+
+/// Prefix of the names of subscriptions that have no name and end with their consumer.
+pub(crate) const PRIVATE: &str = "$sub/";
+/// Publications that one task drops at most.
+const DROPPED_PER_TASK: usize = 256;
+
+impl Broker {
+    /// Drops what waits above `max_pending` in a queue whose consumer takes no more; whether there is more to do.
+    pub(super) fn drop_pending(&mut self, key: StoreKey) -> bool {
+        let Some((object, ids)) = above_limit(&self.storage.state, key) else { return false };
+        let subscription = &self.storage.state.objects[&object];
+        let (before, dropped) = (subscription.skipped, subscription.skipped + ids.len() as u64);
+        if before.checked_ilog10() != dropped.checked_ilog10() {
+            let topic = subscription.settings.topics.as_ref().map(|topics| topics.filter.as_str());
+            let consumer = self.storage.state.stores[key].expect_queue().rings.all().next();
+            let conn = consumer.and_then(|it| self.clients.conns.get(&self.clients.consumers.get(it)?.conn));
+            let client = conn.map(|conn| conn.client.id.as_str());
+            tracing::warn!(
+                topic,
+                client,
+                dropped,
+                "a slow subscriber loses its oldest publications: see max_pending under [limits]"
+            );
+        }
+        self.storage.record(Record::ObjectSkipped { object, total: dropped }, false);
+        self.storage.state.count(key, |counters| counters.evicted_total += ids.len() as u64);
+        self.take_out(key, &ids, Removal::Evicted);
+        ids.len() == DROPPED_PER_TASK
+    }
+}
+
+/// The subscription of a queue that has too many ready publications, and the oldest of them.
+fn above_limit(state: &State, key: StoreKey) -> Option<(ObjectKey, Vec<EventId>)> {
+    let limit = Some(state.settings.max_pending).filter(|limit| *limit > 0)?;
+    let store = state.store(key)?;
+    let ready = &store.queue()?.ready;
+    let excess =
+        usize::try_from(ready.len().saturating_sub(limit.into())).ok().filter(|excess| *excess > 0)?;
+    let object = state.objects.get(&store.backlog_of?)?;
+    let is_private = !object.settings.persistent && object.name.starts_with(PRIVATE);
+    let oldest = ready.oldest().filter(|_| is_private)?;
+    // The queue of a subscription has one priority.
+    Some((object.key, ready.from(0, oldest).take(excess.min(DROPPED_PER_TASK)).collect()))
+}

@@ -1,0 +1,234 @@
+//! The address rules of `SET CHLAUTH` as `allow_from` and `deny_from` of listeners (IMP-12).
+//!
+//! IBM MQ decides for each channel, and a client here names none. So a listener admits an address if one of its channels did.
+
+use super::objects::whole;
+use super::rights::items;
+use super::script::Command;
+use crate::Fate;
+use crate::account::Accountant;
+use crate::document::Table;
+use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The verdicts of the rules of one profile.
+#[derive(Default)]
+struct Profile {
+    /// `ADDRESSMAP`: whether a network may connect.
+    by_address: BTreeMap<IpNet, bool>,
+    /// Networks from which some user, certificate or queue manager may. Such a rule goes first.
+    by_name: BTreeSet<IpNet>,
+}
+
+/// The rules that are in force at the end of a script.
+#[derive(Default)]
+pub(super) struct Rules {
+    profiles: BTreeMap<String, Profile>,
+    /// `BLOCKADDR`.
+    blocked: BTreeSet<IpNet>,
+}
+
+pub(super) fn is_rule(command: &Command) -> bool {
+    command.verb == "SET" && command.kind() == "CHLAUTH"
+}
+
+impl Rules {
+    /// Reads the commands, and accounts for them.
+    pub(super) fn read(commands: &[Command], are_enabled: bool, accountant: &mut Accountant) -> Self {
+        // Profile, type, name and address identify a rule.
+        let mut kept: BTreeMap<[&str; 4], &Command> = BTreeMap::new();
+        let mut rules = Self::default();
+        for command in commands {
+            let [profile, kind, action] = ["CHLAUTH", "TYPE", "ACTION"].map(|keyword| command.value(keyword));
+            let name =
+                ["CLNTUSER", "SSLPEER", "QMNAME"].map(|keyword| command.value(keyword)).into_iter().max();
+            let key = [profile, kind, name.unwrap_or_default(), command.value("ADDRESS")];
+            let (fate, note) = match (kind, action) {
+                _ if !are_enabled => (Fate::Needless, "the queue manager has CHLAUTH(DISABLED)"),
+                ("BLOCKADDR", _) => rules.block(command),
+                ("ADDRESSMAP" | "USERMAP" | "SSLPEERMAP" | "QMGRMAP", "REMOVE" | "REMOVEALL") => {
+                    kept.retain(|it, _| *it != key && (action == "REMOVE" || it[..2] != key[..2]));
+                    (Fate::Taken, "the rule is left out")
+                }
+                ("ADDRESSMAP" | "USERMAP" | "SSLPEERMAP" | "QMGRMAP", _) => {
+                    if action == "REPLACE" || !kept.contains_key(&key) {
+                        kept.insert(key, command);
+                        fate_of(command)
+                    } else {
+                        (Fate::Needless, "without ACTION(REPLACE) the earlier rule counts")
+                    }
+                }
+                _ => (Fate::Missing, NAMES),
+            };
+            whole(accountant, command, fate, note);
+        }
+        for ([profile, kind, _, address], command) in kept.into_iter().filter(|(_, it)| !only_warns(it)) {
+            let (profile, admits) = (rules.profiles.entry(profile.to_owned()).or_default(), admits(command));
+            for net in networks(address).unwrap_or_default() {
+                if kind == "ADDRESSMAP" {
+                    *profile.by_address.entry(net).or_insert(admits) &= admits;
+                } else if admits {
+                    profile.by_name.insert(net);
+                }
+            }
+        }
+        rules
+    }
+
+    fn block(&mut self, command: &Command) -> (Fate, &'static str) {
+        let action = command.value("ACTION");
+        if matches!(action, "REPLACE" | "REMOVEALL") {
+            self.blocked.clear();
+        }
+        if only_warns(command) {
+            return (Fate::Needless, WARNS);
+        }
+        let lists: Vec<_> = items(command.value("ADDRLIST")).map(networks).collect();
+        for net in lists.iter().flatten().flatten() {
+            if action == "REMOVE" {
+                self.blocked.remove(net)
+            } else {
+                self.blocked.insert(*net)
+            };
+        }
+        if lists.contains(&None) { (Fate::Missing, UNREAD) } else { (Fate::Taken, "deny_from") }
+    }
+
+    /// Writes the rules for a listener with these channels. `BLOCKADDR` holds at those of the queue manager.
+    pub(super) fn write(&self, listener: &mut Table, channels: &[String], is_of_manager: bool) {
+        // A channel that the script does not define has the rules for all channels.
+        let names = channels.iter().map(String::as_str).chain(channels.is_empty().then_some(""));
+        let chains: BTreeSet<Vec<&str>> = names.map(|channel| self.profiles_of(channel)).collect();
+        let is_blocked = |net: IpNet| is_of_manager && around(net).any(|it| self.blocked.contains(&it));
+        let admits = |net| !is_blocked(net) && chains.iter().any(|chain| self.admits(chain, net));
+        let named = self.profiles.values().flat_map(|it| it.by_address.keys().chain(&it.by_name));
+        let named = named.chain(&self.blocked).copied().chain(everywhere());
+        let verdicts: BTreeMap<IpNet, bool> = named.map(|net| (net, admits(net))).collect();
+        let differs =
+            |net: IpNet, verdict| around(net).skip(1).find_map(|it| verdicts.get(&it)) != Some(&verdict);
+        let list = |verdict: bool| -> Vec<IpNet> {
+            verdicts
+                .iter()
+                .filter(|(net, it)| **it == verdict && differs(**net, verdict))
+                .map(|(net, _)| *net)
+                .collect()
+        };
+        let (mut allow, mut deny) = (list(true), list(false));
+        if allow == everywhere() {
+            allow.clear();
+        } else if !allow.is_empty() {
+            deny.retain(|net| net.prefix_len() > 0);
+        }
+        for (key, list) in
+            [("allow_from", allow), ("deny_from", deny)].into_iter().filter(|(_, list)| !list.is_empty())
+        {
+            listener.set(key, list.iter().map(ToString::to_string).collect::<Vec<_>>());
+        }
+    }
+
+    /// The profiles that match a channel, the most specific one first.
+    fn profiles_of(&self, channel: &str) -> Vec<&str> {
+        let matches =
+            |profile: &&str| super::rights::matches(profile.bytes(), channel.as_bytes(), b'*', |a, b| a == b);
+        let mut profiles: Vec<&str> = self.profiles.keys().map(String::as_str).filter(matches).collect();
+        profiles.sort_by_cached_key(|profile| std::cmp::Reverse(super::rights::rank(profile)));
+        profiles
+    }
+
+    /// Whether a channel with these profiles admits a network, apart from the smaller ones in it.
+    fn admits(&self, chain: &[&str], net: IpNet) -> bool {
+        let verdict = |profile: &Profile| {
+            let by_name = around(net).any(|it| profile.by_name.contains(&it)).then_some(true);
+            by_name.or_else(|| around(net).find_map(|it| profile.by_address.get(&it).copied()))
+        };
+        chain.iter().filter_map(|name| self.profiles.get(*name)).find_map(verdict).unwrap_or(true)
+    }
+}
+
+const NAMES: &str = "everybody logs in as a [[user]], by password or certificate, and has that user's rights";
+const WARNS: &str = "with WARN(YES) it keeps nobody out";
+const UNREAD: &str = "only IP addresses, with * or a range at their end, are imported: write allow_from or deny_from at the listener";
+
+fn admits(command: &Command) -> bool {
+    command.value("USERSRC") != "NOACCESS"
+}
+
+fn only_warns(command: &Command) -> bool {
+    command.value("WARN") == "YES" && (command.value("TYPE") == "BLOCKADDR" || !admits(command))
+}
+
+fn fate_of(command: &Command) -> (Fate, &'static str) {
+    if only_warns(command) {
+        (Fate::Needless, WARNS)
+    } else if networks(command.value("ADDRESS")).is_none() {
+        (Fate::Missing, UNREAD)
+    } else if command.value("TYPE") == "ADDRESSMAP" {
+        (
+            Fate::Changed,
+            "allow_from and deny_from: a listener admits each address that one of its channels did. A connection has the rights of its login",
+        )
+    } else {
+        (Fate::Missing, NAMES)
+    }
+}
+
+/// A network, and all that contain it, from the smallest on.
+fn around(net: IpNet) -> impl Iterator<Item = IpNet> {
+    std::iter::successors(Some(net), IpNet::supernet)
+}
+
+fn everywhere() -> [IpNet; 2] {
+    [Ipv4Net::default().into(), Ipv6Net::default().into()]
+}
+
+/// The networks of `*`, `10.1.2.3`, `10.1.*`, `10.1.4-7.*` or `fd00:1:*`. `None` for a host name, or a pattern that no few networks are.
+fn networks(pattern: &str) -> Option<Vec<IpNet>> {
+    let pattern = pattern.trim();
+    if let Ok(address) = pattern.parse::<IpAddr>() {
+        return Some(vec![address.to_canonical().into()]);
+    } else if matches!(pattern, "" | "*") {
+        return Some(everywhere().into());
+    } else if let Some(groups) = pattern.strip_suffix(":*").filter(|groups| !groups.contains("::")) {
+        return Some(vec![format!("{groups}::/{}", 16 * groups.split(':').count()).parse().ok()?]);
+    }
+    let mut parts: Vec<&str> = pattern.split('.').collect();
+    if parts.len() > 4 || (parts.len() < 4 && parts.last() != Some(&"*")) {
+        return None;
+    }
+    parts.resize(4, "*");
+    let (mut first, mut last, mut is_wide) = ([0; 4], [0; 4], false);
+    for ((part, first), last) in parts.into_iter().zip(&mut first).zip(&mut last) {
+        let (low, high) =
+            if part == "*" { ("0", "255") } else { part.split_once('-').unwrap_or((part, part)) };
+        (*first, *last) = (low.parse::<u8>().ok()?, high.parse::<u8>().ok()?);
+        if *first > *last || (is_wide && (*first, *last) != (0, 255)) {
+            return None;
+        }
+        is_wide |= first != last;
+    }
+    Some(Ipv4Subnets::new(Ipv4Addr::from(first), Ipv4Addr::from(last), 0).map(IpNet::from).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn patterns_of_addresses_are_networks() {
+        let shown = |pattern| super::networks(pattern).map(|nets| format!("{nets:?}"));
+        for (pattern, nets) in [
+            ("10.1.2.3", "[10.1.2.3/32]"),
+            ("10.1.*", "[10.1.0.0/16]"),
+            ("10.*.*.*", "[10.0.0.0/8]"),
+            ("10.1.4-8.*", "[10.1.4.0/22, 10.1.8.0/24]"),
+            ("fd00:1:*", "[fd00:1::/32]"),
+            ("*", "[0.0.0.0/0, ::/0]"),
+        ] {
+            assert_eq!(shown(pattern).as_deref(), Some(nets));
+        }
+        for pattern in
+            ["10.*.1", "10.*.2.3", "10.1", "10.1.9-2.*", "*.example.com", "1.2.3.4.5", "1.2.3.256", "x:*"]
+        {
+            assert_eq!(shown(pattern), None, "{pattern}");
+        }
+    }
+}
