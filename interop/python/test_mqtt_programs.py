@@ -90,6 +90,12 @@ def test_the_dialect_holds_for_wills_and_response_topics_and_its_lack_is_logged(
     assert reader.receive().wire.reply_to.endswith("re.b")
     device(dotted).publish("VirtualTopic/a", "lost", 1)
     eventually(lambda: 'set dialect = "activemq"' in dotted.tail(1_000))
+    program = dotted.connect()
+    for name in ("PRICE.sent", "PRICE.asked"):
+        program.receiver(name, capability="topic")
+    device(dotted).publish("PRICE/sent", "lost", 1)
+    device(dotted).subscribe("PRICE/asked")
+    eventually(lambda: re.findall(r"twin=\W?(PRICE.\w+)", dotted.tail(1_000)), ["PRICE.sent", "PRICE.asked"])
     proves("MQTT-17")
 
 

@@ -38,6 +38,7 @@ impl Broker {
         {
             return Ok((latest.placed.clone(), latest.options.clone()));
         }
+        let is_first = latest.is_none();
         let is_literal = |topic: &&str| topic.starts_with('$') || topic.contains("::");
         if let Some(topic) = topic.and_then(|to| to.strip_prefix("topic://")).filter(is_literal)
             && self.clients.conns.get(&conn).is_some_and(|conn| conn.session.is_some() || conn.is_bridge())
@@ -51,6 +52,10 @@ impl Broker {
         }
         self.check_address(conn, &address, Right::Send)?;
         super::place::check_no_leading_slash(self, conn, &address)?;
+        // Only for a connection's first topic, because devices may change it with each message.
+        if is_first && address.kind == Some(Kind::Topic) {
+            crate::topic::publish::report_dotted_twin(self, conn, &address.name);
+        }
         let (placed, options) = (self.place_for(conn, &address, Intent::Put)?, address.options);
         // Queues come and go without a change of the definitions.
         let is_channel = self.storage.state.store(placed.store).is_some_and(|store| !store.is_queue());

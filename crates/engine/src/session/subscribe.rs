@@ -7,7 +7,7 @@ use crate::session::manager::SessionManager;
 use crate::session::{Filter, Granted, OBJECT, SESSION_LINK, Session, SessionEvent, Subscription};
 use crate::state::State;
 use crate::topic::subscribe::reader_of;
-use crate::topic::{figures, retained, settings};
+use crate::topic::{figures, publish, retained, settings};
 use postroad_engine_api::NETWORK;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
@@ -76,6 +76,7 @@ impl SessionManager<'_> {
         let address = Address { kind: Some(Kind::Topic), name: filter.clone(), ..Address::default() };
         self.broker.check_address(conn, &address, Right::Receive)?;
         settings::topics_to_subscribe(self.state(), filter)?;
+        publish::report_dotted_twin(self.broker, conn, filter);
         let wants_retained = *retained && (is_new || !only_if_new);
         if wants_retained {
             retained::check_search(self.state(), filter)?;

@@ -134,6 +134,26 @@ pub(crate) fn report_unheard(
     Ok(())
 }
 
+/// Warns once if a client of MQTT names `a/b`, which nobody else uses, while `a.b` has a channel or subscribers (MQTT-17).
+pub(crate) fn report_dotted_twin(broker: &mut Broker, conn: ConnId, topic: &str) {
+    let state = &mut broker.storage.state;
+    let Some(conn) = broker.clients.conns.get(&conn).filter(|conn| conn.session.is_some()) else { return };
+    if !topic.contains('/') || topic.contains('.') || postroad_topics::has_wildcards(topic) {
+        return;
+    }
+    let (twin, filters) = (topic.replace('/', "."), &state.fanout.filters);
+    let is_meant = (state.channels.contains_key(twin.as_str()) || filters.any(&twin))
+        && !state.channels.contains_key(topic)
+        && !filters.any(topic);
+    if is_meant && state.topics.unheard.len() < TOLD && state.topics.unheard.insert(topic.into()) {
+        let (client, address) = (&conn.client.id, &conn.client.address);
+        tracing::warn!(
+            %client, %address, topic, twin,
+            "a client of MQTT uses a topic that others write with dots: set dialect = \"activemq\" on its listener if both are one"
+        );
+    }
+}
+
 /// The topic that a producer publishes to, if nobody subscribes to it and a queue has its name.
 pub(crate) fn unheard(state: &State, placed: &Placed) -> Option<Arc<str>> {
     let topic = &placed.topic.as_ref()?.name;
