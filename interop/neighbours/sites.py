@@ -20,7 +20,7 @@ BEANS = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi=
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">{}</beans>"""
 BROKER = """
-<broker xmlns="http://activemq.apache.org/schema/core" id="{name}" brokerName="{name}" useJmx="false">
+<broker xmlns="http://activemq.apache.org/schema/core" id="{name}" brokerName="{name}" brokerId="{name}" useJmx="false">
   {policy}
   <networkConnectors>{connectors}</networkConnectors>
   <persistenceAdapter><kahaDB directory="kahadb-{name}" journalMaxFileLength="1mb"/></persistenceAdapter>
