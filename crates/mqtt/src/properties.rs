@@ -134,12 +134,18 @@ properties! {
     shared_available: bool = 0x2a, read_flag, write_flag, on::CONNACK;
 }
 
+/// Bytes that the properties of one packet may have. Read, they take up to ten times as much memory.
+pub(crate) const MAX_BYTES: usize = 4 << 20;
+
 impl Properties {
     /// Reads the properties of a packet; `None` if it has none. `on` says which packet it is.
     pub(crate) fn read(reader: &mut Reader, on: u16) -> Result<Option<Box<Self>>, DecodeError> {
         let length = reader.number()? as usize;
         if length == 0 {
             return Ok(None);
+        }
+        if length > MAX_BYTES {
+            return Err(DecodeError::Protocol("its properties have more than 4 MiB"));
         }
         let mut reader = Reader::new(reader.take(length)?);
         let mut properties = Box::<Self>::default();

@@ -265,3 +265,13 @@ fn user_properties_are_kept_as_bytes() {
     assert!(read.iter().map(|(name, value)| (name.as_str(), value.as_str())).eq(properties));
     assert!(read_user_properties(Bytes::from_static(&[0x26, 0])).is_err());
 }
+
+#[test]
+fn properties_beyond_their_limit_are_refused_unread() {
+    let empty_pairs = [0x26, 0, 0, 0, 0].repeat(properties::MAX_BYTES / 5 + 1);
+    let mut bytes = BytesMut::new();
+    write::number(&mut bytes, empty_pairs.len()).unwrap();
+    bytes.extend_from_slice(&empty_pairs);
+    let read = Properties::read(&mut read::Reader::new(bytes.freeze()), properties::on::PUBLISH);
+    assert!(matches!(read, Err(DecodeError::Protocol(why)) if why.contains("4 MiB")));
+}

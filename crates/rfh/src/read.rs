@@ -9,7 +9,7 @@ const FIXED_2: usize = 36;
 /// Charsets of UTF-16 in the header's byte order.
 const UTF_16: [u32; 3] = [1200, 13488, 17584];
 
-/// Bytes that the text of a command may have.
+/// Bytes that the text of a command may have, and its other folders together.
 const MAX_COMMAND: usize = 64 * 1024;
 
 /// Reads the command at the beginning of a message; `None` if the message is none.
@@ -37,10 +37,22 @@ pub fn read(message: &[u8]) -> Result<Option<Command>, Fault> {
             Some(next) if next.version == Version::Two => header = next,
             _ => {
                 let Header { end: data, description, .. } = header;
+                let damage = damage.or(keep_within_limit(&mut folders));
                 return Ok(command.map(|command| Command { data, description, folders, damage, ..command }));
             }
         }
     }
+}
+
+/// Drops the folders that lie beyond the limit, and says so.
+fn keep_within_limit(folders: &mut Vec<String>) -> Option<Fault> {
+    let mut bytes = 0;
+    let first = folders.iter().position(|folder| {
+        bytes += folder.len();
+        bytes > MAX_COMMAND
+    })?;
+    folders.truncate(first);
+    Some(Fault::text(0, format!("the folders beside the command may have {MAX_COMMAND} bytes together")))
 }
 
 fn check_length(length: usize, at: usize) -> Result<(), Fault> {

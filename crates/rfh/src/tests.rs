@@ -113,6 +113,14 @@ fn folders_around_the_command_are_content_and_a_damaged_one_behind_it_refuses_no
 }
 
 #[test]
+fn folders_beyond_the_limit_are_left_out_as_damaged() {
+    let folders = vec!["<mcd></mcd>".to_owned(), format!("<usr>{}</usr>", "<a/>".repeat(20_000))];
+    let bytes = publication(Version::Two, "t", &Content { folders, ..Content::default() });
+    let command = read(&bytes).unwrap().unwrap();
+    assert_eq!((command.folders, command.damage.is_some()), (vec!["<mcd></mcd>".to_owned()], true));
+}
+
+#[test]
 fn folders_in_utf_16_are_read() {
     let text: Vec<u8> =
         "<psc><Command>RegSub</Command></psc> ".encode_utf16().flat_map(u16::to_be_bytes).collect();

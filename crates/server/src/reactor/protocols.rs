@@ -189,6 +189,13 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
     }
 }
 
+/// The memory for unfinished packets of MQTT, or frames of STOMP: a quarter of `memory`, and up to a half for two of the largest messages.
+fn unfinished_budget(config: &Config) -> Arc<Budget> {
+    let (memory, largest) = (config.broker.memory, config.broker.max_message_size);
+    let bytes = largest.saturating_mul(2).clamp(memory / 4, memory / 2).max(8 << 20);
+    Budget::new(usize::try_from(bytes).unwrap_or(usize::MAX))
+}
+
 fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
     let max_packet =
         usize::try_from(config.broker.max_message_size).unwrap_or(usize::MAX).min(mqtt::MAX_PACKET);
@@ -200,9 +207,7 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
         max_packet,
         traffic: Arc::default(),
         show_sender: config.limits.show_sender,
-        unfinished: Budget::new(
-            usize::try_from(config.broker.memory / 4).unwrap_or(usize::MAX).max(2 * max_packet.max(4 << 20)),
-        ),
+        unfinished: unfinished_budget(config),
         seed,
         max_session_expiry: u32::try_from(config.limits.max_session_expiry.div_ceil(1_000))
             .unwrap_or(u32::MAX),
@@ -211,7 +216,7 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
 
 fn stomp_config(config: &Config) -> stomp::AdapterConfig {
     let mqtt::AdapterConfig { anonymous, open_timeout_ms, seed, .. } = mqtt_config(config);
-    let openwire::AdapterConfig { max_message: max_frame, unfinished, .. } = openwire_config(config);
+    let (max_frame, unfinished) = (openwire_config(config).max_message, unfinished_budget(config));
     let wall_clock = || crate::clock::wall().cast_signed();
     stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame, unfinished, seed, wall_clock }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// The annotation. Its value is the header of a publication without a topic.
 const HEADER: &str = "x-opt-mq-header";
 /// Beginnings of the names of properties that would give orders to a broker.
-const ORDERS: [&str; 3] = ["JMS_IBM_", "AMQ_", "postroad_"];
+const ORDERS: [&str; 6] = ["JMS_IBM_", "AMQ_", "_AMQ_", "ActiveMQ.", "postroad_", "retain_publication"];
 
 /// The publication that a command message makes: its data, with the content of its header beside it.
 pub(super) fn publication_of(
