@@ -85,7 +85,8 @@ impl Importer<'_> {
                 (
                     Fate::Changed,
                     "[limits] max_pending, the highest of all policies. It does not hold for MQTT clients, \
-                                 nor for a topic that is a [[channel]] of this file",
+                                 nor for a topic that is a [[channel]] of this file. It counts beyond what a subscriber has been sent: \
+                                 over AMQP and STOMP that is max_window at most, and may be less than its prefetch",
                 )
             }
             None => (

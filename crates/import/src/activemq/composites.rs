@@ -47,16 +47,6 @@ impl Importer<'_> {
         self.out.define(Head::Channel, &channel, &base, &base).map_err(|refusal| refusal.message)?;
         self.channels.insert(channel.clone());
         let own = (self.reading.flag(rule, "forwardOnly") == Some(false)).then(|| format!("{name}.own"));
-        let alias = AliasSettings {
-            target: channel.clone(),
-            kind: DestinationKind::Topic,
-            get: own.is_some(),
-            get_from: own.clone(),
-            ..AliasSettings::default()
-        };
-        self.out
-            .define(Head::Alias, &name, &alias, &AliasSettings::default())
-            .map_err(|refusal| refusal.message)?;
         // A neighbour's message for the queue is forwarded, too.
         self.out.table(Head::Broker).set("arrival_rename", "alias");
         let consumers = match &own {
@@ -71,13 +61,26 @@ impl Importer<'_> {
             }
             None => "Consumers of this name are refused".to_owned(),
         };
+        // Without a join, the channel would confirm each message and keep none.
+        let is_open = self.forward_all(&channel, rule) || own.is_some();
+        let alias = AliasSettings {
+            target: channel.clone(),
+            kind: DestinationKind::Topic,
+            put: is_open,
+            get: own.is_some(),
+            get_from: own,
+            ..AliasSettings::default()
+        };
+        self.out
+            .define(Head::Alias, &name, &alias, &AliasSettings::default())
+            .map_err(|refusal| refusal.message)?;
+        let senders = if is_open { "" } else { "So are senders, because no forward is taken over. " };
         let note = format!(
-            "an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. \
+            "an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. {senders}\
              Without logins, subscribers of all topics get its messages, too"
         );
         self.reading.note(rule, Fate::Changed, &note);
         ["name", "forwardOnly"].iter().for_each(|it| self.reading.attribute(rule, it, Fate::Changed, &note));
-        self.forward_all(&channel, rule);
         Ok(())
     }
 
@@ -154,20 +157,28 @@ impl Importer<'_> {
         self.forward_all(&topic, rule);
     }
 
-    fn forward_all(&mut self, topic: &str, rule: Element<'_>) {
+    /// Makes the joins of a rule; whether there is any.
+    fn forward_all(&mut self, topic: &str, rule: Element<'_>) -> bool {
+        let mut has_join = false;
         for forward in children(rule).filter(|element| tag(*element) == "forwardTo") {
             self.reading.container(forward);
             for destination in children(forward) {
-                match self.forward(topic, destination) {
+                let joins = self.forward(topic, destination);
+                has_join |= joins.is_ok();
+                match joins {
                     Ok(1) => self.reading.whole(destination, Fate::Taken, "[[join]]"),
                     Ok(_) => {
                         let note = "a [[join]] for each name; ActiveMQ does not split a list in forwardTo";
                         self.reading.whole(destination, Fate::Changed, note);
                     }
-                    Err(why) => self.reading.whole(destination, Fate::Missing, &why),
+                    Err(why) => {
+                        let note = format!("{why}. Messages that only this forward took are dropped");
+                        self.reading.whole(destination, Fate::Missing, &note);
+                    }
                 }
             }
         }
+        has_join
     }
 
     /// Makes the joins for one element of `forwardTo`, and counts them.

@@ -166,7 +166,8 @@ fn fate_of(command: &Command) -> (Fate, &'static str) {
     } else if command.value("TYPE") == "ADDRESSMAP" {
         (
             Fate::Changed,
-            "allow_from and deny_from: a listener admits each address that one of its channels did. A connection has the rights of its login",
+            "allow_from and deny_from: a listener admits each address that one of its channels did, so it has no list and admits all \
+             if one channel was open to all. A connection has the rights of its login",
         )
     } else {
         (Fate::Missing, NAMES)

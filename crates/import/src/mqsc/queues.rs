@@ -53,10 +53,15 @@ impl Importer {
 
     pub(super) fn local_queue(&mut self, mut object: Object) {
         let (mut queue, description) = self.queue(&mut object);
-        let note = "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
-                    Of several instances, each broker sends to one";
+        let is_open = object.text("PUT") != "DISABLED";
+        let note = if is_open {
+            "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
+             Of several instances, each broker sends to one. Its persistence and priority hold once a message has arrived"
+        } else {
+            "not advertised, because PUT is disabled: set advertise = true when you open the queue"
+        };
         for keyword in if queue.transmission { &[][..] } else { &["CLUSTER", "CLUSNL"] } {
-            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some();
+            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some() && is_open;
         }
         if self.define(Head::Queue, &object, &queue, &description) {
             self.subject(&object, Fate::Taken, "[[queue]]");

@@ -388,6 +388,22 @@ fn a_composite_queue_is_an_alias_of_a_channel() {
 }
 
 #[test]
+fn a_composite_queue_without_a_forward_refuses_senders() {
+    let imported = broker(
+        "<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
+           <compositeQueue name='in'><forwardTo><filteredDestination selector='n > 1'/></forwardTo></compositeQueue>
+         </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>",
+    );
+    expect(&imported, &["+put = false", "!no forward is taken over"]);
+}
+
+#[test]
+fn a_cluster_queue_that_takes_no_messages_is_not_advertised() {
+    let imported = script("DEF QL(ORDERS) CLUSTER(SHOP) PUT(DISABLED)");
+    expect(&imported, &["-\nadvertise = true", "!ORDERS|not advertised"]);
+}
+
+#[test]
 fn a_connector_for_websocket_opens_no_rest_interface() {
     let imported = listeners(&["ws://0.0.0.0:61614", "wss://0.0.0.0:61619"], "");
     expect(
