@@ -198,14 +198,14 @@ pub enum Place {
     },
 }
 
-/// The alias through which an address was resolved to a place of this broker. Its default priority and persistence apply
-/// (RES-L5).
+/// The alias through which an address was resolved to a place of this broker or to an advertised queue. Its default priority and
+/// persistence apply (RES-L5).
 pub fn alias_used<'t>(tables: &'t impl Tables, ask: &Ask<'_>, place: &Place) -> Option<&'t AliasSettings> {
-    let may_be_alias = matches!(place, Place::Queue(_) | Place::Channel(_))
-        && matches!(ask.kind, None | Some(Kind::Queue))
-        && !ask.named_object;
-    match tables.object(ask.queue) {
-        Some(Object::Alias(alias)) if may_be_alias => Some(alias),
-        _ => None,
-    }
+    let Some(Object::Alias(alias)) = tables.object(ask.queue) else { return None };
+    let is_its_target = match place {
+        Place::Queue(_) | Place::Channel(_) => true,
+        Place::Away { .. } => ask.broker.is_none_or(str::is_empty) && tables.object(&alias.target).is_none(),
+        _ => false,
+    };
+    (is_its_target && matches!(ask.kind, None | Some(Kind::Queue)) && !ask.named_object).then_some(alias)
 }

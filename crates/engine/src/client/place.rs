@@ -109,7 +109,7 @@ impl Storage {
                 let destination = Some(Destination { store: queue, broker });
                 let envelope = Transit { destination, ..Transit::default() };
                 let store = self.state.queue_named(&xmitq)?;
-                Ok(Placed { envelope: Some(Arc::new(envelope)), ..Placed::here(store) })
+                Ok(Placed { envelope: Some(Arc::new(envelope)), ..here(store) })
             }
         }
     }

@@ -72,6 +72,7 @@ impl Broker {
         let state = &self.storage.state;
         address.broker.is_none()
             && state.object(&address.name).is_none()
+            && state.host_of(&address.name).is_none()
             && (state.channels.contains_key(address.name.as_str())
                 || state.topics.abroad.has_filter(&address.name))
     }
