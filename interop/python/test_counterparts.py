@@ -46,7 +46,8 @@ def reason(action):
 
 
 def test_at_the_limit_of_the_disk_senders_are_refused_and_consumers_go_on(make_broker):
-    broker = activemq(make_broker, '<systemUsage><systemUsage><storeUsage><storeUsage limit="100 kb"/></storeUsage></systemUsage></systemUsage>')
+    usage = '<systemUsage><systemUsage><storeUsage><storeUsage limit="100 kb"/></storeUsage></systemUsage></systemUsage>'
+    broker = activemq(make_broker, usage)
     bodies = [str(number) * 40_000 for number in range(3)]
 
     def send(body, queue="q"):
@@ -101,7 +102,8 @@ COMPOSITES = """<destinationInterceptors><virtualDestinationInterceptor><virtual
 </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>
 <plugins>
   <simpleAuthenticationPlugin><users>
-    <authenticationUser username="shop" password="shop" groups="shops"/><authenticationUser username="press" password="press" groups="press"/>
+    <authenticationUser username="shop" password="shop" groups="shops"/>
+    <authenticationUser username="press" password="press" groups="press"/>
   </users></simpleAuthenticationPlugin>
   <authorizationPlugin><map><authorizationMap><authorizationEntries>
     <authorizationEntry queue="shop.>" write="shops"/><authorizationEntry queue=">" read="shops"/>
@@ -179,7 +181,11 @@ SET CHLAUTH('*') TYPE(BLOCKADDR) ADDRLIST('127.0.0.3')
 def members(make_broker):
     """Three queue managers of a cluster. The two full repositories call each other, and the third one calls one of them."""
     brokers = {name: make_broker(name=name, start=False) for name in ("EAST", "WEST", "SHOP")}
-    own = {"EAST": "DEFINE QLOCAL(ORDERS) CLUSTER(C)\nDEFINE QLOCAL(LOG)", "WEST": "DEFINE QLOCAL(LOG)", "SHOP": "DEFINE QALIAS(BUY) TARGET(ORDERS)"}
+    own = {
+        "EAST": "DEFINE QLOCAL(ORDERS) CLUSTER(C)\nDEFINE QLOCAL(LOG)",
+        "WEST": "DEFINE QLOCAL(LOG)",
+        "SHOP": "DEFINE QALIAS(BUY) TARGET(ORDERS)",
+    }
     for name, called in [("EAST", "WEST"), ("WEST", "EAST"), ("SHOP", "WEST")]:
         imported(brokers[name], "mqsc", f"""{own[name]}
 DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CONNAME('127.0.0.1({brokers[name].amqp_port})') CLUSTER(C)
@@ -200,7 +206,7 @@ def put(broker, queue, body):
 def test_a_cluster_queue_gets_messages_from_every_member_without_a_consumer(members):
     assert [broker.show("links", link)["to"] for broker, link in [(members.EAST, "TO.WEST"), (members.WEST, "TO.EAST")]] == ["WEST", "EAST"]
     for broker, queue in [(members.EAST, "ORDERS"), (members.WEST, "ORDERS"), (members.SHOP, "ORDERS"), (members.SHOP, "BUY")]:
-        eventually(lambda: put(broker, queue, f"{queue} at {broker.name}"), None)
+        eventually(lambda broker=broker, queue=queue: put(broker, queue, f"{queue} at {broker.name}"), None)
     eventually(lambda: members.EAST.depth("ORDERS", "queues"), 4)
     assert put(members.SHOP, "LOG", "not in the cluster") == "QUEUE_NOT_FOUND"
     members.EAST.kill()
