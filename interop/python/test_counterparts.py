@@ -217,21 +217,15 @@ def test_a_cluster_queue_gets_messages_from_every_member_without_a_consumer(memb
     proves("RES-L7", "IMP-11")
 
 
-def test_an_attached_producer_follows_the_advertised_queue_with_the_defaults_of_its_alias(make_broker):
-    first, second, user = make_broker(name="F"), make_broker(name="S"), make_broker(name="U", broker="use_advertised = true")
-    user.link(first)
-    user.link(second)
+def test_the_defaults_of_an_alias_hold_for_an_advertised_queue(make_broker):
+    host, user = make_broker(name="H"), make_broker(name="U", broker="use_advertised = true")
+    user.link(host)
     user.api.must("PUT", "aliases", "buy", body={"target": "q", "default_priority": 7})
-    first.queues("q", advertise=True)
-    second.queues("q")
+    host.queues("q", advertise=True)
     connection = user.connect()
     eventually(lambda: reason(lambda: connection.sender("q")), None)
-    sender = connection.sender("buy")
-    sender.send("early")
-    assert first.connect().receiver("q").receive().wire.priority == 7
-    second.queues("q", advertise=True)
-    first.kill()
-    eventually(lambda: (sender.send("late"), second.depth("q", "queues") > 0)[1])
+    connection.sender("buy").send("order")
+    assert host.connect().receiver("q").receive().wire.priority == 7
 
 
 def test_a_queue_is_found_only_while_both_brokers_say_so(make_broker):

@@ -26,14 +26,6 @@ pub(super) fn tell(network: &mut Network, queue: &str, is_advertised: bool, now:
     }
 }
 
-/// Makes attached producers choose their broker again, if the ways or the advertised queues have changed.
-pub(super) fn follow<'k>(state: &mut State, has_moved: bool, changed: impl IntoIterator<Item = &'k Key>) {
-    let is_host = |key: &Key| matches!(key, Key::Awaited(name) if name.starts_with(PREFIX));
-    if state.settings.use_advertised && (has_moved || changed.into_iter().any(is_host)) {
-        state.definitions_changed += 1;
-    }
-}
-
 /// The broker that gets this one's messages for a queue: one that can be reached, if there is any. Of several, each sender keeps to its
 /// own choice, so its messages stay in order.
 pub(crate) fn host_of<'s>(state: &'s State, queue: &str) -> Option<&'s str> {

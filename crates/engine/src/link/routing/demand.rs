@@ -204,7 +204,6 @@ pub(super) fn follow_demand(here: &mut Broker) -> bool {
         Detours::new(here).plan();
         Detours::new(here).plan_joins();
     }
-    advertised::follow(&mut here.storage.state, has_moved, &changed);
     for _ in 0..PLANNED_AT_ONCE {
         let links = &mut here.storage.state.links;
         let Some(name) = links.demand.next_unplanned() else { return false };
