@@ -2,6 +2,7 @@
 
 use crate::access::Subject;
 use crate::channel::reader::ReaderKey;
+use crate::client::flow_window::UnderWay;
 use crate::client::withheld::Withheld;
 use crate::command::{ConnId, LinkNo};
 use crate::effect::Step;
@@ -50,6 +51,8 @@ pub(crate) struct Consumer {
     pub user: Option<Box<str>>,
     /// The flow to a neighbour that it is; `None`: a client's.
     pub flow: Option<FlowKey>,
+    /// The unanswered bytes of that flow, if its neighbour is a Postroad.
+    pub under_way: Option<Box<UnderWay>>,
     /// What that flow takes, if it is a detour.
     pub detour: Option<Detour>,
     /// Its turn among the consumers of a queue.
@@ -100,6 +103,7 @@ impl Consumer {
             asked: None,
             user: None,
             flow: None,
+            under_way: None,
             detour: None,
             turn: None,
             since: 0,
@@ -123,7 +127,7 @@ impl Consumer {
     /// Deliveries that may be sent now.
     #[must_use]
     pub(crate) fn window(&self, max_window: u32) -> u64 {
-        if self.held {
+        if self.held || self.under_way.as_ref().is_some_and(|sent| sent.room() == 0) {
             return 0;
         }
         let credit = self.limit.saturating_sub(self.sent);
@@ -177,6 +181,13 @@ impl Consumer {
             self.open.push(tag, event);
         }
         tag
+    }
+
+    /// Notes the bytes of the deliveries that a flow has just been sent.
+    pub(crate) fn note_under_way(&mut self, bytes: u64) {
+        if let Some(under_way) = &mut self.under_way {
+            under_way.note_sent(self.sent, bytes);
+        }
     }
 
     /// Takes the outcome of a range: the deliveries in it that were open, in order.

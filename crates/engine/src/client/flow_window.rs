@@ -3,12 +3,16 @@
 //! A *round* lasts until a message comes for which the flow had no credit at its beginning, so it takes a round trip at least. While
 //! the window is what holds the flow back, a larger one brings more messages in the same time. Otherwise it makes the rounds longer.
 //! So the window is one and a half times what came within the time of the shortest round.
+//!
+//! Credit counts messages, and the receiver can't know how large the next ones are. So the sender bounds the bytes ([`UnderWay`]).
+
+use std::collections::VecDeque;
 
 /// Messages of the first window, and of the smallest: what a line of 100 ms holds.
 pub(crate) const LEAST: u64 = 16_384;
 /// Messages of the largest window: as many frames as a neighbour's session may send ahead.
 const MOST: u64 = 65_536;
-/// Bytes up to which a window grows.
+/// Bytes up to which a window grows, and from which on the sender waits for answers.
 const MOST_BYTES: u64 = 64 << 20;
 
 /// The messages that a flow may have under way.
@@ -57,10 +61,37 @@ impl FlowWindow {
     }
 }
 
+/// The bytes that a flow has sent and its neighbour has not answered.
+#[derive(Debug, Default)]
+pub(crate) struct UnderWay {
+    /// For each run of messages: the number of the delivery behind it, and its bytes.
+    runs: VecDeque<(u64, u64)>,
+    bytes: u64,
+}
+
+impl UnderWay {
+    /// Bytes that may still be sent. The last message may be larger.
+    pub(crate) const fn room(&self) -> u64 {
+        MOST_BYTES.saturating_sub(self.bytes)
+    }
+
+    /// Notes a run that ends before this delivery.
+    pub(crate) fn note_sent(&mut self, end: u64, bytes: u64) {
+        self.runs.push_back((end, bytes));
+        self.bytes += bytes;
+    }
+
+    /// Notes the answer to a delivery. All before it have left the line, too.
+    pub(crate) fn note_answered(&mut self, delivery: u64) {
+        while let Some((_, bytes)) = self.runs.pop_front_if(|(end, _)| *end <= delivery.saturating_add(1)) {
+            self.bytes -= bytes;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::VecDeque;
 
     /// The window after 20 s on a line that carries so many messages each millisecond, and the messages of the last 5 s.
     fn on_line(round_trip: usize, width: u64, bytes: u64) -> (u64, u64) {

@@ -4,7 +4,7 @@ pub(crate) mod budget;
 pub(crate) mod consume;
 pub(crate) mod consumer;
 pub(crate) mod deliver;
-mod flow_window;
+pub(crate) mod flow_window;
 pub(crate) mod holdings;
 pub(crate) mod outgoing;
 pub(crate) mod place;

@@ -72,6 +72,34 @@ fn a_neighbour_is_given_as_much_ahead_as_it_has_just_taken() {
 }
 
 #[test]
+fn large_messages_behind_small_ones_fill_no_more_than_64_mib_of_the_line() {
+    let mut net = Network::new(&["a", "b"]);
+    continue_with(&mut net.brokers[1], "queue PAY");
+    net.link(0, "b", 1, LinkSettings::default());
+    net.settle();
+    sent(&mut net.brokers[0], "PAY@b", &["small"; 10]);
+    net.settle();
+    net.stalled = Some(0);
+    sent(&mut net.brokers[0], "PAY@b", &[&*"x".repeat(1 << 20); 70]);
+    // The line takes all that is written, and brings nothing to the neighbour.
+    let mut written = 0;
+    for _ in 0..70 {
+        net.settle();
+        for (_, effect) in &net.held[written..] {
+            let Effect::Transfer(transfer) = effect else { continue };
+            let bytes = transfer.message.len() as u64;
+            net.brokers[0].handle(Command::Written { conn: transfer.conn, bytes });
+        }
+        written = net.held.len();
+    }
+    assert_eq!(written, 64);
+    net.stalled = None;
+    net.settle();
+    let state = &net.brokers[1].engine.broker.storage.state;
+    assert_eq!(state.stores[state.queues["PAY"]].log.len(), 80);
+}
+
+#[test]
 fn each_message_of_a_run_goes_its_own_way() {
     let mut net = Network::new(&["a", "b"]);
     continue_with(&mut net.brokers[1], "queue PAY\nqueue SHIP");

@@ -72,12 +72,14 @@ pub(crate) fn give(
     let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room.clamp(1, more + 1));
     let (first, recorded) = (flow.next, Step(work.step_done().0 + 1));
     let (mut given, mut crowded) = (Vec::with_capacity(room.min(more) + 1), None);
+    let (most_bytes, mut bytes) = (consumer.under_way.as_ref().map_or(u64::MAX, |sent| sent.room()), 0);
     for (id, number) in ids.zip(first..) {
         let entry = &store.log[id];
         let Some(message) = giver.message_of(entry) else { break };
         let (transfer, added) = giver.transfer(entry, message, number);
         let consumer = &mut clients.consumers[choice.consumer];
         consumer.note_sent(id);
+        bytes += transfer.message.len() as u64;
         consumer.uncounted += transfer.message.len() as u64;
         let recorded = if entry.on_disk { recorded } else { Step(0) };
         consumer.after = consumer.after.max(entry.after).max(recorded).max(added);
@@ -85,11 +87,12 @@ pub(crate) fn give(
         given.push((id, entry.on_disk.then_some(entry.event.body)));
         if consumer.has_much_uncounted() {
             crowded = clients.count_on_the_way(choice.consumer, state.now.mono);
-            if crowded.is_some() {
-                break;
-            }
+        }
+        if crowded.is_some() || bytes >= most_bytes {
+            break;
         }
     }
+    clients.consumers[choice.consumer].note_under_way(bytes);
     let Giver { onward, unmade, .. } = giver;
     state.links.onward = onward;
     for address in unmade {

@@ -36,6 +36,11 @@ pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, 
     let Some(&key) = engine.state().links.attaches.get(&attach) else { return };
     let Some(flow) = engine.state().links.outflows.get(&key) else { return };
     let Some(line) = flow.line.filter(|line| (line.conn, line.attach) == (conn, attach)) else { return };
+    let queue = flow.queue;
+    if let Some((_, consumer)) = line.open {
+        note_answer(&mut engine.broker, consumer, &event);
+    }
+    let flow = &engine.state().links.outflows[key];
     match (event, line.open) {
         (FlowEvent::Attached { answer, max_message_size }, None) => {
             if let Some(line) =
@@ -47,7 +52,7 @@ pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, 
         }
         (FlowEvent::Credit(limit), Some((_, consumer))) => engine.broker.credit(consumer, limit, false),
         (FlowEvent::Accepted { first, last }, Some((base, _))) => {
-            let (queue, number) = (flow.queue, |delivery: u64| base.saturating_add(delivery));
+            let number = |delivery: u64| base.saturating_add(delivery);
             let mut has = flow.given_between(number(first), number(last));
             has.sort_unstable();
             engine.broker.storage.state.count(queue, |c| c.acked_total += has.len() as u64);
@@ -78,7 +83,6 @@ pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, 
                 (&mut engine.broker.storage.state.links.outflows[key], base.saturating_add(delivery));
             let Some(&event) = flow.given_between(number, number).first() else { return };
             flow.forget(event, false);
-            let queue = flow.queue;
             tracing::warn!(to = %flow.to, reason = %refusal.message, "a neighbour refuses a message, which is dead-lettered");
             engine.broker.dead_letter_from_queue(queue, event, refusal.code, &refusal.message);
         }
@@ -92,6 +96,26 @@ pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, 
             None,
         )
         | (FlowEvent::Attached { .. }, Some(_)) => {}
+    }
+}
+
+/// An answer makes room for further bytes on the line.
+fn note_answer(broker: &mut Broker, key: ConsumerKey, event: &FlowEvent) {
+    let (FlowEvent::Accepted { last: delivery, .. }
+    | FlowEvent::TooLarge { delivery, .. }
+    | FlowEvent::Refused { delivery, .. }) = *event
+    else {
+        return;
+    };
+    let Some(Consumer { under_way: Some(under_way), store, .. }) = broker.clients.consumers.get_mut(key)
+    else {
+        return;
+    };
+    let was_full = under_way.room() == 0;
+    under_way.note_answered(delivery);
+    if was_full {
+        broker.storage.work.schedule(Task::Dispatch(*store));
+        broker.note_window(key);
     }
 }
 
@@ -187,6 +211,9 @@ fn consume_for_flow(broker: &mut Broker, key: FlowKey, conn: ConnId, queue: Stor
     consumer.flow = Some(key);
     // The flow itself remembers what it has given away.
     consumer.presettled = true;
+    // ActiveMQ has a window of its own, and may answer only when most of that has come.
+    let link = broker.storage.state.links.of_conn(conn);
+    consumer.under_way = link.filter(|link| !link.is_foreign()).map(|_| Box::default());
     let flow = broker
         .storage
         .state
