@@ -621,6 +621,16 @@ fn store_form(
     Ok(Message::laid_out(bytes.into(), length, sections, bare))
 }
 
+/// Two texts as one, for the way of each message: `concat` is not inlined, and slower.
+#[inline]
+#[must_use]
+pub fn prefixed(prefix: &str, text: &str) -> String {
+    let mut both = String::with_capacity(prefix.len() + text.len());
+    both.push_str(prefix);
+    both.push_str(text);
+    both
+}
+
 /// A message-id as text that is equal exactly for equal ids of one type.
 #[must_use]
 pub fn id_key(id: ValueRef<'_>) -> String {
@@ -628,7 +638,7 @@ pub fn id_key(id: ValueRef<'_>) -> String {
         ValueRef::Text(text) | ValueRef::Symbol(text) => text.to_owned(),
         ValueRef::Uint(number) => format!("ulong:{number}"),
         ValueRef::Uuid(bytes) => {
-            ["uuid:", uuid::Uuid::from_bytes(bytes).hyphenated().encode_lower(&mut [0; 36])].concat()
+            prefixed("uuid:", uuid::Uuid::from_bytes(bytes).hyphenated().encode_lower(&mut [0; 36]))
         }
         ValueRef::Binary(bytes) => {
             let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);

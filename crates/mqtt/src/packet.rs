@@ -7,7 +7,7 @@ use crate::publish::Publish;
 use crate::read::{self, Reader};
 use crate::subscribe::{SubAck, Subscribe, Unsubscribe};
 use crate::{Version, reason, write};
-use bytes::{BufMut, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 
 /// One packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +115,8 @@ pub fn decode(input: &mut BytesMut, version: Version, limit: usize) -> Result<Op
     if input.len() < size {
         return Ok(None);
     }
-    let packet = input.split_to(size).freeze().slice(head..);
+    input.advance(head);
+    let packet = input.split_to(size - head).freeze();
     Packet::read(first, Reader::new(packet), version).map(Some)
 }
 

@@ -73,12 +73,15 @@ impl Reader {
 
     /// A text: UTF-8 without the character U+0000 (section 1.5.4).
     pub(crate) fn text(&mut self) -> Result<String, DecodeError> {
-        let bytes = self.binary()?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError::Malformed("a text is no UTF-8"))?;
+        let length = usize::from(self.u16()?);
+        let bytes = self.0.get(..length).ok_or(SHORT)?;
+        let text = std::str::from_utf8(bytes).map_err(|_| DecodeError::Malformed("a text is no UTF-8"))?;
         if text.contains('\0') {
             return Err(DecodeError::Malformed("a text holds the character U+0000"));
         }
-        Ok(text.to_owned())
+        let text = text.to_owned();
+        self.0.advance(length);
+        Ok(text)
     }
 }
 

@@ -10,7 +10,7 @@ use postroad_amqp_codec::message::{
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{Buffer, Encode, Symbol, Value};
 use postroad_model::address::Kind;
-use postroad_model::message::{Incoming, Message, id_key};
+use postroad_model::message::{Incoming, Message, id_key, prefixed};
 use postroad_model::refusal::Refusal;
 use postroad_model::report::ReportOptions;
 use std::collections::BTreeSet;
@@ -164,7 +164,7 @@ impl Draft {
 
 /// The address of a destination. A topic may look like a URI of another kind.
 fn address_of(to: Destination) -> String {
-    if to.is_queue { to.name } else { ["topic://", &to.name].concat() }
+    if to.is_queue { to.name } else { prefixed("topic://", &to.name) }
 }
 
 impl From<&'static [u8]> for Body {

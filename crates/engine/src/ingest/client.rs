@@ -228,7 +228,7 @@ impl Broker {
             .filter(|_| knows_users && (!named || self.storage.state.level >= 2))
             .map(|client| &*client.user);
         let client_id = client.filter(|_| named).map(|client| &*client.id);
-        let topic = store.is_hidden.then(|| name.clone());
+        let topic = store.is_hidden.then_some(name);
         let message_id = message_id.filter(|id| store.recognises(id));
         let mut extra = if user.is_none()
             && client_id.is_none()
@@ -241,7 +241,8 @@ impl Broker {
         } else {
             Some(shared(
                 latest_extra,
-                Extra { message_id, transit, topic, report, ..Extra::default() },
+                Extra { message_id, transit, report, ..Extra::default() },
+                topic,
                 user,
                 client_id,
             ))
@@ -282,20 +283,25 @@ fn complete_duplicate_id(id: &mut String, placed: &Placed) {
 fn shared(
     latest: &mut Option<Arc<Extra>>,
     extra: Extra,
+    topic: Option<&Arc<str>>,
     user: Option<&str>,
     client_id: Option<&str>,
 ) -> Arc<Extra> {
     if extra.message_id.is_some() || client_id.is_some() {
-        return Arc::new(Extra { publisher: Extra::publisher_of(user, client_id), ..extra });
+        return Arc::new(Extra {
+            publisher: Extra::publisher_of(user, client_id),
+            topic: topic.cloned(),
+            ..extra
+        });
     }
     let is_same = |latest: &Arc<Extra>| {
-        (&latest.transit, &latest.topic, latest.report) == (&extra.transit, &extra.topic, extra.report)
+        (&latest.transit, latest.topic.as_ref(), latest.report) == (&extra.transit, topic, extra.report)
             && latest.sender() == user
     };
     latest.take_if(|latest| !is_same(latest));
-    Arc::clone(
-        latest.get_or_insert_with(|| Arc::new(Extra { publisher: Extra::publisher_of(user, None), ..extra })),
-    )
+    Arc::clone(latest.get_or_insert_with(|| {
+        Arc::new(Extra { publisher: Extra::publisher_of(user, None), topic: topic.cloned(), ..extra })
+    }))
 }
 
 impl Storage {
