@@ -39,6 +39,7 @@ def test_connections_go_on_wherever_they_are_served(make_broker, monkeypatch, tl
         assert broker.shell("postroad init made.toml").returncode == 0
         broker.config.write_text(broker.config.read_text().replace('"mqtt"\n', '"mqtt"\ntls = true\n') + TLS)
     broker.start()
+    assert wakings(broker) == [], "a further thread starts with its first connection"
     broker.api.login = ("root", "r")
     secret = broker.api.must("PUT", "users", "press", body={"groups": ["devices"]})["password"]
     root = Device(broker.mqtt_port, "root", user="root", password="r")

@@ -215,7 +215,7 @@ pub struct LimitSettings {
     pub max_sessions: u16,
     /// Links of one AMQP session.
     pub max_links: u32,
-    /// Threads that serve connections; `None`: one.
+    /// Threads that serve connections; `None`: one for each core.
     pub threads: Option<u16>,
     /// Largest AMQP frame in bytes.
     pub max_frame_size: u32,

@@ -5,6 +5,7 @@ use crate::auth::login::{Caller, Certified, LoginError, Logins, Users, Via};
 use crate::handoff::Input;
 use crate::handoff::mailbox::{Inbox, mailbox};
 use crate::reactor::listener::Seat;
+use crate::reactor::scheduler::Burst;
 use crate::reactor::stream::{Movable, Stream};
 use crate::reactor::threads::Place;
 use crate::reactor::unauthenticated::{GiveWay, Newcomer};
@@ -152,8 +153,8 @@ async fn removal(caller: Arc<Caller>, mut users: watch::Receiver<Users>) -> &'st
 
 /// Result of one read.
 enum Read {
-    /// All that had come.
-    All,
+    /// All that had come: so many bytes.
+    All(usize),
     /// The buffer is full, so very likely there is more.
     Part,
     /// The client sends nothing any more.
@@ -252,7 +253,7 @@ impl<S: Stream> Connection<S> {
         let mut stop = self.place.threads.stop.clone();
         let mut stop = pin!(stop.wait_for(|stop| *stop));
         let mut stopping = false;
-        let mut is_busy = false;
+        let (mut is_busy, mut burst) = (false, Burst::default());
         loop {
             let (mut crowded, mut turn) = (false, None);
             self.write()?;
@@ -271,14 +272,14 @@ impl<S: Stream> Connection<S> {
                         continue;
                     }
                     if is_busy {
-                        turn = Box::pin(self.place.thread().scheduler.turn_to_read()).await;
+                        turn = Box::pin(self.place.turn_to_read()).await;
                     }
-                    match self.read()? {
+                    is_busy = match self.read()? {
                         Read::End => return Ok(Left::Ended),
-                        Read::All => {}
-                        Read::Part => crowded = true,
-                    }
-                    is_busy = crowded;
+                        Read::All(read) => self.place.is_ahead_of_writers(&mut burst, read),
+                        Read::Part => true,
+                    };
+                    crowded = is_busy;
                 }
                 Woken::Deadline => {
                     // Frames that came while this process stood still count as in time.
@@ -406,14 +407,14 @@ impl<S: Stream> Connection<S> {
     fn take_input(&mut self) -> io::Result<Read> {
         match self.stream.try_read(&mut self.input) {
             Poll::Ready(Ok(0)) => Ok(Read::End),
-            Poll::Ready(Ok(_)) => {
+            Poll::Ready(Ok(read)) => {
                 let full = self.input.len() == self.input.capacity();
                 self.received = self.stream.received();
                 self.adapter.input(self.place.threads.clock.mono(), &mut self.input, &mut self.commands);
-                Ok(if full { Read::Part } else { Read::All })
+                Ok(if full { Read::Part } else { Read::All(read) })
             }
             Poll::Ready(Err(error)) => Err(error),
-            Poll::Pending => Ok(Read::All),
+            Poll::Pending => Ok(Read::All(0)),
         }
     }
 
@@ -454,6 +455,7 @@ impl<S: Stream> Connection<S> {
 
     /// Translates and writes much, a slice of time whenever it is this connection's turn.
     async fn write_in_line(&mut self, effects: Vec<Effect>) -> io::Result<()> {
+        let _unwritten = self.place.note_unwritten(&effects);
         let mut effects = effects.into_iter();
         loop {
             self.place.thread().scheduler.admit().await;

@@ -44,7 +44,7 @@ type Adapter = Box<dyn postroad_adapter::ProtocolAdapter>;
 /// The first thread that serves connections: it accepts them all, and makes all calls.
 pub(crate) struct Reactor {
     adapters: Adapters,
-    threads: Arc<Threads>,
+    pub(crate) threads: Arc<Threads>,
     connections: Arc<Connections>,
     /// The time between two updates of `$SYS`; zero for none.
     sys_interval: Duration,

@@ -1,19 +1,23 @@
 //! The threads that serve connections (docs/adr/0004). The first one has the engine, the listeners, and each new connection. While it is
-//! busy, connections move to further ones as `balance` says, with their sockets and adapters.
+//! busy, connections move to further ones as `balance` says, with their sockets and adapters. A further thread starts with its
+//! first connection, so cores that are not needed cost no memory.
 
 use crate::auth::login::Logins;
 use crate::clock::Clock;
 use crate::handoff::EngineHandle;
 use crate::reactor::balance::{self, Load, Plan};
 use crate::reactor::buffer::ReadBuffer;
-use crate::reactor::scheduler::Scheduler;
+use crate::reactor::scheduler::{Burst, Scheduler, Unwritten};
+use crate::startup::broker::spawn;
 use postroad_config::LimitSettings;
+use postroad_engine::Effect;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicUsize};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeMetrics};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::{spawn_local, yield_now};
 
 /// Milliseconds between two looks at the load.
@@ -26,6 +30,8 @@ const PACE_EVERY: usize = 256;
 const ROUNDS_AHEAD: usize = 2;
 /// The longest time that the engine waits for the threads.
 const PACE_WAIT: Duration = Duration::from_millis(10);
+/// The most threads, also on a machine with more cores.
+const MOST_THREADS: usize = 256;
 /// For tests: with this variable, each connection moves after each of its events.
 const RESTLESS: &str = "POSTROAD_RESTLESS";
 
@@ -37,6 +43,13 @@ pub(crate) struct Threads {
     all: Vec<Thread>,
     balance: Mutex<Balance>,
     is_restless: bool,
+    /// The number of threads, from the first to the last one that was started.
+    started: AtomicUsize,
+    /// The operator was told that a thread can't be started.
+    has_warned: AtomicBool,
+    /// Ends with the engine loop.
+    engine_runs: watch::Receiver<()>,
+    further: Further,
     /// Milliseconds that a client may take nothing of what waits for it.
     pub(super) patience_ms: u64,
     pub(super) logins: Logins,
@@ -56,6 +69,8 @@ pub(super) struct Thread {
     /// Connections that had something to do in this period.
     active: AtomicU32,
     courier: Courier,
+    /// The other end of the courier, until the thread runs.
+    jobs: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
     metrics: OnceLock<RuntimeMetrics>,
     rounds: Arc<Semaphore>,
 }
@@ -81,14 +96,9 @@ pub(super) struct Place {
     counted: u64,
 }
 
-/// The work of one thread.
-pub(crate) struct Worker {
-    threads: Arc<Threads>,
-    at: usize,
-    jobs: mpsc::UnboundedReceiver<Job>,
-    /// Ends with the engine loop.
-    engine: watch::Receiver<()>,
-}
+/// The further threads that were started, in the order of their numbers.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Further(Arc<Mutex<Vec<JoinHandle<()>>>>);
 
 /// Keeps the engine loop from running away from the further threads. Producers get their credit from it, so they can't run away from
 /// the sockets of consumers either.
@@ -99,15 +109,16 @@ pub(crate) struct Pacer {
 }
 
 impl Threads {
-    /// As many as the limits say, each with the work that somebody must run.
+    /// As many as the limits say, or one for each core. The first one must run [`Threads::work`].
     pub(crate) fn new(
         limits: &LimitSettings,
         (logins, engine): (Logins, EngineHandle),
         clock: Clock,
         stop: watch::Receiver<bool>,
-    ) -> (Arc<Self>, Vec<Worker>, Pacer) {
-        let count = limits.threads.map_or(1, usize::from);
-        let (all, inboxes): (Vec<_>, Vec<_>) = (0..count).map(|_| Thread::new()).unzip();
+    ) -> (Arc<Self>, Pacer) {
+        let cores = || std::thread::available_parallelism().map_or(1, |cores| cores.get().min(MOST_THREADS));
+        let count = limits.threads.map_or_else(cores, usize::from);
+        let (running, engine_runs) = watch::channel(());
         let balance = Balance {
             plan: Plan::Stay,
             ends: clock.mono() + PERIOD_MS,
@@ -115,24 +126,63 @@ impl Threads {
             busy: vec![Duration::ZERO; count],
         };
         let threads = Arc::new(Self {
-            all,
+            all: (0..count).map(|_| Thread::new()).collect(),
             balance: Mutex::new(balance),
             is_restless: std::env::var_os(RESTLESS).is_some(),
+            started: AtomicUsize::new(1),
+            has_warned: AtomicBool::new(false),
+            engine_runs,
+            further: Further::default(),
             patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
             logins,
             engine,
             clock,
             stop,
         });
-        let (running, engine) = watch::channel(());
-        let worker = |(at, jobs)| Worker { threads: Arc::clone(&threads), at, jobs, engine: engine.clone() };
-        let workers = inboxes.into_iter().enumerate().map(worker).collect();
-        (Arc::clone(&threads), workers, Pacer { threads, effects: 0, _running: running })
+        (Arc::clone(&threads), Pacer { threads, effects: 0, _running: running })
+    }
+
+    /// The further threads, for who waits for their end.
+    pub(crate) fn further(&self) -> Further {
+        self.further.clone()
+    }
+
+    /// Does the jobs of a thread until the engine loop ends. Runs on that thread, within a `LocalSet`.
+    pub(crate) async fn work(self: Arc<Self>, at: usize) {
+        let Some(mut jobs) = lock(&self.all[at].jobs).take() else { return };
+        let mut engine = self.engine_runs.clone();
+        self.all[at].metrics.get_or_init(|| Handle::current().metrics());
+        loop {
+            tokio::select! {
+                biased;
+                Some(job) = jobs.recv() => job(),
+                _ = engine.changed() => return,
+            }
+        }
+    }
+
+    /// Sees to it that the threads up to this one run; false if the system refuses one.
+    fn start(self: &Arc<Self>, last: usize) -> bool {
+        let mut further = lock(&self.further.0);
+        for at in self.started.load(Relaxed)..=last {
+            let threads = Arc::clone(self);
+            match spawn(&format!("io-{}", at + 1), move || threads.work(at)) {
+                Ok(thread) => further.push(thread),
+                Err(error) => {
+                    if !self.has_warned.swap(true, Relaxed) {
+                        tracing::warn!(%error, "connections stay on the threads that run already");
+                    }
+                    return false;
+                }
+            }
+            self.started.store(at + 1, Relaxed);
+        }
+        true
     }
 
     /// The further threads that have connections.
     fn in_use(&self) -> impl Iterator<Item = &Thread> {
-        self.all[1..].iter().filter(|thread| thread.guests.load(Relaxed) > 0)
+        self.all[1..self.started.load(Relaxed)].iter().filter(|thread| thread.guests.load(Relaxed) > 0)
     }
 
     /// Whether all connections are on the first thread.
@@ -174,18 +224,18 @@ impl Threads {
 }
 
 impl Thread {
-    fn new() -> (Self, mpsc::UnboundedReceiver<Job>) {
+    fn new() -> Self {
         let (jobs, inbox) = mpsc::unbounded_channel();
-        let thread = Self {
+        Self {
             scheduler: Scheduler::default(),
             buffer: ReadBuffer::default(),
             guests: AtomicUsize::new(0),
             active: AtomicU32::new(0),
             courier: Courier(jobs),
+            jobs: Mutex::new(Some(inbox)),
             metrics: OnceLock::new(),
             rounds: Arc::new(Semaphore::new(ROUNDS_AHEAD)),
-        };
-        (thread, inbox)
+        }
     }
 
     /// Drops a token when each task of the thread that has something to do has had so many turns.
@@ -222,9 +272,33 @@ impl Place {
         self.thread().courier.clone()
     }
 
+    /// The schedulers of the other threads that have connections.
+    fn others(&self) -> impl Iterator<Item = &Scheduler> {
+        let all = std::iter::once(&self.threads.all[0]).chain(self.threads.in_use());
+        all.filter(|thread| !std::ptr::eq(*thread, self.thread())).map(|thread| &thread.scheduler)
+    }
+
+    /// Waits until the connection, which sends much, may be read again.
+    pub(super) async fn turn_to_read(&self) -> Option<OwnedSemaphorePermit> {
+        let others: Vec<_> = self.others().collect();
+        self.thread().scheduler.turn_to_read(&others).await
+    }
+
+    /// Whether the connection sends much while another thread is behind with publications.
+    pub(super) fn is_ahead_of_writers(&self, burst: &mut Burst, read: usize) -> bool {
+        self.others().any(Scheduler::is_behind) && burst.is_much(read, self.threads.clock.mono())
+    }
+
+    /// Shows the publishers of other threads what the connection is about to write.
+    pub(super) fn note_unwritten(&self, effects: &[Effect]) -> Option<Unwritten> {
+        self.others().next().and_then(|_| self.thread().scheduler.note_unwritten(effects))
+    }
+
     /// The connection had something to do. True if its place is on another thread from now on: it must go there.
     pub(super) fn note_activity(&mut self) -> bool {
-        let Some(to) = self.next().filter(|to| *to != self.at) else { return false };
+        let Some(to) = self.next().filter(|to| *to != self.at && self.threads.start(*to)) else {
+            return false;
+        };
         self.count_as_guest(false);
         self.at = to;
         self.count_as_guest(true);
@@ -240,8 +314,7 @@ impl Place {
         if now < self.counted {
             return None;
         }
-        // No change leaves it half done.
-        let mut balance = threads.balance.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut balance = lock(&threads.balance);
         if now >= balance.ends {
             balance.ends = now + PERIOD_MS;
             threads.look(&mut balance);
@@ -275,18 +348,16 @@ impl Drop for Place {
     }
 }
 
-impl Worker {
-    /// Does the jobs of its thread until the engine loop ends. Runs within a `LocalSet`.
-    pub(crate) async fn run(mut self) {
-        self.threads.all[self.at].metrics.get_or_init(|| Handle::current().metrics());
-        loop {
-            tokio::select! {
-                biased;
-                Some(job) = self.jobs.recv() => job(),
-                _ = self.engine.changed() => return,
-            }
-        }
+impl Further {
+    /// Takes those that were started so far. They end with the engine loop.
+    pub(crate) fn take(&self) -> Vec<JoinHandle<()>> {
+        std::mem::take(&mut lock(&self.0))
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No change leaves any of them half done.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pacer {

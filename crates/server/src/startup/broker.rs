@@ -16,7 +16,7 @@ use crate::reactor::Reactor;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::keepalive::watch_peers;
 use crate::reactor::listener::bind;
-use crate::reactor::threads::{Threads, Worker};
+use crate::reactor::threads::{Further, Threads};
 use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
 use crate::startup::define::{define, exchange_users, localise_links, redefine};
@@ -111,6 +111,7 @@ pub struct Broker {
     stop: watch::Sender<bool>,
     ended: oneshot::Receiver<Result<(), EngineLoopError>>,
     threads: Vec<JoinHandle<()>>,
+    further: Further,
 }
 
 impl Broker {
@@ -167,9 +168,10 @@ impl Broker {
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
         let transport = gate.as_ref().map(|gate| gate.transport().clone());
-        let (threads, workers, pacer) =
+        let (threads, pacer) =
             Threads::new(&config.limits, (logins.clone(), to_engine.clone()), clock, stopped);
-        let reactor = (Reactor::new(config, certificates.clone(), transport, threads), workers);
+        let further = threads.further();
+        let reactor = Reactor::new(config, certificates.clone(), transport, threads);
         let backups = Backups::of(Some(reader.clone()));
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let reach = Reach::of(config, &addresses);
@@ -201,6 +203,7 @@ impl Broker {
             stop,
             ended,
             threads,
+            further,
         })
     }
 
@@ -279,7 +282,7 @@ impl Broker {
     pub(crate) fn abandon(self) {
         // Receivers that are gone have ended already.
         let _ = self.stop.send(true);
-        for thread in self.threads {
+        for thread in in_order_of_end(self.threads, self.further) {
             if thread.join().is_err() {
                 tracing::error!("a thread of the broker has panicked");
             }
@@ -294,7 +297,7 @@ impl Broker {
         // Receivers that are gone have ended already.
         let _ = self.stop.send(true);
         self.engine.send(Input::Stop);
-        for thread in self.threads {
+        for thread in in_order_of_end(self.threads, self.further) {
             if thread.join().is_err() {
                 return Err(ServeError::EngineGone);
             }
@@ -379,7 +382,7 @@ fn spawn_threads(
     engine_thread: EngineThread,
     bound: Vec<Bound>,
     engine: EngineLoop,
-    ((reactor, mut workers), dials): ((Reactor, Vec<Worker>), mpsc::UnboundedReceiver<Dial>),
+    (reactor, dials): (Reactor, mpsc::UnboundedReceiver<Dial>),
     operators: Operators,
     report: oneshot::Sender<Result<(), EngineLoopError>>,
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
@@ -393,15 +396,11 @@ fn spawn_threads(
     let (sockets, upgraded) = mpsc::unbounded_channel();
     let (broker, max_message_size) = (config.broker.name.clone(), config.broker.max_message_size);
     let home = crate::reactor::bridges::Home { admin: operators.admin.clone(), broker, max_message_size };
-    let first = workers.remove(0);
     let reactor = move || async move {
-        tokio::task::spawn_local(first.run());
+        tokio::task::spawn_local(Arc::clone(&reactor.threads).work(0));
         reactor.run(others, upgraded, dials, home).await;
     };
     let mut threads = Vec::new();
-    for (worker, number) in workers.into_iter().zip(2..) {
-        threads.push(spawn(&format!("io-{number}"), move || worker.run())?);
-    }
     match engine_thread {
         EngineThread::Own => {
             threads.push(spawn("engine", move || engine_loop)?);
@@ -422,8 +421,13 @@ fn spawn_threads(
     Ok(threads)
 }
 
+/// All threads of a broker. The further ones are looked at last, because until then more of them may start.
+fn in_order_of_end(threads: Vec<JoinHandle<()>>, further: Further) -> impl Iterator<Item = JoinHandle<()>> {
+    threads.into_iter().chain(std::iter::once(further).flat_map(|further| further.take()))
+}
+
 /// A thread with a runtime of its own, as every part of the broker has one.
-fn spawn<F: Future<Output = ()> + 'static>(
+pub(crate) fn spawn<F: Future<Output = ()> + 'static>(
     name: &str,
     task: impl FnOnce() -> F + Send + 'static,
 ) -> Result<JoinHandle<()>, ServeError> {
