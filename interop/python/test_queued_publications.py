@@ -5,7 +5,7 @@ import struct
 
 import pytest
 
-from harness import proves
+from harness import eventually, proves
 
 CONTROL, STREAM = "SYSTEM.BROKER.CONTROL.QUEUE", "SYSTEM.BROKER.DEFAULT.STREAM"
 LATIN = struct.pack(">2I", 546, 819) + b"MQSTR   "
@@ -87,6 +87,15 @@ def test_binary_correlation_ids_tell_subscribers_apart(program):
         program.command(b"Publish", data=data)
     assert [(bytes(each.wire.correlation_id), bytes(each.body)[-1:]) for each in program.queue.take(2)] == [(second, b"2"), (second, b"3")]
     proves("QC-9")
+
+
+def test_a_binary_correlation_id_that_is_too_long_gets_a_warning(program, shared):
+    for identity in (b"\xff" * 257, b"\xfe" * 257):
+        program.subscribe(b"MQPSRegOpts CorrelAsId", correlation_id=identity)
+    for data in (b"1", b"2"):
+        program.command(b"Publish", data=data)
+    assert [program.body()[-1:] for _ in range(2)] == [b"1", b"2"]
+    eventually(lambda: bool(re.search(f"CorrelAsId has no effect.*256 bytes.*{program.name.decode()}", shared.tail(1_000))))
 
 
 def test_only_retained_publications_are_marked_and_persistence_is_chosen(program):

@@ -371,8 +371,9 @@ fn identity_of(asked: &Asked<'_>, options: Options) -> Result<String, Refusal> {
     match asked.message.correlation_id().filter(|_| options.by_correlation).map(command::id_of) {
         Some(MessageId::String(text)) if text.len() > MAX_CORRELATION => {}
         Some(MessageId::Binary(bytes)) if bytes.len() > MAX_CORRELATION => {
+            let queue = queue_of(asked)?;
             tracing::warn!(
-                queue = asked.queue,
+                queue,
                 "CorrelAsId has no effect: a binary correlation id may have {MAX_CORRELATION} bytes"
             );
             return Ok(String::new());
