@@ -5,8 +5,9 @@ import re
 import time
 
 import pytest
+from proton import Terminus
 
-from harness import eventually, proves
+from harness import Coordinator, eventually, proves
 from harness.client import Refused
 from harness.stomp import Program
 
@@ -71,7 +72,7 @@ def test_refused_names_and_headers(shared):
     for name, value in (row.split(":", 1) for row in rows("STOMP: headers", "refused")):
         assert "leave" in Program(shared).refusal("SUBSCRIBE", id="1", destination="/queue/refused", **{name: value})
     for address in rows("AMQP: names", "refused"):
-        with pytest.raises(Refused, match="attach a link to each"):
+        with pytest.raises(Refused, match="for each level"):
             shared.connect().receiver(address)
 
 
@@ -169,16 +170,10 @@ def reply_to(_, program, queue):
         assert program.receive().headers["reply-to"] == name
 
 
-def message_ttl(broker, program, queue):
-    program.send(queue, "x", **{"x-message-ttl": "3600000"})
-    program.send(queue, "y", **{"x-message-ttl": "1"})
-    eventually(lambda: broker.depth(queue.removeprefix("/queue/"), "queues"), 1)
-
-
 STOMP = {
     "selector": selector, "activemq.exclusive": exclusive, "JMSXGroupSeq": group_sequence, "_AMQ_GROUP_ID": group_id,
     "_AMQ_DUPL_ID": duplicate_id, "AMQ_SCHEDULED_REPEAT": repeat, "timestamp": timestamp, "message-id": message_id,
-    "reply-to": reply_to, "x-message-ttl": message_ttl,
+    "reply-to": reply_to,
 }
 
 
@@ -246,3 +241,155 @@ def test_a_bare_name_reaches_a_topic_and_a_large_body_arrives(plain):
     assert program.take(1) == ["x"]
     program.send("/queue/large", "x" * (5 << 20))
     assert plain.depth("large", "queues") == 1
+
+
+DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+
+
+def drop_oldest(broker, program, queue):
+    for body in "123":
+        program.send(queue, body, **{"x-max-length": "2"})
+    program.subscribe(queue)
+    assert program.take(2) == ["2", "3"]
+    Program(broker).subscribe(queue, **{"x-max-length": "3"})
+    eventually(lambda: bool(re.search("arguments of a client have no effect.*exists with other settings", broker.tail(1_000))))
+
+
+def refuse_newest(_, program, queue):
+    program.send(queue, "1", **{"x-max-length": "1", "x-overflow": "reject-publish"})
+    assert "full" in program.refusal("SEND", destination=queue)
+
+
+def queue_ttl(broker, program, queue):
+    program.subscribe(queue, selector="1 = 0", **{"x-message-ttl": "1"})
+    program.send(queue, "x")
+    program.send(f"{queue}-short", "x", **{"x-message-ttl": "1"})
+    program.send(f"{queue}-long", "x", **{"x-message-ttl": "3600000"})
+    name = queue.removeprefix("/queue/")
+    eventually(lambda: [broker.depth(name + end, "queues") for end in ("", "-short", "-long")], [0, 0, 1])
+
+
+def dead_letters(_, program, queue):
+    for body in "12":
+        program.send(queue, body, **DEAD, **{"x-max-length": "1"})
+    program.subscribe(queue, ack="client")
+    program.do("NACK", id=program.receive().headers["ack"], requeue="false")
+    program.subscribe("/queue/dead")
+    assert program.take(2) == ["1", "2"]
+
+
+ARGUMENTS = {
+    "x-max-length": drop_oldest, "x-overflow": refuse_newest, "x-message-ttl": queue_ttl, "x-dead-letter-routing-key": dead_letters,
+}
+
+
+def with_arguments(make, *more):
+    broker = make(*more, auto_create=True, start=False)
+    broker.config.write_text(broker.config.read_text().replace("[auto_create]", "[auto_create]\nqueue_arguments = true"))
+    return broker
+
+
+@pytest.fixture(scope="module")
+def obeying(make_shared_broker):
+    return with_arguments(make_shared_broker).start()
+
+
+@pytest.mark.parametrize("row", rows("STOMP: queue arguments", "works"))
+def test_queue_arguments(obeying, row):
+    ARGUMENTS[row](obeying, Program(obeying), f"/queue/argument-{row}")
+    proves("STOMP-15")
+
+
+def test_queue_arguments_drop_nothing_without_their_setting(plain):
+    program = Program(plain)
+    for body in "123":
+        program.send("/queue/unbounded", body, **{"x-max-length": "1", "x-message-ttl": "1"})
+    eventually(lambda: bool(re.search("arguments of a client have no effect.*queue_arguments = true", plain.tail(1_000))))
+    program.subscribe("/queue/unbounded")
+    frames = [program.receive() for _ in range(3)]
+    assert [(frame.body, frame.headers.get("expires")) for frame in frames] == [(body, None) for body in "123"]
+
+
+def test_queue_arguments_need_rights_and_outlive_a_crash(make_broker):
+    broker = with_arguments(make_broker, '[security]\nmode = "secure"\n[[user]]\nname = "admin"\npassword_file = "secret"\n')
+    (broker.folder / "secret").write_text("a long enough secret")
+    login = f"export POSTROAD_URL=http://127.0.0.1:{broker.http_port} POSTROAD_USER=admin POSTROAD_PASSWORD=$(cat secret)\n"
+    made = broker.start().shell(login + """
+        postroad user create app --password-file secret
+        postroad authority create sends --queue 'sends.>' --who user:app --allow send
+        postroad authority create owns --queue 'owns.>' --who user:app --allow send,receive""")
+    assert made.returncode == 0, made.stderr
+    program = Program(broker, user="app", password="a long enough secret")
+    for queue, dead in (("sends.a", "owns.dead"), ("owns.a", "closed"), ("owns.b", "owns.b"), ("owns.c", "owns.dead")):
+        program.send(f"/queue/{queue}", "x", persistent="true", **{**DEAD, "x-dead-letter-routing-key": dead})
+    broker.restart()
+    shown = [broker.shell(f"{login}postroad queue show {queue} --json").stdout for queue in ("sends.a", "owns.a", "owns.b", "owns.c")]
+    assert [re.search(r'"dead_letter_queue": ?"?([\w.]+)', text)[1] for text in shown] == ["null", "null", "null", "owns.dead"]
+
+
+def test_a_composite_send_over_amqp_is_whole(make_broker):
+    broker = in_dialect(make_broker)
+    broker.queues("a", "b")
+    client = broker.connect()
+    with pytest.raises(Refused, match=r"missing.*\[auto_create\]"):
+        client.sender("a,missing").send("never")
+    with pytest.raises(Refused, match="one topic"):
+        client.sender("a,b", properties={"nobody-subscribes": "refuse"})
+    both, coordinator = client.sender("a,b"), Coordinator(client)
+    for end in ("roll_back", "commit"):
+        transaction = coordinator.begin()
+        transaction.send(both, end, durable=True)
+        getattr(transaction, end)()
+    both.send_all(range(2_100), durable=True)
+    assert broker.restart().depths("queue:a", "queue:b", "queue:DLQ") == [2_101, 2_101, 0]
+
+
+def test_one_link_of_amqp_reads_queues_that_come_and_go(make_broker):
+    broker = in_dialect(make_broker, auto_create=True)
+    client = broker.connect()
+    receiver = client.receiver("w.*")
+    for queue in ("w.a", "w.b"):
+        client.sender(queue).send_all([f"{queue}{number}" for number in range(3)], durable=True)
+    messages = receiver.drain()
+    assert sorted(messages, key=lambda message: message.body[:3]) == sorted(messages, key=lambda message: message.body)
+    transaction = Coordinator(client).begin()
+    transaction.accept(*messages)
+    assert broker.depths("queue:w.a", "queue:w.b") == [3, 3]
+    transaction.commit()
+    assert broker.depths("queue:w.a", "queue:w.b") == [0, 0]
+    named = client.receiver("w.a,other")
+    broker.api.must("DELETE", "queues", "w.a", query="?force=true")
+    assert named.refusal().condition == "amqp:resource-deleted"
+    client.sender("w.a").send("again")
+    assert receiver.accept(1) == ["again"]
+    with pytest.raises(Refused, match="attach a link to each"):
+        client.receiver("w.*", browse=True)
+
+
+@pytest.mark.parametrize("size", [1, 2 << 20])
+def test_messages_beyond_the_credit_of_such_a_link_are_not_lost(for_amqp, size):
+    client, queues = for_amqp.connect(), [f"surplus{size}.{name}" for name in "abc"]
+    client.sender(",".join(queues)).send("x" * size)
+    receiver = client.receiver(f"surplus{size}.*", settled=True)
+    receiver.receive()
+    receiver.close()
+    assert [message.delivery_count for message in client.receiver(",".join(queues)).drain()] == [0, 0]
+
+
+def test_a_dynamic_queue_outlives_a_detach_but_no_close(plain):
+    def exists(address):
+        try:
+            plain.connect().sender(address)
+        except Refused:
+            return False
+        return True
+
+    client = plain.connect()
+    detached, expired, closed = (client.receiver(None, dynamic=True, expiry=policy) for policy in (None, Terminus.EXPIRE_WITH_LINK, None))
+    addresses = [link.address for link in (detached, expired, closed)]
+    detached.detach()
+    expired.detach()
+    closed.close()
+    assert [exists(address) for address in addresses] == [True, False, False]
+    client.close()
+    eventually(lambda: exists(addresses[0]), False)

@@ -6,6 +6,7 @@ use crate::coordinator::transaction_of;
 use crate::deliver::LatestSection;
 use crate::links::Links;
 use crate::loose::Loose;
+use crate::merge::Merger;
 use crate::peer::{LINK, Peer, refused};
 use crate::producer::AcceptedRun;
 use crate::reception::Piece;
@@ -73,6 +74,8 @@ pub struct Adapter {
     /// Messages with the `user-id` of somebody else are refused.
     pub(crate) checks_user_ids: bool,
     pub(crate) names: Names,
+    /// Its links that receive from several places, once it has had one.
+    pub(crate) merger: Option<Box<Merger>>,
     /// The client id, once it has opened.
     pub(crate) client: String,
     sole: bool,
@@ -122,6 +125,7 @@ impl Adapter {
             user: String::from(ANONYMOUS),
             checks_user_ids: false,
             names: Names::default(),
+            merger: None,
             client: String::new(),
             sole: false,
             members: Box::default(),
@@ -129,6 +133,26 @@ impl Adapter {
             certified: None,
             outgoing: Outgoing::default(),
             peer: None,
+        }
+    }
+
+    #[inline]
+    fn take_effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
+        match effect {
+            Effect::Published { conn, link, first, last, outcome } if conn == self.conn => {
+                self.published(link, (first, last), &outcome, commands);
+            }
+            Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
+            Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
+            Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
+                self.settled(link, (first, last), &outcome, txn);
+            }
+            Effect::ProducerCredit { conn, link, limit } if conn == self.conn => {
+                self.producer_credit(link, limit);
+            }
+            Effect::Declared { conn, link, tag, txn } if conn == self.conn => self.declared(link, tag, txn),
+            Effect::Drained { conn, link } if conn == self.conn => self.drained(link, commands),
+            other => self.rare_effect(other, commands),
         }
     }
 
@@ -202,6 +226,24 @@ impl Adapter {
     }
 
     fn pump(&mut self, commands: &mut Vec<Command>) {
+        self.pump_from(commands.len(), commands);
+    }
+
+    /// Takes all events. The commands from this one on go through the merger, and so may bring further effects.
+    fn pump_from(&mut self, mut from: usize, commands: &mut Vec<Command>) {
+        self.take_events(commands);
+        while let Some(merger) = &mut self.merger {
+            for command in commands.split_off(from) {
+                merger.command(command, commands);
+            }
+            let Some(effect) = merger.poll_effect() else { return };
+            from = commands.len();
+            self.take_effect(effect, commands);
+            self.take_events(commands);
+        }
+    }
+
+    fn take_events(&mut self, commands: &mut Vec<Command>) {
         while let Some(event) = self.amqp.poll_event() {
             if self.peer.is_none() {
                 self.event(event, commands);
@@ -370,23 +412,17 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn effect(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        match effect {
-            Effect::Published { conn, link, first, last, outcome } if conn == self.conn => {
-                self.published(link, (first, last), &outcome, commands);
-            }
-            Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
-            Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
-            Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
-                self.settled(link, (first, last), &outcome, txn);
-            }
-            Effect::ProducerCredit { conn, link, limit } if conn == self.conn => {
-                self.producer_credit(link, limit);
-            }
-            Effect::Declared { conn, link, tag, txn } if conn == self.conn => self.declared(link, tag, txn),
-            Effect::Drained { conn, link } if conn == self.conn => self.drained(link, commands),
-            other => self.rare_effect(other, commands),
+        let from = commands.len();
+        if let Effect::Deliver(delivery) = &effect
+            && delivery.conn == self.conn
+        {
+            self.outgoing.take(delivery.weight());
         }
-        self.pump(commands);
+        match &mut self.merger {
+            Some(merger) => merger.effect(effect, commands),
+            None => self.take_effect(effect, commands),
+        }
+        self.pump_from(from, commands);
     }
 
     fn output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
@@ -426,7 +462,11 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn lost(&mut self, commands: &mut Vec<Command>) {
+        let from = commands.len();
         self.leave_connection(false, commands);
+        if self.merger.is_some() {
+            self.pump_from(from, commands);
+        }
     }
 
     fn is_closed(&self) -> bool {

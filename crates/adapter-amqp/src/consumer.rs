@@ -4,7 +4,9 @@ use crate::adapter::Adapter;
 use crate::config::SHARED_SUBS;
 use crate::coordinator::{plain, provisional, transaction_of};
 use crate::deliver;
+use crate::dynamic;
 use crate::links::{End, Held, Link, Wire};
+use crate::merge::Merger;
 use crate::refusal::with_reason;
 use crate::source::{self, Ends, Wanted, settlement, sharing, subscription_name};
 use postroad_amqp::{ApiMisuse, AttachReply, Delivery as Sent, LinkId, SessionId};
@@ -122,11 +124,17 @@ impl Adapter {
         };
         self.check_dialect(source.address.as_deref());
         match source::read(attach, source, &self.names) {
-            Ok(wanted) => {
-                let spec = Box::new(wanted.spec.clone());
-                let consumer = Box::new(Consumer::new(wanted, attach));
-                let link = self.links.insert(Link::new(id, session, End::Consumer(consumer)));
-                commands.push(Command::OpenConsumer { conn: self.conn, link, spec });
+            Ok(mut wanted) => {
+                let (spec, parts) = (Box::new(wanted.spec.clone()), std::mem::take(&mut wanted.parts));
+                let consumer = End::Consumer(Box::new(Consumer::new(wanted, attach)));
+                let keeps_node = dynamic::outlives_detach(source.dynamic, source.expiry_policy);
+                let link = self.links.insert(Link { keeps_node, ..Link::new(id, session, consumer) });
+                if parts.is_empty() {
+                    return commands.push(Command::OpenConsumer { conn: self.conn, link, spec });
+                }
+                let merger =
+                    self.merger.get_or_insert_with(|| Box::new(Merger::new(self.conn, self.names.clone())));
+                merger.open(link, *spec, parts, commands);
             }
             Err(error) => self.refuse(id, error),
         }
@@ -226,7 +234,6 @@ impl Adapter {
 
     /// A message for a client.
     pub(crate) fn deliver(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) {
-        self.outgoing.take(delivery.weight());
         let no = delivery.link;
         let Some(link) = self.links.get_mut(no).filter(|link| link.wire == Wire::Open) else { return };
         let id = link.id;

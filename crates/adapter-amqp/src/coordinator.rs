@@ -5,6 +5,7 @@ use crate::adapter::Adapter;
 use crate::links::{End, Held, Link};
 use crate::reception::Piece;
 use crate::refusal::{amqp_error, not_implemented, refusal_of, with_reason};
+use crate::source::knows_rejected;
 use bytes::{Bytes, BytesMut};
 use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::error::condition;
@@ -31,6 +32,8 @@ pub(crate) struct Coordinator {
     granted: u64,
     /// The operator was told of an order that can't be read.
     is_reported: bool,
+    /// Without this outcome a refusal ends the link (part 4, section 4.2).
+    knows_rejected: bool,
 }
 
 /// An order of a client to the coordinator.
@@ -105,7 +108,8 @@ impl Adapter {
         attach: &Attach,
         commands: &mut Vec<Command>,
     ) {
-        let coordinator = Coordinator { granted: ORDERS, ..Coordinator::default() };
+        let knows_rejected = knows_rejected(attach.source.as_ref());
+        let coordinator = Coordinator { granted: ORDERS, knows_rejected, ..Coordinator::default() };
         let mut link = Link::new(id, session, End::Coordinator(Box::new(coordinator)));
         link.held = Held::Coordinator;
         let no = self.links.insert(link);
@@ -159,7 +163,7 @@ impl Adapter {
                 if !is_reported {
                     self.report_rejected(&error);
                 }
-                self.answer_order(no, tag, DeliveryState::Rejected { error: Some(error) });
+                self.refuse_order(no, tag, error, commands);
             }
         }
     }
@@ -170,19 +174,35 @@ impl Adapter {
     }
 
     /// A transaction has ended, or could not begin. False if the link is no coordinator's.
-    pub(crate) fn discharged(&mut self, no: LinkNo, tag: u64, outcome: &Publication) -> bool {
+    pub(crate) fn discharged(
+        &mut self,
+        no: LinkNo,
+        tag: u64,
+        outcome: &Publication,
+        commands: &mut Vec<Command>,
+    ) -> bool {
         if !self.links.get(no).is_some_and(|link| matches!(link.end, End::Coordinator(_))) {
             return false;
         }
-        let state = match outcome {
-            Publication::Accepted | Publication::Enlisted(_) => DeliveryState::Accepted,
+        match outcome {
+            Publication::Accepted | Publication::Enlisted(_) => {
+                self.answer_order(no, tag, DeliveryState::Accepted);
+            }
             Publication::Refused(refusal) => {
                 self.report_refused("a transaction", refusal);
-                DeliveryState::Rejected { error: Some(amqp_error(refusal)) }
+                self.refuse_order(no, tag, amqp_error(refusal), commands);
             }
-        };
-        self.answer_order(no, tag, state);
+        }
         true
+    }
+
+    fn refuse_order(&mut self, no: LinkNo, tag: u64, error: AmqpError, commands: &mut Vec<Command>) {
+        match self.links.get(no).map(|link| &link.end) {
+            Some(End::Coordinator(coordinator)) if !coordinator.knows_rejected => {
+                self.detach_for(no, error, commands);
+            }
+            _ => self.answer_order(no, tag, DeliveryState::Rejected { error: Some(error) }),
+        }
     }
 
     fn answer_order(&mut self, no: LinkNo, tag: u64, state: DeliveryState) {

@@ -6,7 +6,7 @@ use crate::refusal::{amqp_error, with_reason};
 use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::AmqpError;
 use postroad_amqp_codec::error::condition;
-use postroad_engine_api::{CloseMode, Command, Leftover, LinkNo};
+use postroad_engine_api::{CloseMode, Command, Leftover, LinkNo, Maker};
 use postroad_model::refusal::{Code, Refusal};
 
 impl Adapter {
@@ -135,6 +135,12 @@ impl Adapter {
         }
         link.wire = Wire::PeerDetached { closed };
         let mode = link.mode_at_detach(closed);
+        let maker = match link.held {
+            Held::Producer(key) => Some(Maker::Producer(key)),
+            Held::Consumer(key) => Some(Maker::Consumer(key)),
+            _ => None,
+        };
+        commands.extend(maker.filter(|_| link.keeps_node && !closed).map(Command::KeepTemporary));
         match link.held {
             Held::Gone => self.answer_detach(no, None),
             _ => self.leave(no, mode, Leftover::Released, commands),

@@ -2,6 +2,7 @@
 
 use crate::refusal::invalid_field;
 use crate::source::kind_of;
+use postroad_amqp_codec::terminus::TerminusExpiryPolicy;
 use postroad_amqp_codec::{AmqpError, Fields, Symbol, Value};
 use postroad_engine_api::{Lifetime, TemporaryNode};
 use postroad_model::address::Kind;
@@ -51,4 +52,9 @@ pub(crate) fn properties(lifetime: Lifetime) -> Fields {
     let mut fields = Fields::new();
     fields.insert(LIFETIME_POLICY, Value::described(*code, Value::List(Vec::new())));
     fields
+}
+
+/// Whether a terminus makes a node that stays if its link is detached, and not closed.
+pub(crate) fn outlives_detach(is_dynamic: bool, policy: TerminusExpiryPolicy) -> bool {
+    is_dynamic && policy != TerminusExpiryPolicy::LinkDetach
 }

@@ -18,6 +18,8 @@ pub(crate) struct Link {
     pub(crate) end: End,
     /// How it was left, to be told to the engine if that has yet to answer. Its session may live on.
     pub(crate) left: CloseMode,
+    /// It makes a dynamic node, which stays if the link is detached and not closed.
+    pub(crate) keeps_node: bool,
 }
 
 /// How far the peer and we have come with the link.
@@ -80,7 +82,15 @@ pub(crate) enum End {
 
 impl Link {
     pub(crate) fn new(id: LinkId, session: SessionId, end: End) -> Self {
-        Self { id, session, wire: Wire::Open, held: Held::Asked, end, left: CloseMode::Detach }
+        Self {
+            id,
+            session,
+            wire: Wire::Open,
+            held: Held::Asked,
+            end,
+            left: CloseMode::Detach,
+            keeps_node: false,
+        }
     }
 
     pub(crate) fn producer_mut(&mut self) -> Option<(ProducerKey, &mut Producer)> {

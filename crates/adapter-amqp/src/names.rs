@@ -4,49 +4,42 @@ use crate::adapter::Adapter;
 use postroad_amqp_codec::performative::Open;
 use postroad_engine_api::{ConsumerSource, ConsumerSpec};
 use postroad_model::address::{Address, Kind};
-use postroad_model::dialect::{MISSING, Names};
+use postroad_model::dialect::{MISSING, Names, Source};
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
-use postroad_model::refusal::{Code, Refusal};
+use postroad_model::refusal::Refusal;
 
-/// The address to which a link or a message sends.
-pub(crate) fn target(names: &Names, text: &str, kind: Option<Kind>) -> Result<Address, Refusal> {
-    if !names.is_activemq() {
-        return Address::parse(text, kind);
-    }
-    only(names.targets(text, kind)?, text, "send to each, in one transaction")
+/// The address to which a link or a message sends. Only a composite one gives several.
+pub(crate) fn targets(names: &Names, text: &str, kind: Option<Kind>) -> Result<Vec<Address>, Refusal> {
+    if names.is_activemq() { names.targets(text, kind) } else { Ok(vec![Address::parse(text, kind)?]) }
 }
 
-/// The consumer of an address, with all that the address says of it.
-pub(crate) fn consumer(names: &Names, text: &str, kind: Option<Kind>) -> Result<ConsumerSpec, Refusal> {
+/// The consumer of an address, with all that the address says of it; and its places, if there may be several.
+pub(crate) fn consumer(
+    names: &Names,
+    text: &str,
+    kind: Option<Kind>,
+) -> Result<(ConsumerSpec, Vec<Source>), Refusal> {
     if !names.is_activemq() {
-        return Ok(ConsumerSpec::new(ConsumerSource::Address(Address::parse(text, kind)?)));
+        return Ok((ConsumerSpec::new(ConsumerSource::Address(Address::parse(text, kind)?)), Vec::new()));
     }
-    let (sources, options) = names.sources(text, kind)?;
-    let source = only(sources, text, "attach a link to each")?;
-    if source.is_queue_pattern {
-        let why = "has wildcards, and a link of AMQP reads one queue: attach a link to each, or write topic:// before topics";
-        return Err(Refusal::new(Code::NotSupported, shorten(text), format!("'{}' {why}", shorten(text))));
+    let (mut sources, options) = names.sources(text, kind)?;
+    // A durable source asks for a subscription unless all of them are queues.
+    let source =
+        sources.iter().find(|it| it.address.kind != Some(Kind::Queue)).unwrap_or(&sources[0]).clone();
+    if sources.len() == 1 && !source.is_queue_pattern {
+        sources.clear();
     }
     // The link's credit is the prefetch.
-    Ok(ConsumerSpec {
+    let spec = ConsumerSpec {
         selector: options.selector,
         no_local: options.no_local,
         priority: options.priority.unwrap_or(0),
         exclusive: options.exclusive,
         virtual_topic: source.virtual_topic,
         ..ConsumerSpec::new(ConsumerSource::Address(source.address))
-    })
-}
-
-fn only<T>(mut all: Vec<T>, text: &str, advice: &str) -> Result<T, Refusal> {
-    all.pop().filter(|_| all.is_empty()).ok_or_else(|| {
-        let why = format!(
-            "'{}' names several destinations, and an address of AMQP has one: {advice}",
-            shorten(text)
-        );
-        Refusal::new(Code::NotSupported, shorten(text), why)
-    })
+    };
+    Ok((spec, sources))
 }
 
 impl Adapter {
@@ -71,13 +64,15 @@ impl Adapter {
         }
     }
 
-    /// Gives a message of an anonymous producer the broker's address for its `to`.
-    pub(crate) fn readdress(&mut self, mut message: Incoming) -> Result<Incoming, Refusal> {
+    /// Gives a message of an anonymous producer the broker's address for its `to`. If that names several, it returns them.
+    pub(crate) fn readdress(&mut self, message: &mut Incoming) -> Result<Vec<Address>, Refusal> {
         self.check_dialect(message.to.as_deref());
-        if let Some(to) = message.to.as_mut().filter(|_| self.names.is_activemq()) {
-            let address = target(&self.names, to, message.to_kind)?;
-            (*to, message.to_kind) = (address.to_string(), address.kind);
-        }
-        Ok(message)
+        let Some(to) = message.to.as_mut().filter(|_| self.names.is_activemq()) else {
+            return Ok(Vec::new());
+        };
+        let all = targets(&self.names, to, message.to_kind)?;
+        let [address] = &all[..] else { return Ok(all) };
+        (*to, message.to_kind) = (address.to_string(), address.kind);
+        Ok(Vec::new())
     }
 }

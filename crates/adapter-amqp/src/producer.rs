@@ -6,16 +6,20 @@ use crate::links::{End, Held, Link, Wire};
 use crate::names;
 use crate::reception::{LARGE, Piece, Reception, Taken};
 use crate::refusal::{amqp_error, invalid_field};
-use crate::source::kind_of;
+use crate::source::{kind_of, knows_rejected};
 use postroad_adapter::schedule;
 use postroad_amqp::{AttachReply, LinkId, SessionId};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, Target, TargetKind, TerminusDurability, TerminusExpiryPolicy};
 use postroad_amqp_codec::{AmqpError, Fields, Value};
-use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo};
+use postroad_engine_api::{
+    Command, CompositeSend, LinkNo, ProducerKey, ProducerTarget, Publication, Resolved, TxnNo,
+};
+use postroad_model::address::Address;
 use postroad_model::dialect::Names;
 use postroad_model::message::Incoming;
+use postroad_model::refusal::{Code, Refusal};
 use std::collections::VecDeque;
 
 /// A link on which the client sends.
@@ -30,9 +34,11 @@ pub(crate) struct Producer {
     relay: Option<Relay>,
 }
 
-/// A link whose messages name their own addresses ("Using the AMQP Anonymous Terminus", section 2.2.2).
+/// A link whose messages name their own addresses ("Using the AMQP Anonymous Terminus", section 2.2.2), or whose address is composite.
 #[derive(Debug)]
 struct Relay {
+    /// The parts of a composite address.
+    composite: Vec<Address>,
     /// Without this outcome a refusal ends the link.
     knows_rejected: bool,
     /// Numbers and tags of the deliveries that are not answered yet: a refusal names the tag.
@@ -43,11 +49,8 @@ impl Relay {
     /// More than any producer's credit. Deliveries that are aborted get no answer.
     const MAX_TAGS: usize = 4_096;
 
-    fn new(source: Option<&Source>) -> Self {
-        let outcomes = source.map_or(&[][..], |source| &source.outcomes);
-        let knows_rejected =
-            outcomes.is_empty() || outcomes.iter().any(|known| known.as_str() == "amqp:rejected:list");
-        Self { knows_rejected, tags: VecDeque::new() }
+    fn new(source: Option<&Source>, composite: Vec<Address>) -> Self {
+        Self { composite, knows_rejected: knows_rejected(source), tags: VecDeque::new() }
     }
 
     fn note(&mut self, piece: &Piece) {
@@ -86,6 +89,7 @@ impl Producer {
                 return Err(invalid_field("target", "the link has no target"));
             }
         };
+        let mut composite = Vec::new();
         let wanted = match &target.address {
             _ if target.dynamic => {
                 let properties = target.dynamic_node_properties.as_ref();
@@ -93,11 +97,21 @@ impl Producer {
             }
             None => ProducerTarget::PerMessage,
             Some(address) => {
-                let parsed = names::target(names, address, kind_of(&target.capabilities));
+                let parsed = names::targets(names, address, kind_of(&target.capabilities));
                 let parsed = parsed.map_err(|refusal| amqp_error(&refusal))?;
-                match wants_to_be_heard(attach.properties.as_ref())? {
-                    true => ProducerTarget::Heard(parsed),
-                    false => ProducerTarget::Address(parsed),
+                match (<[Address; 1]>::try_from(parsed), wants_to_be_heard(attach.properties.as_ref())?) {
+                    (Ok([only]), true) => ProducerTarget::Heard(only),
+                    (Ok([only]), false) => ProducerTarget::Address(only),
+                    (Err(_), true) => {
+                        return Err(invalid_field(
+                            "nobody-subscribes",
+                            "it needs one topic: attach a link to each",
+                        ));
+                    }
+                    (Err(several), false) => {
+                        composite = several;
+                        ProducerTarget::PerMessage
+                    }
                 }
             }
         };
@@ -117,7 +131,8 @@ impl Producer {
             snd_settle_mode: attach.snd_settle_mode,
             reception: Reception::default(),
             told: false,
-            relay: matches!(wanted, ProducerTarget::PerMessage).then(|| Relay::new(attach.source.as_ref())),
+            relay: matches!(wanted, ProducerTarget::PerMessage)
+                .then(|| Relay::new(attach.source.as_ref(), composite)),
         };
         Ok((wanted, producer))
     }
@@ -158,12 +173,16 @@ impl Adapter {
         if let Some(TargetKind::Coordinator(_)) = attach.target {
             return self.attach_coordinator(id, session, attach, commands);
         }
+        let mut keeps_node = false;
         if let Some(TargetKind::Target(target)) = &attach.target {
             self.check_dialect(target.address.as_deref());
+            keeps_node = dynamic::outlives_detach(target.dynamic, target.expiry_policy);
         }
         match Producer::read(attach, &self.names) {
             Ok((target, producer)) => {
-                let link = self.links.insert(Link::new(id, session, End::Producer(Box::new(producer))));
+                let link = self
+                    .links
+                    .insert(Link { keeps_node, ..Link::new(id, session, End::Producer(Box::new(producer))) });
                 commands.push(Command::OpenProducer { conn: self.conn, link, target });
             }
             Err(error) => self.refuse(id, error),
@@ -232,34 +251,58 @@ impl Adapter {
                 return self.detach_for(no, error, commands);
             }
         };
-        let parsed = if is_relayed { parsed.and_then(|message| self.readdress(message)) } else { parsed };
+        let mut message = match parsed {
+            Ok(message) => Box::new(message),
+            Err(refusal) => return self.refuse_message(no, piece, txn, amqp_error(&refusal), commands),
+        };
+        let to = if is_relayed { self.destinations(no, &mut message) } else { Ok(Vec::new()) };
+        let to = match to.and_then(|to| self.check_user_id(&message).map(|()| to)) {
+            Ok(to) => to,
+            Err(refusal) => return self.refuse_message(no, piece, txn, amqp_error(&refusal), commands),
+        };
         let (tag, settled) = (piece.delivery, piece.settled);
-        match parsed {
-            Ok(message) if self.checks_user_ids && self.is_of_other_user(&message) => {
-                let text = format!(
-                    "the user-id of the message is not '{}': leave it out, or write the user of the login",
-                    self.user
-                );
-                let refusal = postroad_model::refusal::Refusal::new(
-                    postroad_model::refusal::Code::NotAuthorized,
-                    "user-id",
-                    text,
-                );
-                self.refuse_message(no, piece, txn, amqp_error(&refusal), commands);
-            }
-            Ok(message) => {
-                if came_large || message.message.len() >= LARGE {
-                    self.large_message(no, tag, settled);
-                }
-                commands.push(Command::Publish { producer, tag, message: Box::new(message), settled, txn });
-            }
-            Err(refusal) => self.refuse_message(no, piece, txn, amqp_error(&refusal), commands),
+        if came_large || message.message.len() * to.len().max(1) >= LARGE {
+            self.large_message(no, tag, settled);
         }
+        commands.push(if to.is_empty() {
+            Command::Publish { producer, tag, message, settled, txn }
+        } else {
+            Command::PublishToEach(Box::new(CompositeSend {
+                producer,
+                tag,
+                message: *message,
+                to,
+                settled,
+                txn,
+            }))
+        });
     }
 
-    /// Whether a message says that another user has made it. Some clients write an empty `user-id` for none.
-    fn is_of_other_user(&self, message: &Incoming) -> bool {
-        message.message.user_id().is_some_and(|id| !id.is_empty() && id != self.user.as_bytes())
+    /// The destinations of a relayed message, if it has several.
+    fn destinations(&mut self, no: LinkNo, message: &mut Incoming) -> Result<Vec<Address>, Refusal> {
+        let relay = self.links.get_mut(no).and_then(|link| link.producer_mut()?.1.relay.as_ref());
+        let to = match relay.filter(|relay| !relay.composite.is_empty()) {
+            Some(relay) => relay.composite.clone(),
+            None => self.readdress(message)?,
+        };
+        if (message.message.len() * to.len()) as u64 > self.config.message_limit(None) {
+            let text = "the copies of the message together are larger than max_message_size: send to each destination";
+            return Err(Refusal::new(Code::MsgTooBig, "message", text));
+        }
+        Ok(to)
+    }
+
+    /// Refuses a message which says that another user has made it. Some clients write an empty `user-id` for none.
+    fn check_user_id(&self, message: &Incoming) -> Result<(), Refusal> {
+        let is_other = |id: &[u8]| !id.is_empty() && id != self.user.as_bytes();
+        if !self.checks_user_ids || !message.message.user_id().is_some_and(is_other) {
+            return Ok(());
+        }
+        let text = format!(
+            "the user-id of the message is not '{}': leave it out, or write the user of the login",
+            self.user
+        );
+        Err(Refusal::new(Code::NotAuthorized, "user-id", text))
     }
 
     /// A message is not taken. A sender that has forgotten it can be told by the end of the link only.
@@ -289,7 +332,7 @@ impl Adapter {
         outcome: &Publication,
         commands: &mut Vec<Command>,
     ) {
-        if self.discharged(no, first, outcome) {
+        if self.discharged(no, first, outcome, commands) {
             return;
         }
         match outcome {
@@ -333,6 +376,7 @@ impl Adapter {
         }
     }
 
+    /// The outcome stands alone also in a transaction: Proton tells its program of no other refusal.
     fn reject(&mut self, no: LinkNo, tag: u64, mut error: AmqpError, commands: &mut Vec<Command>) {
         self.flush_accepted();
         let Some(link) = self.links.get_mut(no) else { return };

@@ -13,7 +13,8 @@ use postroad_engine_api::{
     CloseMode, ConsumerSource, ConsumerSpec, Expiry, IfOther, Resolved, Settlement, Sharing,
 };
 use postroad_model::address::Kind;
-use postroad_model::dialect::Names;
+use postroad_model::dialect::{Names, Source as Part};
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ExpiryPolicy, NamedObjectSettings, ObjectType, Start};
 
 /// The descriptors of the selector filter (AM-9).
@@ -32,6 +33,8 @@ pub(crate) struct Wanted {
     pub(crate) source: Source,
     pub(crate) default: Settlement,
     pub(crate) ends: Ends,
+    /// The places of a composite address, or of one with wildcards for queues. Empty for all others.
+    pub(crate) parts: Vec<Part>,
 }
 
 /// When a durable subscription begins to expire, besides that a closing detach ends it (AM-6).
@@ -81,6 +84,11 @@ pub(crate) fn kind_of(capabilities: &[Symbol]) -> Option<Kind> {
     })
 }
 
+/// Whether a sender takes the outcome `rejected`. One that names no outcomes takes all.
+pub(crate) fn knows_rejected(source: Option<&Source>) -> bool {
+    source.is_none_or(|source| source.outcomes.is_empty() || source.outcomes.contains(&outcome::REJECTED))
+}
+
 /// How a subscription is shared, as the capabilities of its source or link say; never the name of the link (AM-4).
 pub(crate) fn sharing(link: &str, capabilities: &[Symbol]) -> Option<Sharing> {
     let has = |word: &str| capabilities.iter().any(|capability| capability.as_str() == word);
@@ -94,7 +102,7 @@ pub(crate) fn subscription_name(link: &str) -> &str {
 
 /// Reads the attach of a receiving client.
 pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wanted, AmqpError> {
-    let named = place(source, names)?;
+    let (named, parts) = place(source, names)?;
     let filters = Filters::read(source.filter.as_ref())?;
     if named.selector.is_some() && filters.selector.is_some() {
         return Err(invalid_field("filter", "the source has two selectors: join them with AND"));
@@ -123,13 +131,18 @@ pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wa
         priority: priority(attach.properties.as_ref())?.unwrap_or(named.priority),
         ..named
     };
+    if !parts.is_empty() && (spec.browse || spec.durable.is_some() || spec.sharing.is_some()) {
+        let text =
+            "a browser and a durable or shared subscription have one destination: attach a link to each";
+        return Err(amqp_error(&Refusal::new(Code::NotSupported, "source", text)));
+    }
     let mut reply = source.clone();
     reply.filter = Some(filters.honoured).filter(|filters| !filters.is_empty());
     reply.outcomes = outcomes(&source.outcomes);
     outlive(&mut reply, &spec);
     let ends = Ends(if spec.durable.is_some() { spec.expiry.policy } else { ExpiryPolicy::Never });
     let default = default_outcome(source)?;
-    Ok(Wanted { spec, source: reply, default, ends })
+    Ok(Wanted { spec, source: reply, default, ends, parts })
 }
 
 /// The outcome of deliveries that the client settles without one.
@@ -156,13 +169,11 @@ pub(crate) fn resolve(source: &mut Source, resolved: Resolved) {
     }
 }
 
-fn place(source: &Source, names: &Names) -> Result<ConsumerSpec, AmqpError> {
+fn place(source: &Source, names: &Names) -> Result<(ConsumerSpec, Vec<Part>), AmqpError> {
     if source.dynamic {
         let properties = source.dynamic_node_properties.as_ref();
-        return Ok(ConsumerSpec::new(ConsumerSource::Temporary(dynamic::read(
-            &source.capabilities,
-            properties,
-        )?)));
+        let node = dynamic::read(&source.capabilities, properties)?;
+        return Ok((ConsumerSpec::new(ConsumerSource::Temporary(node)), Vec::new()));
     }
     let Some(address) = &source.address else {
         return Err(invalid_field("source", "the source has no address: name a queue or a topic"));

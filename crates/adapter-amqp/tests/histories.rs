@@ -1,5 +1,5 @@
 //! Random histories of clients that keep the protocol: small windows, drains, links that come and go, lost sockets. A
-//! naive model says what must be left on the queue in the end.
+//! naive model says what must be left on the queues in the end.
 
 #![allow(clippy::unwrap_used)]
 
@@ -7,6 +7,8 @@ mod support;
 
 use postroad_amqp::{Config, LinkId};
 use postroad_amqp_codec::state::DeliveryState;
+use postroad_model::dialect::Dialect;
+use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use support::*;
@@ -50,7 +52,9 @@ struct Receiver {
 struct History {
     world: World,
     publisher: usize,
-    sender: LinkId,
+    senders: Vec<LinkId>,
+    /// The address of all queues.
+    source: &'static str,
     sent: usize,
     receivers: Vec<Receiver>,
     finished: BTreeSet<String>,
@@ -61,26 +65,28 @@ fn small_window() -> Config {
 }
 
 impl History {
-    fn new() -> Self {
+    fn new((source, queues): (&'static str, &[&str])) -> Self {
         let mut world = world();
-        let redelivery =
-            postroad_model::settings::RedeliverySettings { max_delivery_attempts: -1, ..Default::default() };
-        world.queue("q", postroad_model::settings::QueueSettings { redelivery, ..Default::default() });
         let publisher = world.connect("p");
-        let sender = world.sender(publisher, "q");
-        let receivers = (0..2).map(|_| Self::receiver(&mut world)).collect();
-        Self { world, publisher, sender, sent: 0, receivers, finished: BTreeSet::new() }
+        let sender = |queue: &&str| {
+            let redelivery = RedeliverySettings { max_delivery_attempts: -1, ..Default::default() };
+            world.queue(queue, QueueSettings { redelivery, ..Default::default() });
+            world.sender(publisher, queue)
+        };
+        let senders = queues.iter().map(sender).collect();
+        let receivers = (0..2).map(|_| Self::receiver(&mut world, source)).collect();
+        Self { world, publisher, senders, source, sent: 0, receivers, finished: BTreeSet::new() }
     }
 
     /// A receiver on a connection of its own.
-    fn receiver(world: &mut World) -> Receiver {
-        let client = world.connect_with(small_window());
-        Self::attach(world, client, 0)
+    fn receiver(world: &mut World, source: &str) -> Receiver {
+        let client = world.connect_in(Dialect::ActiveMq, small_window());
+        Self::attach(world, client, 0, source)
     }
 
-    fn attach(world: &mut World, client: usize, number: u32) -> Receiver {
+    fn attach(world: &mut World, client: usize, number: u32, source: &str) -> Receiver {
         let name = format!("r{number}");
-        let link = world.attach(client, receive_from(&name, "q"));
+        let link = world.attach(client, receive_from(&name, source));
         world.run();
         Receiver { client, name, link, received: 0, held: Vec::new() }
     }
@@ -106,7 +112,8 @@ impl History {
             Step::Send(count) => {
                 for _ in 0..count {
                     let message = encode(&text(&format!("m{}", self.sent)));
-                    self.world.clients[self.publisher].amqp.send(self.sender, &head(), &[message]).unwrap();
+                    let sender = self.senders[self.sent % self.senders.len()];
+                    self.world.clients[self.publisher].amqp.send(sender, &head(), &[message]).unwrap();
                     self.sent += 1;
                 }
                 self.world.run();
@@ -128,13 +135,13 @@ impl History {
                 let Receiver { client, link, ref name, .. } = self.receivers[who];
                 let number = name.trim_start_matches('r').parse::<u32>().unwrap() + 1;
                 self.world.detach(client, link, true);
-                self.receivers[who] = Self::attach(&mut self.world, client, number);
+                self.receivers[who] = Self::attach(&mut self.world, client, number, self.source);
             }
             Step::Hold(hold) => self.world.hold(hold),
             Step::Cut(who) => {
                 self.world.hold(false);
                 self.world.cut(self.receivers[who].client);
-                self.receivers[who] = Self::receiver(&mut self.world);
+                self.receivers[who] = Self::receiver(&mut self.world, self.source);
             }
         }
         (0..2).for_each(|who| self.take(who));
@@ -180,8 +187,8 @@ impl History {
         self.world.cut(self.receivers[other].client);
         self.take_all(last);
         self.world.cut(self.receivers[last].client);
-        let a = self.world.connect("last");
-        let link = self.world.receiver(a, "q", 0);
+        let a = self.world.connect_in(Dialect::ActiveMq, Config::default());
+        let link = self.world.receiver(a, self.source, 0);
         self.world.lines(a);
         self.world.drain(a, link, 1_000);
         let mut left = Vec::new();
@@ -208,8 +215,10 @@ proptest! {
 
     #[test]
     fn every_message_is_accepted_once_or_left(steps in prop::collection::vec(step(), 0..40)) {
-        let mut history = History::new();
-        steps.into_iter().for_each(|step| history.step(step));
-        history.finish();
+        for places in [("q", &["q"][..]), ("q.*,other", &["q.a", "q.b", "other"])] {
+            let mut history = History::new(places);
+            steps.iter().for_each(|step| history.step(step.clone()));
+            history.finish();
+        }
     }
 }

@@ -9,7 +9,7 @@ use postroad_amqp::{Delivery, LinkId};
 use postroad_amqp_codec::message::{Body, Message};
 use postroad_amqp_codec::performative::Attach;
 use postroad_amqp_codec::state::{DeliveryState, Outcome};
-use postroad_amqp_codec::terminus::{Coordinator, Target, TargetKind};
+use postroad_amqp_codec::terminus::{Coordinator, Source, Target, TargetKind, outcome};
 use postroad_amqp_codec::transaction::{Declare, Discharge, capability};
 use postroad_amqp_codec::{Decode, Encode, Reader, Value};
 use postroad_testkit::proves;
@@ -102,6 +102,19 @@ fn what_the_engine_never_sees_spoils_a_commit_too() {
     let answer = discharge(&mut world, a, txns, &txn, false);
     assert_eq!(answer, "txns#1 rejected amqp:transaction:rollback TXN_ROLLED_BACK");
     proves("TX-3");
+}
+
+#[test]
+fn a_coordinator_whose_client_knows_no_rejection_ends_with_the_refusal() {
+    let mut world = world();
+    let a = world.connect("a");
+    let source = Some(Source { outcomes: vec![outcome::ACCEPTED], ..Source::default() });
+    let target = Some(TargetKind::Coordinator(Coordinator::default()));
+    let txns = world.attach(a, Attach { source, target, ..send_with("txns", Target::default()) });
+    world.run();
+    world.lines(a);
+    let answer = discharge(&mut world, a, txns, &Bytes::from_static(b"?"), false);
+    assert_eq!(answer, "txns closed amqp:transaction:unknown-id TXN_UNKNOWN");
 }
 
 #[test]

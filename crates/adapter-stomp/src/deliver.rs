@@ -51,6 +51,9 @@ impl Adapter {
             frame = frame.with("ack", number);
         }
         subscription.give_credit(commands);
+        if self.names.is_activemq() && delivery.ttl_ms.is_none() {
+            draft.expires_at.get_or_insert(0);
+        }
         fill(&mut frame, delivery, draft);
         self.write(&frame);
     }

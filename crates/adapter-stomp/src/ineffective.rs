@@ -13,8 +13,10 @@ const OF_ACTIVEMQ: [Advice; 2] = [
     ("activemq.maximumPendingMessageLimit", "leave it out, and give the messages a time to live"),
 ];
 
-const DEAD_LETTERS: &str = "see the settings for dead letters in 'postroad queue alter --help'";
-const CAPACITY: &str = "give the queue a capacity: see 'postroad queue alter --help'";
+const DEAD_LETTERS: &str =
+    "for /queue/NAME, write an empty x-dead-letter-exchange, and a queue as x-dead-letter-routing-key";
+const CAPACITY: &str =
+    "for /queue/NAME, write x-max-length from 1, and x-overflow as drop-head or reject-publish";
 const UNUSED: &str = "a queue that first use made ends after [auto_create] delete_after; /temp-queue/NAME ends with its connection";
 const STREAMS: &str = "a channel keeps events, and a named object reads them from a position";
 
@@ -23,9 +25,9 @@ const OF_OTHERS: [Advice; 15] = [
     ("x-dead-letter-exchange", DEAD_LETTERS),
     ("x-dead-letter-routing-key", DEAD_LETTERS),
     ("x-max-length", CAPACITY),
-    ("x-max-length-bytes", CAPACITY),
+    ("x-max-length-bytes", "a capacity counts messages: write x-max-length"),
     ("x-overflow", CAPACITY),
-    ("x-message-ttl", "write it in each SEND, or give the queue the setting expiry_default"),
+    ("x-message-ttl", "for /queue/NAME, write milliseconds from 1; else write expiration in each SEND"),
     ("x-expires", UNUSED),
     ("auto-delete", UNUSED),
     (
@@ -44,9 +46,9 @@ const OF_OTHERS: [Advice; 15] = [
 fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
     let is_topic = || frame.header("destination").is_some_and(|to| to.starts_with("/topic/"));
     match name {
+        _ if crate::arguments::has(frame, name, value) => false,
         "activemq.maximumPendingMessageLimit" => !matches!(value, "0" | "-1"),
         "transformation" => value != "jms-byte",
-        "x-message-ttl" => frame.command != "SEND" || value.parse::<u64>().is_err(),
         "x-queue-type" => value == "stream",
         "x-stream-offset" => value != "next",
         "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(),

@@ -7,6 +7,7 @@
 //! - `send`: messages from the client, and transactions; `subscribe`: subscriptions; `deliver`: their messages, and the outcomes;
 //! - `destination`: names of queues and topics; `dialect`: the headers of ActiveMQ, Artemis and RabbitMQ for subscriptions;
 //! - `wildcard`: subscriptions to all queues that match; `ineffective`: headers of other brokers that have no effect here;
+//! - `arguments`: RabbitMQ's settings for a queue;
 //! - `message`: from a frame to a stored message and back;
 //! - `receipts`: frames that the engine has not answered; `fault`: reasons to refuse a frame.
 //!
@@ -17,6 +18,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod adapter;
+mod arguments;
 mod connect;
 mod deliver;
 mod destination;

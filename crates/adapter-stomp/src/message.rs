@@ -63,7 +63,6 @@ pub(crate) fn draft(
         foreign.map(|name| (REPLY_TO, Note::Binary(name.into()))),
         (!properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
     ];
-    let queue_ttl = frame.header("x-message-ttl").and_then(|ms| ms.parse::<u64>().ok());
     Ok(Draft {
         to,
         body: body_of(frame),
@@ -74,7 +73,7 @@ pub(crate) fn draft(
         properties,
         notes: notes.into_iter().flatten().collect(),
         durable: is_set(frame, "persistent"),
-        ttl_ms: number::<u64>(frame, &["ttl", "expiration"])?.into_iter().chain(queue_ttl).min(),
+        ttl_ms: number::<u64>(frame, &["ttl", "expiration"])?,
         retain: is_set(frame, "retain"),
         priority: number(frame, &["priority"])?,
         expires_at: number(frame, &["expires"])?,

@@ -1,6 +1,7 @@
 //! Messages from the client, and transactions.
 
 use crate::adapter::{Adapter, Progress};
+use crate::arguments;
 use crate::destination::{destination_at, kind_of, text_of};
 use crate::fault::{Fault, required};
 use crate::message::draft;
@@ -8,6 +9,7 @@ use crate::receipts::{Answer, PART};
 use postroad_adapter::{Destination, id_text};
 use postroad_amqp_codec::message::MessageId;
 use postroad_engine_api::{Command, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
+use postroad_model::address::Address;
 use postroad_model::refusal::Code;
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
@@ -76,12 +78,15 @@ impl Adapter {
         let has_kind = |text: &str| {
             text.starts_with('/') || text.contains(':') || frame.header("destination-type").is_some()
         };
+        let declaration =
+            arguments::declaration(self.conn, frame, || Address::parse(&to.name, Some(kind_of(&to))).ok());
         let draft = draft(frame, to, &self.destinations, id, (self.config.wall_clock)())?;
         let mut message = Box::new(draft.into_scheduled()?);
         message.may_mean_topic = !frame.header("destination").is_some_and(has_kind);
         message.is_unanswered = frame.header("receipt").is_none();
         self.subscribe_to_replies(frame, commands)?;
         self.sending.sent += 1;
+        commands.extend(declaration);
         commands.push(Command::Publish { producer, tag, message, settled: false, txn });
         Ok(Progress::Asked(Answer::Delivery(Sending::LINK, tag)))
     }

@@ -1,14 +1,14 @@
 //! The begin and the end of subscriptions.
 
 use crate::adapter::{Adapter, Progress};
+use crate::arguments;
 use crate::destination::{TEMP_QUEUE, destination_at, text_of};
 use crate::dialect::{self, durable_name, is_durable_queue, queue_name};
 use crate::fault::{Fault, required};
 use crate::receipts::Answer;
 use crate::send::Sending;
-use crate::wildcard::MAX_WATCHES;
 use postroad_engine_api::{CloseMode, Command, ConnId, ConsumerKey, ConsumerSpec, Leftover, LinkNo, Watch};
-use postroad_model::dialect::{ConsumerOptions, Source};
+use postroad_model::dialect::{ConsumerOptions, MAX_WATCHES, Source};
 use postroad_stomp::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -207,6 +207,7 @@ impl Adapter {
         let parts = sources.iter().map(read).collect::<Result<Vec<_>, _>>()?;
         for (source, (subscription, spec)) in sources.into_iter().zip(parts) {
             let (conn, link) = (self.conn, self.subscriptions.add(subscription));
+            commands.extend(arguments::declaration(conn, frame, || Some(source.address.clone())));
             if source.is_queue_pattern {
                 let watch = Watch { is_topic: false, pattern: source.address.name, of_consumers: false };
                 commands.push(Command::Watch { conn, link, watch: Some(Box::new(watch)) });

@@ -9,9 +9,6 @@ use postroad_model::dialect::{MAX_QUEUES, is_passed_over};
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
 
-/// Wildcards of one connection. The engine looks at each for every new queue.
-pub(crate) const MAX_WATCHES: usize = 100;
-
 impl Adapter {
     pub(crate) fn queues_seen(
         &mut self,

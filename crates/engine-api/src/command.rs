@@ -107,6 +107,43 @@ pub struct TemporaryNode {
     pub is_topic: bool,
 }
 
+/// A link that made a temporary queue or topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Maker {
+    /// A producer.
+    Producer(ProducerKey),
+    /// A consumer.
+    Consumer(ConsumerKey),
+}
+
+/// Settings that a client wants for a queue, if its use makes that queue (STOMP-15).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueArguments {
+    /// Messages held at most, and whether further ones are refused; else the oldest go.
+    pub capacity: Option<(u32, bool)>,
+    /// Milliseconds that a message stays at most.
+    pub ttl: Option<u64>,
+    /// The queue for its dead letters, and for what time or capacity removes.
+    pub dead_letters: Option<String>,
+}
+
+/// A message for several destinations: each gets a copy, or none does (DIA-3).
+#[derive(Clone, Debug)]
+pub struct CompositeSend {
+    /// Which producer. It has no address of its own.
+    pub producer: ProducerKey,
+    /// The delivery's dense number on its link.
+    pub tag: u64,
+    /// The message.
+    pub message: Incoming,
+    /// The destinations.
+    pub to: Vec<Address>,
+    /// The sender has forgotten it.
+    pub settled: bool,
+    /// The transaction that it is sent in, if any.
+    pub txn: Option<TxnNo>,
+}
+
 /// Where a producer sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProducerTarget {
@@ -494,6 +531,17 @@ pub enum Command {
         /// By which it is known.
         number: Box<SendNumber>,
     },
+    /// As `Publish`, to several destinations.
+    PublishToEach(Box<CompositeSend>),
+    /// A client is about to use a queue, and wants these settings. Not answered: the log says if they have no effect.
+    DeclareQueue {
+        /// On which connection.
+        conn: ConnId,
+        /// The queue, and the settings.
+        wanted: Box<(Address, QueueArguments)>,
+    },
+    /// A link is about to be detached, and not closed. The temporary destination that it made stays until its connection ends. Not answered.
+    KeepTemporary(Maker),
     /// A producer leaves. Answer: `LinkClosed`.
     CloseProducer {
         /// Which.

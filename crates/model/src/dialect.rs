@@ -16,6 +16,8 @@ pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
 pub const MAX_PARTS: usize = 100;
 /// Queues from which one consumer with a wildcard takes at most.
 pub const MAX_QUEUES: usize = 1_000;
+/// Wildcards for queues of one connection over STOMP or AMQP. The engine looks at each for every new queue.
+pub const MAX_WATCHES: usize = 100;
 /// The log's line for a name that [`Names::misses_dialect`].
 pub const MISSING: &str = "a client uses a name of ActiveMQ or Artemis, which has another meaning here: set dialect = \"activemq\" on its listener";
 

@@ -19,6 +19,7 @@ use postroad_amqp_codec::terminus::{
 use postroad_amqp_codec::{AmqpError, Decode, Encode, Fields, Map, Reader, Symbol, Value};
 use postroad_engine::admin::{Request, Response};
 use postroad_engine::{Command, ConnId, Effect, Engine, Now, Output as EngineOutput};
+use postroad_model::dialect::{Dialect, Names};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings};
 use std::collections::BTreeMap;
@@ -191,7 +192,12 @@ impl World {
     }
 
     pub fn connect_with(&mut self, config: Config) -> usize {
+        self.connect_in(Dialect::Postroad, config)
+    }
+
+    pub fn connect_in(&mut self, dialect: Dialect, config: Config) -> usize {
         let no = self.client(config, InitiateSasl::Skip);
+        self.clients[no].adapter.use_names(Names::new(dialect, &"DLQ".into()));
         self.run();
         self.begin(no);
         self.run();

@@ -79,6 +79,7 @@ pub(super) fn auto_create(mut table: Table<'_>, broker: &mut BrokerSettings) {
     let enabled = table.boolean("enabled").unwrap_or(false);
     let queues = patterns(&mut table, "match", '.', "*", ">");
     let channels = patterns(&mut table, "channels", '/', "+", "#");
+    set(&mut broker.takes_queue_arguments, table.boolean("queue_arguments"));
     set(&mut broker.delete_unused_after, table.duration("delete_after"));
     set(&mut broker.delete_unused_queues, patterns(&mut table, "delete_match", '.', "*", ">"));
     if table.has("delete_match") && broker.delete_unused_queues.is_empty() {

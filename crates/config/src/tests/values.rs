@@ -55,6 +55,7 @@ const EVERY_KEY: &str = r#"
     [auto_create]
     enabled = true
     match = ["temp.>"]
+    queue_arguments = true
     delete_after = "2m"
     [storage]
     segment_size = "16MiB"
@@ -91,6 +92,7 @@ fn every_key_of_the_broker_arrives() {
         max_window: 100,
         auto_create_queues: vec!["temp.>".into()],
         auto_create_channels: Vec::new(),
+        takes_queue_arguments: true,
         delete_unused_after: 120_000,
         spool_max_events: 10,
         spool_max_bytes: 1_000,

@@ -1,5 +1,6 @@
 //! Clients: their connections, producers and consumers. Nothing of it outlives the broker's process.
 
+pub(crate) mod arguments;
 pub(crate) mod budget;
 pub(crate) mod consume;
 pub(crate) mod consumer;
@@ -146,6 +147,8 @@ pub(crate) struct Conn {
     pub(crate) ended: Vec<ProducerKey>,
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
     pub(crate) stops_when_full: bool,
+    /// The log has said that its queue arguments have no effect.
+    has_vain_arguments: bool,
     latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
@@ -182,6 +185,7 @@ impl Conn {
             session: None,
             ended: Vec::new(),
             stops_when_full: false,
+            has_vain_arguments: false,
             latest_topic: None,
         }
     }

@@ -30,6 +30,7 @@ impl Engine {
             Command::Publish { producer, message, .. } | Command::PublishOnce { producer, message, .. } => {
                 has_many_shapes && searches_long(&self.broker, *producer, message)
             }
+            Command::PublishToEach(_) => has_many_shapes,
             Command::OpenConsumer { spec, .. } => {
                 matches!(&spec.source, ConsumerSource::Address(address) if topics.has_long_search(&address.name))
             }

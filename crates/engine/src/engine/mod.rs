@@ -4,7 +4,7 @@ mod costly;
 mod journal;
 
 use crate::broker::Broker;
-use crate::client::{Clients, Conn, check_not_of_bridge, sign_on, watch};
+use crate::client::{Clients, Conn, arguments, check_not_of_bridge, sign_on, watch};
 use crate::command::{Client, Command, ConnId};
 use crate::effect::{Effect, Step};
 use crate::link::flow::{receive, receiver, sender};
@@ -270,6 +270,11 @@ impl Engine {
             Command::Publish { producer, tag, message, settled, txn: None } => {
                 self.broker.publish(producer, tag, message, settled);
             }
+            Command::PublishToEach(send) => Coordinator::new(self).publish_to_each(*send),
+            Command::DeclareQueue { conn, wanted } => {
+                arguments::declare(&mut self.broker, conn, &wanted.0, &wanted.1);
+            }
+            Command::KeepTemporary(maker) => self.broker.keep_temporary(maker),
             Command::CloseProducer { producer } => self.broker.close_producer(producer),
             Command::OpenConsumer { conn, link, spec } => self.broker.open_consumer(conn, link, &spec),
             Command::Credit { consumer, limit, drain } => self.broker.credit(consumer, limit, drain),
@@ -278,7 +283,7 @@ impl Engine {
                 self.storage().watch_indexes();
             }
             Command::Publish { producer, tag, message, settled, txn: Some(txn) } => {
-                Coordinator::new(self).publish(producer, tag, *message, settled, txn);
+                Coordinator::new(self).publish(producer, tag, [*message], settled, txn);
             }
             Command::Settle { consumer, first, last, outcome, confirm, txn: Some(txn) } => {
                 Coordinator::new(self).settle(consumer, (first, last), outcome, confirm, txn);

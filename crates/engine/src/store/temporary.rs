@@ -2,12 +2,14 @@
 //! AMQP part 3, sections 3.5.9 and 3.5.10).
 
 use crate::broker::Broker;
-use crate::command::{ConnId, ConsumerKey, Lifetime, LinkNo, ProducerKey, TemporaryNode};
+use crate::client::producer::Producer;
+use crate::command::{ConnId, Lifetime, LinkNo, TemporaryNode};
 use crate::effect::{Effect, Step};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+pub(crate) use postroad_engine_api::Maker;
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
@@ -24,15 +26,8 @@ pub(crate) struct Temporary {
     asked: TemporaryNode,
     /// The link that made it, while that is attached.
     maker: Option<Maker>,
-}
-
-/// A link that made a temporary queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Maker {
-    /// A producer.
-    Producer(ProducerKey),
-    /// A consumer.
-    Consumer(ConsumerKey),
+    /// That link was detached and not closed, so it still counts as attached.
+    is_kept: bool,
 }
 
 /// By user: the temporary destinations that its clients have named, and its connections that watch them.
@@ -157,7 +152,7 @@ impl Broker {
         let store = self.storage.create_store(&name, definition, MadeBy::FirstUse, false);
         if let Some(state) = self.storage.state.store_mut(store) {
             state.owner = Some(conn);
-            state.temporary = Some(Temporary { user, asked, maker: None });
+            state.temporary = Some(Temporary { user, asked, maker: None, is_kept: false });
         }
         if let Some(state) = self.clients.conns.get_mut(&conn) {
             state.temporaries.insert(store);
@@ -166,13 +161,26 @@ impl Broker {
         Some(store)
     }
 
+    /// The temporary destination that a link has made stays until its connection ends.
+    pub(crate) fn keep_temporary(&mut self, link: Maker) {
+        let store = match link {
+            Maker::Producer(key) => self.clients.producers.get(key).and_then(Producer::store),
+            Maker::Consumer(key) => self.clients.consumers.get(key).map(|consumer| consumer.store),
+        };
+        if let Some(temporary) =
+            store.and_then(|store| self.storage.state.store_mut(store)?.temporary.as_mut())
+        {
+            temporary.is_kept |= temporary.maker == Some(link);
+        }
+    }
+
     /// A link left a store: if it made it, it goes, or goes when nothing is left that its lifetime waits for.
     pub(crate) fn link_left(&mut self, store: StoreKey, link: Maker) {
         self.storage.state.unused.note_use(store);
         let Some(temporary) = self.storage.state.store_mut(store).and_then(|s| s.temporary.as_mut()) else {
             return;
         };
-        if temporary.maker == Some(link) {
+        if temporary.maker == Some(link) && !temporary.is_kept {
             temporary.maker = None;
         }
         self.reap(store);

@@ -12,6 +12,7 @@ use crate::ingest::client::{Sender, Sent};
 use crate::scheduler::Task;
 use crate::store::Store;
 use crate::transaction::{Enlisted, MAX_TOGETHER, Put, Taken, Transaction, rolled_back};
+use postroad_engine_api::CompositeSend;
 use postroad_model::address::Options;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Incoming;
@@ -91,12 +92,12 @@ impl<'a> Coordinator<'a> {
         }
     }
 
-    /// Takes a message that is sent in a transaction.
+    /// Takes a message that is sent in a transaction, or its copies for several destinations.
     pub(crate) fn publish(
         &mut self,
         key: ProducerKey,
         tag: u64,
-        message: Incoming,
+        copies: impl IntoIterator<Item = Incoming>,
         settled: bool,
         txn: TxnNo,
     ) {
@@ -109,7 +110,8 @@ impl<'a> Coordinator<'a> {
         if let Err(refusal) = &moved {
             self.spoil(conn, txn, refusal.clone());
         }
-        match moved.and_then(|()| self.put(conn, txn, placed, options, message)) {
+        let put = |message| self.put(conn, txn, placed.clone(), options.clone(), message);
+        match moved.and_then(|()| copies.into_iter().try_for_each(put)) {
             // The client hears of a refusal when it commits.
             Ok(()) | Err(_) if settled && self.knows(conn, txn) => {}
             Err(refusal) if settled => {
@@ -121,6 +123,37 @@ impl<'a> Coordinator<'a> {
             }
         }
         let after = self.engine.storage().work.step_under_way();
+        self.engine.broker.replenish(key, after);
+    }
+
+    /// Takes a message for several destinations. Outside a transaction its copies have one of their own (DIA-3).
+    pub(crate) fn publish_to_each(&mut self, send: CompositeSend) {
+        let CompositeSend { producer: key, tag, message, to, settled, txn } = send;
+        let mut copies =
+            to.iter().map(|to| Incoming { to: Some(to.to_string()), to_kind: to.kind, ..message.clone() });
+        if let Some(txn) = txn {
+            return self.publish(key, tag, copies, settled, txn);
+        }
+        let Some(producer) = self.engine.broker.clients.producers.get_mut(key) else { return };
+        producer.note_received();
+        let (conn, link, now) = (producer.conn(), producer.link(), self.engine.state().now.mono);
+        let (before, client) =
+            (self.engine.storage().work.step_done(), &self.engine.broker.clients.conns[&conn].client);
+        let result = self.engine.transactions.begin((conn, link), client, now).and_then(|txn| {
+            let put = copies.try_for_each(|copy| self.put(conn, txn, None, Options::default(), copy));
+            // A refused copy has spoilt the transaction, so the commit undoes it.
+            let committed = self.engine.transactions.take(conn, txn).and_then(|whole| self.commit(whole));
+            put.and(committed)
+        });
+        let after = self.engine.storage().work.step_since(before);
+        let after = result.as_ref().map_or(after, |earlier| after.max(*earlier));
+        match result {
+            Ok(_) if settled => {}
+            Err(refusal) if settled => {
+                self.engine.storage().work.emit(Step(0), Effect::DetachLink { conn, link, refusal });
+            }
+            result => self.answer(after, conn, link, tag, result.map(|_| Publication::Accepted)),
+        }
         self.engine.broker.replenish(key, after);
     }
 

@@ -133,6 +133,8 @@ pub struct BrokerSettings {
     pub auto_create_queues: Vec<String>,
     /// Channels are made when first used, likewise.
     pub auto_create_channels: Vec<String>,
+    /// A queue that a STOMP frame makes gets RabbitMQ's queue arguments as settings (STOMP-15).
+    pub takes_queue_arguments: bool,
     /// Milliseconds without messages and clients after which a queue goes that first use made; 0: never (STOMP-12).
     pub delete_unused_after: u64,
     /// Only queues whose names match one of these patterns go so. None: all.
@@ -220,6 +222,7 @@ impl Default for BrokerSettings {
             max_window: 5_000,
             auto_create_queues: Vec::new(),
             auto_create_channels: Vec::new(),
+            takes_queue_arguments: false,
             delete_unused_after: 3_600_000,
             delete_unused_queues: Vec::new(),
             use_advertised: false,

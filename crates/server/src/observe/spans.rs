@@ -179,6 +179,7 @@ impl Tracer {
                 self.came(*producer, *tag, message, *settled);
             }
             Command::PublishOnce { producer, tag, message, .. } => self.came(*producer, *tag, message, false),
+            Command::PublishToEach(send) => self.came(send.producer, send.tag, &send.message, send.settled),
             Command::Commit(commit) => {
                 for &(consumer, first, last) in &commit.accepted {
                     if let Some(&place) = self.handles.get(&Handle::Consumer(consumer)) {
