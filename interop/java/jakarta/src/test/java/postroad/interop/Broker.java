@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.util.Comparator;
 import java.util.List;
 import java.util.function.IntSupplier;
+import java.util.function.UnaryOperator;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -48,6 +49,16 @@ final class Broker {
 
     /** With a `founder` it is a member of that one's cluster. */
     Broker(String name, String protocol, String more, Broker founder) throws IOException, InterruptedException {
+        this(name, protocol, more, founder, null);
+    }
+
+    /** Starts a broker on the file of `postroad init` with these changes. Its commands are those of `admin`. */
+    static Broker afterInit(UnaryOperator<String> change) throws IOException, InterruptedException {
+        return new Broker("", "", "", null, change);
+    }
+
+    private Broker(String name, String protocol, String more, Broker founder, UnaryOperator<String> afterInit)
+            throws IOException, InterruptedException {
         join = founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort);
         folder = Files.createTempDirectory(Path.of(System.getenv().getOrDefault("TMPDIR", "/tmp")), "postroad-java-");
         try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
@@ -57,7 +68,16 @@ final class Broker {
             port = first.getLocalPort();
             httpPort = second.getLocalPort();
         }
-        Files.writeString(folder.resolve("broker.toml"), """
+        Path file = folder.resolve("broker.toml");
+        if (afterInit != null) {
+            command("init", file.toString(), "--host", "localhost");
+            String changed = afterInit.apply(Files.readString(file));
+            Files.writeString(file, changed.replace(":5672", ":" + port).replace(":8161", ":" + httpPort)
+                    .replace(":61613", ":" + stompPort));
+            start();
+            return;
+        }
+        Files.writeString(file, """
                 [broker]
                 name = "%s"
                 dlq_expose_properties = true
@@ -116,6 +136,11 @@ final class Broker {
         try {
             ProcessBuilder command = new ProcessBuilder(Stream.concat(Stream.of(binary()), Stream.of(words)).toList());
             command.environment().put("POSTROAD_URL", "http://127.0.0.1:" + httpPort);
+            Path secret = folder.resolve("secrets/admin");
+            if (Files.exists(secret)) {
+                command.environment().put("POSTROAD_USER", "admin");
+                command.environment().put("POSTROAD_PASSWORD", Files.readString(secret).strip());
+            }
             Process running = command.redirectErrorStream(true).start();
             String printed = new String(running.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
             return running.waitFor() == 0 ? printed : "failed: " + printed;
