@@ -66,6 +66,9 @@ pub(crate) fn bridges(workspace: &Workspace, report: &mut Report) -> Result<(), 
 /// Links to real ActiveMQ brokers, and their drain: the tests with these marks.
 pub(crate) fn neighbours(workspace: &Workspace, marks: &str, report: &mut Report) -> Result<(), String> {
     let mut pytest = Suites::prepare(workspace, false)?.pytest("neighbours")?;
+    if marks == "long" {
+        bench::name_artemis(workspace, &mut pytest)?;
+    }
     report.suite("neighbours", Runner::Pytest, pytest.args(["-m", marks]))
 }
 

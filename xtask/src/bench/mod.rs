@@ -90,8 +90,14 @@ pub(crate) fn start_artemis(workspace: &Workspace, data: &Path) -> Result<Runnin
 
 /// Fetches Artemis and RabbitMQ, and tells a command in its environment where they are.
 pub(crate) fn name_servers(workspace: &Workspace, command: &mut Command) -> Result<(), String> {
-    command.env("ARTEMIS_HOME", peers::artemis(workspace)?.home());
+    name_artemis(workspace, command)?;
     peers::rabbitmq(workspace)?.name_in(command)
+}
+
+/// The same for Artemis alone.
+pub(crate) fn name_artemis(workspace: &Workspace, command: &mut Command) -> Result<(), String> {
+    command.env("ARTEMIS_HOME", peers::artemis(workspace)?.home());
+    Ok(())
 }
 
 /// `bench [compare] …`: measures, prints the table, and writes it to `target/bench`.
