@@ -62,6 +62,8 @@ pub(crate) struct Queue {
     pub returned: BTreeMap<u8, EventId>,
     /// When a consumer last got a message, in wall-clock milliseconds; 0: not since the start.
     pub last_read: WallMs,
+    /// The time that came with the redelivery settings that it has from a neighbour (NET-1105); 0: none since the start.
+    pub redelivery_as_of: WallMs,
     /// Consumers that drain.
     pub draining: BTreeSet<ConsumerKey>,
     /// The window that a consumer had when it last gave credit.
@@ -133,6 +135,7 @@ impl Queue {
             passed_over: false,
             returned: BTreeMap::new(),
             last_read: 0,
+            redelivery_as_of: 0,
             draining: BTreeSet::new(),
             window: 0,
             rings: Rings::default(),

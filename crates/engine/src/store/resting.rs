@@ -53,8 +53,18 @@ struct Numbers {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum KindNumbers {
-    Queue { returned_up_to: EventId, last_read: WallMs, keeps_up: bool, passed_over: bool },
-    Channel { offered: EventId, offers: u64, last_offer: WallMs },
+    Queue {
+        returned_up_to: EventId,
+        last_read: WallMs,
+        redelivery_as_of: WallMs,
+        keeps_up: bool,
+        passed_over: bool,
+    },
+    Channel {
+        offered: EventId,
+        offers: u64,
+        last_offer: WallMs,
+    },
 }
 
 impl Resting {
@@ -138,7 +148,7 @@ fn is_unused_queue(queue: &Queue, consumers: usize) -> bool {
     let Queue {
         behind, delivered, returned, draining, rings, assembled, assembling_since, groups, routes,
         // These are kept.
-        settings: _, keeps_up: _, returned_up_to: _, passed_over: _, last_read: _, window: _,
+        settings: _, keeps_up: _, returned_up_to: _, passed_over: _, last_read: _, redelivery_as_of: _, window: _,
         // These only describe messages, and there are none.
         levels: _, ready: _, unwanted: _, delayed: _, pace: _, counted_ahead: _, blocked: _,
     } = queue;
@@ -152,9 +162,16 @@ impl Numbers {
     fn of(store: &Store, first: EventId) -> Self {
         let of_kind = match &store.kind {
             Kind::Queue(queue) => {
-                let Queue { returned_up_to, last_read, keeps_up, passed_over, .. } = **queue;
-                (returned_up_to > 0 || last_read > 0 || keeps_up || passed_over)
-                    .then_some(KindNumbers::Queue { returned_up_to, last_read, keeps_up, passed_over })
+                let Queue { returned_up_to, last_read, redelivery_as_of, keeps_up, passed_over, .. } =
+                    **queue;
+                (returned_up_to > 0 || last_read > 0 || redelivery_as_of > 0 || keeps_up || passed_over)
+                    .then_some(KindNumbers::Queue {
+                        returned_up_to,
+                        last_read,
+                        redelivery_as_of,
+                        keeps_up,
+                        passed_over,
+                    })
             }
             Kind::Channel(channel) => {
                 let Channel { offered, offers, last_offer, .. } = **channel;
@@ -203,9 +220,16 @@ impl Numbers {
         store.counters = self.counters;
         match self.of_kind {
             None => {}
-            Some(KindNumbers::Queue { returned_up_to, last_read, keeps_up, passed_over }) => {
+            Some(KindNumbers::Queue {
+                returned_up_to,
+                last_read,
+                redelivery_as_of,
+                keeps_up,
+                passed_over,
+            }) => {
                 let queue = store.expect_queue_mut();
                 (queue.returned_up_to, queue.last_read) = (returned_up_to, last_read);
+                queue.redelivery_as_of = redelivery_as_of;
                 (queue.keeps_up, queue.passed_over) = (keeps_up, passed_over);
             }
             Some(KindNumbers::Channel { offered, offers, last_offer }) => {

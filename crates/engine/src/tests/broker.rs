@@ -406,11 +406,12 @@ impl Broker {
     /// Performs the effects whose steps are durable, each link in its own order.
     fn release(&mut self) {
         let mut ready = Vec::new();
-        for effects in self.held.values_mut() {
+        self.held.retain(|_, effects| {
             while effects.front().is_some_and(|(after, _)| *after <= self.durable) {
                 ready.extend(effects.pop_front().map(|(_, effect)| effect));
             }
-        }
+            !effects.is_empty()
+        });
         for effect in ready {
             self.perform(effect);
         }

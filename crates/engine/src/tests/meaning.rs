@@ -396,3 +396,44 @@ fn the_redelivery_settings_of_a_queue_hold_where_nobody_has_chosen_others() {
     }
     proves("NET-1105");
 }
+
+#[test]
+fn redelivery_settings_that_are_passed_on_do_not_replace_newer_ones() {
+    let mut net = linked(LINE);
+    for broker in &mut net.brokers {
+        broker.engine.broker.storage.state.settings.auto_create_queues = vec![">".into()];
+    }
+    play(
+        &mut net,
+        "a: queue jobs max_delivery_attempts=2
+         c: consume C jobs
+         a: publish jobs 1
+         c: got C = 1; ack C 1; view jobs max_delivery_attempts=2; close C
+         pass 120
+         a: delete jobs; queue jobs max_delivery_attempts=5
+         b: consume B jobs
+         a: publish jobs 2
+         c: publish jobs 3
+         b: got B = 2 3; view jobs max_delivery_attempts=5",
+    );
+}
+
+#[test]
+fn first_use_of_a_queue_in_transit_keeps_the_redelivery_settings_that_it_took() {
+    let mut net = linked(LINE);
+    for broker in &mut net.brokers {
+        broker.engine.broker.storage.state.settings.auto_create_queues = vec![">".into()];
+    }
+    play(
+        &mut net,
+        "a: queue jobs max_delivery_attempts=2
+         c: consume C jobs
+         a: publish jobs 1
+         c: got C = 1
+         b: channel jobs; consume B queue://jobs",
+    );
+    let state = &net.brokers[1].engine.broker.storage.state;
+    let queue = &state.stores[state.queues["jobs"]];
+    assert_eq!(queue.made_by, postroad_record::MadeBy::FirstUse);
+    assert_eq!(queue.expect_queue().settings.redelivery.max_delivery_attempts, 2);
+}

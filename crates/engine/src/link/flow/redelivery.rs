@@ -6,27 +6,41 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::definition::{DestinationKind, topics_of_queue};
-use postroad_model::id::StoreKey;
+use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::name::check_queue_name;
 use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use postroad_model::transit::QueueTraits;
 use postroad_record::{MadeBy, Record, StoreDefinition};
+use serde::{Deserialize, Serialize};
+
+/// What a queue tells its neighbours.
+#[derive(Serialize, Deserialize)]
+struct Told {
+    /// When the broker where they were chosen told them; 0 if a restart has lost the time. Queues that pass settings on keep it,
+    /// so that old settings which come back do not replace newer ones.
+    as_of: WallMs,
+    settings: RedeliverySettings,
+}
 
 /// The settings that a queue tells its neighbours. Those of a subscription's queue are the same everywhere.
 pub(super) fn told_by(state: &State, queue: &Store) -> Option<String> {
-    let settings = &queue.queue().filter(|_| topics_of_queue(&queue.name).is_none())?.settings.redelivery;
-    let is_chosen = match queue.made_by {
-        MadeBy::Transit => *settings != state.settings.defaults.queue.redelivery,
-        MadeBy::FirstUse => *settings != RedeliverySettings::default(),
-        _ => true,
+    let held = queue.queue().filter(|_| topics_of_queue(&queue.name).is_none())?;
+    let (settings, usual) = (&held.settings.redelivery, &state.settings.defaults.queue.redelivery);
+    let as_of = match queue.made_by {
+        MadeBy::FirstUse | MadeBy::Transit if held.redelivery_as_of > 0 || settings != usual => {
+            held.redelivery_as_of
+        }
+        MadeBy::Transit => return None,
+        MadeBy::FirstUse if *settings == RedeliverySettings::default() => return None,
+        _ => state.now.wall,
     };
     // Invariant: the type has no maps, and nothing else fails to be written.
-    is_chosen.then(|| serde_json::to_string(settings).expect("settings are JSON"))
+    Some(serde_json::to_string(&Told { as_of, settings: settings.clone() }).expect("settings are JSON"))
 }
 
 /// The settings of a neighbour, without dead-letter queues to which it may bring nothing.
-fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<RedeliverySettings> {
-    let mut settings = serde_json::from_str::<RedeliverySettings>(text).ok()?;
+fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<Told> {
+    let Told { as_of, mut settings } = serde_json::from_str(text).ok()?;
     let may_fill = |name: &String| {
         name != queue
             && check_queue_name(name).is_ok()
@@ -37,31 +51,42 @@ fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<Redelive
     let is_sound = (settings.max_delivery_attempts == -1 || settings.max_delivery_attempts > 0)
         && settings.redelivery_multiplier >= 0.0
         && (0.0..=1.0).contains(&settings.redelivery_spread);
-    is_sound.then_some(settings)
+    // A clock that is ahead would hold off all later settings.
+    is_sound.then_some(Told { as_of: as_of.min(state.now.wall), settings })
 }
 
 /// A neighbour begins to send to a queue on demand.
 pub(super) fn follow(storage: &mut Storage, conn: ConnId, store: StoreKey, traits: &QueueTraits) {
     let (state, queue) = (&storage.state, &storage.state.stores[store]);
-    let (Some(text), Some(held)) = (&traits.redelivery, queue.queue().map(|it| &it.settings)) else { return };
+    let (Some(text), Some(held)) = (&traits.redelivery, queue.queue()) else { return };
     let neighbour = state.links.of_conn(conn).and_then(|link| link.neighbour_name());
-    let Some(redelivery) = read(state, conn, &queue.name, text) else {
+    let Some(Told { as_of, settings: redelivery }) = read(state, conn, &queue.name, text) else {
         return tracing::warn!(queue = %queue.name, neighbour, "a neighbour's redelivery settings can't be used");
     };
-    if redelivery == held.redelivery {
+    let usual = &state.settings.defaults.queue.redelivery;
+    let is_free = match queue.made_by {
+        MadeBy::FirstUse | MadeBy::Transit if *usual == RedeliverySettings::default() => true,
+        MadeBy::Transit => held.rings.is_empty(),
+        _ => false,
+    };
+    let differs = redelivery != held.settings.redelivery;
+    if !is_free {
+        if differs {
+            tracing::warn!(
+                queue = %queue.name, neighbour,
+                "a queue has other redelivery settings at a neighbour. Those here hold for the consumers here: make them equal"
+            );
+        }
         return;
     }
-    let is_free = matches!(queue.made_by, MadeBy::FirstUse | MadeBy::Transit)
-        && state.settings.defaults.queue.redelivery == RedeliverySettings::default();
-    if is_free || (queue.made_by == MadeBy::Transit && queue.expect_queue().rings.is_empty()) {
+    if as_of < held.redelivery_as_of || (as_of == 0 && held.settings.redelivery != *usual) {
+        return;
+    }
+    if differs {
         tracing::info!(queue = %queue.name, neighbour, "a queue takes the redelivery settings that it has at a neighbour");
         let (definition, made_by) =
-            (StoreDefinition::Queue(QueueSettings { redelivery, ..held.clone() }), queue.made_by);
+            (StoreDefinition::Queue(QueueSettings { redelivery, ..held.settings.clone() }), queue.made_by);
         storage.record(Record::StoreAltered { store, definition, made_by }, true);
-    } else {
-        tracing::warn!(
-            queue = %queue.name, neighbour,
-            "a queue has other redelivery settings at a neighbour. Those here hold for the consumers here: make them equal"
-        );
     }
+    storage.state.stores[store].expect_queue_mut().redelivery_as_of = as_of;
 }
