@@ -59,12 +59,9 @@ pub(super) fn drain(
                 let transit = Some(Arc::new(Transit { path, ..Transit::default() }));
                 broker.storage.prove_identity(store);
                 let body = broker.storage.state.bodies.take_in(Sent::New(message.message));
-                broker.store_event(
-                    store,
-                    body,
-                    &facts,
-                    Some(Arc::new(Extra { topic, transit, ..Extra::default() })),
-                );
+                // The subscribers here have their copies. Without a hop it would enter the network at the neighbour, and come back.
+                let extra = Extra { topic, transit, interest_hops: 1, ..Extra::default() };
+                broker.store_event(store, body, &facts, Some(Arc::new(extra)));
             }
         }
         foreign::note_taken(&mut broker.storage, Some(SOURCE.to_owned()), digest, facts.durable);

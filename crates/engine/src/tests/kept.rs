@@ -339,3 +339,41 @@ fn a_refused_send_makes_no_queue() {
     broker.ask(Request::Console(send)).unwrap_err();
     assert!(!broker.engine.state().queues.contains_key("new"));
 }
+
+#[test]
+fn receipts_count_whichever_link_to_the_neighbour_they_come_over() {
+    use postroad_model::definition::Direction;
+    for order in [[(0, "to-b", 1), (1, "to-a", 0)], [(1, "to-a", 0), (0, "to-b", 1)]] {
+        let mut net = Network::new(&["a", "b"]);
+        for (from, name, to) in order {
+            net.link(from, name, to, LinkSettings { direction: Direction::Out, ..LinkSettings::default() });
+            pass(&mut net, 2);
+        }
+        at(&mut net, 1, SUBSCRIBE);
+        pass(&mut net, 2);
+        at(&mut net, 0, "publish topic://t/x 1..3");
+        pass(&mut net, 4);
+        at(&mut net, 1, "got S = 1..3");
+        let state = net.brokers[0].engine.state();
+        let held: Vec<_> =
+            kept::kept_queues(state).iter().map(|(_, it)| state.stores[*it].log.len()).collect();
+        assert_eq!(held, [0]);
+    }
+}
+
+#[test]
+fn a_publication_that_is_drained_for_a_neighbour_does_not_come_back() {
+    use crate::admin::{Backlog, ConsoleRequest, Drained};
+    let mut net = row(&["a", "b", "c"]);
+    (0..3).for_each(|broker| at(&mut net, broker, SUBSCRIBE));
+    pass(&mut net, 2);
+    let mut message = super::script::drafts("1").remove(0).incoming();
+    message.to = Some("t/x".into());
+    let backlog = Box::new(Backlog::Neighbour { name: "b".into(), topic: "t/#".into() });
+    let messages = vec![Drained { digest: 1, message, passed: Vec::new(), unusable: None }];
+    net.brokers[0].ask(Request::Console(ConsoleRequest::Drain { backlog, messages })).unwrap();
+    pass(&mut net, 40);
+    for (broker, got) in [(0, "got S ="), (1, "got S = 1"), (2, "got S = 1")] {
+        at(&mut net, broker, got);
+    }
+}

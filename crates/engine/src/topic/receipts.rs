@@ -88,6 +88,8 @@ enum Arrival {
 struct Open {
     number: u64,
     conn: ConnId,
+    /// The neighbour that was asked. It may answer over another link.
+    next: BrokerId,
     to: BrokerId,
     ids: Vec<EventId>,
     at: u64,
@@ -334,7 +336,7 @@ fn ask(here: &mut Broker, broker: BrokerId) -> Option<()> {
     let to = state.links.heir_of(broker).unwrap_or(broker);
     let way = next_towards(state, to, &[], None);
     let progress = state.topics.receipts.all.get_mut(&broker)?;
-    let Some((conn, _, neighbour)) = way else {
+    let Some((conn, next, neighbour)) = way else {
         // No way has brought what comes until there is one again.
         (progress.open, progress.is_unbroken, progress.ripe.0) = (None, false, progress.ripe.1);
         return None;
@@ -349,7 +351,7 @@ fn ask(here: &mut Broker, broker: BrokerId) -> Option<()> {
         return None;
     }
     let (question, ids) = question_for(&mut here.storage.state, broker, queue, to)?;
-    let open = Open { number: question.number, conn, to, ids, at: now };
+    let open = Open { number: question.number, conn, next, to, ids, at: now };
     here.storage.state.topics.receipts.all.get_mut(&broker)?.open = Some(open);
     let own = pass_question(&mut here.storage, question)?;
     hear_receipt(here, conn, own);
@@ -361,7 +363,9 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     if !receipt.path.is_empty() {
         return pass_receipt(&mut here.storage, receipt);
     }
-    let is_its = |open: &mut Open| (open.number, open.conn, open.to) == (receipt.number, conn, receipt.to);
+    let peer = here.storage.state.links.of_conn(conn).and_then(crate::link::peer::connect::Link::peer);
+    let is_its =
+        |open: &mut Open| (open.number, Some(open.next), open.to) == (receipt.number, peer, receipt.to);
     let mut all = here.storage.state.topics.receipts.all.iter_mut();
     let asked = all.find_map(|(broker, progress)| Some((*broker, progress.open.take_if(is_its)?)));
     let Some((broker, Open { ids, .. })) = asked else { return };
