@@ -79,7 +79,7 @@ impl Importer<'_> {
             let settings = self.link_settings(connector);
             self.reading.known(connector, CONNECTOR);
             if settings.direction == Direction::Out {
-                let note = "one way: define a link of this name with direction = \"in\" at the neighbour, or messages come back";
+                let note = "one way: if the neighbour is Postroad, define a link of this name with direction = \"in\" there, or messages come back";
                 self.reading.note(connector, Fate::Changed, note);
             }
             if settings.direction == Direction::Both {

@@ -57,10 +57,7 @@ impl Endpoint {
         &Scheme(own, ports, usual_path): &Scheme,
     ) -> Result<Self, Refusal> {
         let bad = |why: &str| {
-            // A password may stand before the last `@`.
-            let shown = address
-                .rsplit_once('@')
-                .map_or_else(|| shorten(address), |(_, it)| format!("…@{}", shorten(it)));
+            let shown = without_passwords(address);
             let text = format!("'{shown}' is no address of a broker: {why}");
             Refusal::new(Code::LinkBadAddress, shown, text)
         };
@@ -71,6 +68,11 @@ impl Endpoint {
             _ if scheme.strip_suffix('s') == Some(own) => (Transport::Tcp, true, ports[1]),
             "ws" => (Transport::WebSocket, false, 80),
             "wss" => (Transport::WebSocket, true, 443),
+            "tcp" | "ssl" if own == AMQP.0 => {
+                return Err(bad(
+                    "write amqp:// or amqps://. A link to ActiveMQ has openwire:// or openwires://",
+                ));
+            }
             _ => return Err(bad(&format!("it begins with {own}://, {own}s://, ws:// or wss://"))),
         };
         if login.is_some() {
@@ -99,6 +101,17 @@ impl Endpoint {
         let is_openwire = scheme.starts_with("openwire");
         Ok(Self { transport, tls, is_openwire, host: host.to_owned(), port, path: path.to_owned() })
     }
+}
+
+/// An address for a refusal. A password may stand before the last `@`, and among the options behind `?`.
+fn without_passwords(address: &str) -> String {
+    let (server, options) = address.split_once('?').map_or((address, None), |(it, rest)| (it, Some(rest)));
+    let shown = match server.rsplit_once('@') {
+        _ if options.is_some_and(|options| options.contains('@')) => "…".to_owned(),
+        Some((_, rest)) => format!("…@{}", shorten(rest)),
+        None => shorten(server),
+    };
+    if options.is_some() { format!("{shown}?…") } else { shown }
 }
 
 #[cfg(test)]
@@ -146,8 +159,15 @@ mod tests {
 
     #[test]
     fn a_refusal_does_not_repeat_a_password() {
-        for address in ["amqp://me:secret@b1", "amqp://me:secret/2@b1", "tcp://me:secret@b1", "me:secret@b1"]
-        {
+        for address in [
+            "amqp://me:secret@b1",
+            "amqp://me:secret/2@b1",
+            "tcp://me:secret@b1",
+            "me:secret@b1",
+            "openwire://b1?jms.password=secret",
+            "openwire://b1?jms.password=a@secret",
+            "amqp://me:secret?2@b1",
+        ] {
             assert!(!format!("{:?}", Endpoint::parse(address).unwrap_err()).contains("secret"), "{address}");
         }
     }

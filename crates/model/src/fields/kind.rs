@@ -117,6 +117,14 @@ impl Kind {
             Self::Texts => texts(written).ok_or("write a list of texts"),
             Self::Table(fields) => match written {
                 Value::Object(members) => return fields.read(members).map(Value::Object),
+                // The text may be `USER:PASSWORD`, and is not repeated.
+                _ if fields.get("password_file").is_some() => {
+                    return Err(vec![Fault::new(
+                        "",
+                        "is no table",
+                        "write a table with user and password_file",
+                    )]);
+                }
                 _ => Err("write a table"),
             },
             Self::Tables(fields) => match written {

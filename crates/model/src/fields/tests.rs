@@ -118,3 +118,10 @@ fn every_setting_has_help_and_takes_its_default() {
     all::<NamedObjectSettings>();
     assert!(JoinSettings::fields().get("max_hops").is_some());
 }
+
+#[test]
+fn a_login_that_is_no_table_is_not_repeated() {
+    let faults = faults::<crate::definition::LinkSettings>(json!({ "auth": "bob:secret" }));
+    assert_eq!(faults.len(), 1);
+    assert!(faults[0].2.contains("is no table") && !faults[0].2.contains("secret"), "{faults:?}");
+}

@@ -132,6 +132,11 @@ impl Line {
             (Some(ConnectionId { value: Some(id.clone()) }), client_id.or_else(|| Some(id.clone())));
         line.ask(|head| {
             ConnectionInfo { head, connection, client_id, user, password, ..ConnectionInfo::default() }.into()
+        })
+        .map_err(|failure| {
+            failure.with_advice(
+                "name an ActiveMQ broker. If it has logins, add --from-user NAME and set ACTIVEMQ_PASSWORD",
+            )
         })?;
         line.ask(|head| {
             SessionInfo { head, session: Some(SessionId { connection: Some(id), value: 1 }) }.into()
