@@ -317,14 +317,17 @@ def test_queue_arguments_need_rights_and_outlive_a_crash(make_broker):
     made = broker.start().shell(login + """
         postroad user create app --password-file secret
         postroad authority create sends --queue 'sends.>' --who user:app --allow send
-        postroad authority create owns --queue 'owns.>' --who user:app --allow send,receive""")
+        postroad authority create owns --queue 'owns.>' --who user:app --allow send,receive
+        postroad queue create owns.keeps --expiry-queue owns.expired""")
     assert made.returncode == 0, made.stderr
     program = Program(broker, user="app", password="a long enough secret")
-    for queue, dead in (("sends.a", "owns.dead"), ("owns.a", "closed"), ("owns.b", "owns.b"), ("owns.c", "owns.dead")):
+    dead_of = {"sends.a": "owns.dead", "owns.a": "closed", "owns.b": "owns.b", "owns.d": "sends.a", "owns.e": "owns.keeps"}
+    dead_of["owns.c"] = "owns.dead"
+    for queue, dead in dead_of.items():
         program.send(f"/queue/{queue}", "x", persistent="true", **{**DEAD, "x-dead-letter-routing-key": dead})
     broker.restart()
-    shown = [broker.shell(f"{login}postroad queue show {queue} --json").stdout for queue in ("sends.a", "owns.a", "owns.b", "owns.c")]
-    assert [re.search(r'"dead_letter_queue": ?"?([\w.]+)', text)[1] for text in shown] == ["null", "null", "null", "owns.dead"]
+    shown = [broker.shell(f"{login}postroad queue show {queue} --json").stdout for queue in dead_of]
+    assert [re.search(r'"dead_letter_queue": ?"?([\w.]+)', text)[1] for text in shown] == ["null"] * 5 + ["owns.dead"]
 
 
 def test_a_composite_send_over_amqp_is_whole(make_broker):

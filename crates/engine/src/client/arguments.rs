@@ -71,7 +71,8 @@ fn with(held: &QueueSettings, wanted: &QueueArguments) -> QueueSettings {
     settings
 }
 
-/// The queue for dead letters must be another one of this broker, to which the client may send. First use may make it.
+/// The queue for dead letters must be another one of this broker. First use may make it. What expires in such a queue is dropped (QU-6):
+/// so the client must be allowed to take its messages, and it may have no place of its own for expired ones.
 fn check_dead_letters(
     broker: &mut Broker,
     conn: ConnId,
@@ -80,15 +81,17 @@ fn check_dead_letters(
 ) -> Result<(), Refusal> {
     let address = Address { kind: Some(Kind::Queue), name: name.to_owned(), ..Address::default() };
     broker.check_address(conn, &address, Right::Send)?;
+    broker.check_address(conn, &address, Right::Receive)?;
     let store = broker.place_for(conn, &address, Intent::Put)?.store;
     let is_plain = |store: &Store| {
         *store.name == *name
             && store.owner.is_none()
             && store.queue().is_some_and(|queue| !queue.settings.stream)
+            && store.expiry_queue().or(store.dead_event_store()).is_none()
     };
     if name != source.name && broker.storage.state.store(store).is_some_and(is_plain) {
         return Ok(());
     }
-    let text = "x-dead-letter-routing-key must name another queue of this broker";
+    let text = "x-dead-letter-routing-key must name another queue of this broker, without an expiry queue or a dead event store";
     Err(Refusal::new(Code::BadValue, shorten(name), text))
 }
