@@ -21,7 +21,7 @@ const UNUSED: &str = "a queue that first use made ends after [auto_create] delet
 const STREAMS: &str = "a channel keeps events, and a named object reads them from a position";
 
 /// Those of RabbitMQ and Artemis. ActiveMQ passes over them, and libraries send them to every broker, so no dialect refuses them.
-const OF_OTHERS: [Advice; 15] = [
+const OF_OTHERS: [Advice; 17] = [
     ("x-dead-letter-exchange", DEAD_LETTERS),
     ("x-dead-letter-routing-key", DEAD_LETTERS),
     ("x-max-length", CAPACITY),
@@ -40,6 +40,22 @@ const OF_OTHERS: [Advice; 15] = [
     ("x-stream-filter", "write a selector"),
     ("x-stream-match-unfiltered", "write a selector"),
     ("_AMQ_LVQ_NAME", "a channel with publish keys keeps the last event of each key"),
+    ("x-single-active-consumer", "write activemq.exclusive:true"),
+    ("x-delivery-limit", "give the queue max_delivery_attempts"),
+];
+
+const TRUTH: &str = "write true or false";
+
+/// Headers for which only `true` means yes. Other words mean no, as at ActiveMQ, though their writers may have meant yes.
+const OF_TRUTH: [Advice; 8] = [
+    ("persistent", TRUTH),
+    ("browser", TRUTH),
+    ("durable", TRUTH),
+    ("shared", TRUTH),
+    ("retain", TRUTH),
+    ("no-local", TRUTH),
+    ("activemq.noLocal", TRUTH),
+    ("activemq.exclusive", TRUTH),
 ];
 
 /// Whether a value asks for something else than this broker does anyway.
@@ -52,6 +68,10 @@ fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
         "x-queue-type" => value == "stream",
         "x-stream-offset" => value != "next",
         "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(),
+        "x-single-active-consumer" => !value.eq_ignore_ascii_case("false"),
+        _ if OF_TRUTH.contains(&(name, TRUTH)) => {
+            !["true", "false"].iter().any(|it| value.eq_ignore_ascii_case(it))
+        }
         _ => true,
     }
 }
@@ -60,7 +80,8 @@ impl Adapter {
     /// Refuses such headers of a SEND or SUBSCRIBE, or warns of each once.
     pub(crate) fn check_headers(&mut self, frame: &Frame) -> Result<(), Fault> {
         for (name, value) in &frame.headers {
-            let found = OF_ACTIVEMQ.iter().chain(&OF_OTHERS).find(|(known, _)| known == name);
+            let found =
+                OF_ACTIVEMQ.iter().chain(&OF_OTHERS).chain(&OF_TRUTH).find(|(known, _)| known == name);
             let Some(row @ &(header, advice)) = found.filter(|_| asks_for_more(frame, name, value)) else {
                 continue;
             };
