@@ -58,13 +58,17 @@ pub fn text(bytes: Vec<u8>) -> io::Result<String> {
     text.map(tidy).map_err(|error| encoding::unknown(&error))
 }
 
-/// As [`text`], for formats in which text that is not Unicode is Latin-1, or does not matter.
+/// As [`text`], for formats in which a line that is not Unicode is Latin-1, or does not matter.
 ///
 /// # Errors
 /// The bytes begin as UTF-16 or UTF-32 does, and can't be read so.
 pub fn text_or_latin1(bytes: Vec<u8>) -> io::Result<String> {
-    let text = String::from_utf8(encoding::unicode(bytes)?);
-    Ok(tidy(text.unwrap_or_else(|error| encoding_rs::mem::decode_latin1(error.as_bytes()).into_owned())))
+    let bytes = encoding::unicode(bytes)?;
+    // One line from another editor changes the meaning of no other line.
+    let lines = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
+    let read = lines
+        .map(|line| str::from_utf8(line).map_or_else(|_| encoding_rs::mem::decode_latin1(line), Into::into));
+    Ok(tidy(read.collect()))
 }
 
 /// Makes all line ends LF. Drops what joining files leaves: a BOM at the start of a line, and the Ctrl-Z of DOS at the end.

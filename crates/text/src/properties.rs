@@ -8,11 +8,16 @@ use std::io;
 /// The names and values in a file of properties. As in Java, text that is not Unicode is Latin-1, and the last value of a name counts.
 ///
 /// # Errors
-/// A line has an escape that can't be read.
+/// A line has an escape that can't be read, or zero bytes.
 pub fn properties(bytes: Vec<u8>) -> io::Result<BTreeMap<String, String>> {
     // Without a line behind it, the library drops a last line that ends with a backslash.
     let text = text_or_latin1(bytes)? + "\n";
     let lines: Vec<&str> = text.lines().collect();
+    if let Some(at) = lines.iter().position(|line| line.contains('\0')) {
+        let cause =
+            "as UTF-16 has that `>>` of Windows PowerShell appends: save the whole file in one encoding";
+        return Err(invalid(format!("line {} has zero bytes, {cause}", at + 1)));
+    }
     let mut pairs = BTreeMap::new();
     for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
         match line.map(java_properties::Line::consume_content) {

@@ -102,3 +102,11 @@ fn files_of_other_products_are_called_by_their_names() {
     }
     assert_eq!(product("DEFINE QLOCAL(A", "script of IBM MQ"), None);
 }
+
+#[test]
+fn properties_in_two_encodings_are_not_misread() {
+    let read = properties(b"# f\xfcr\na=\xc3\xb6\nb=\xf6\n".to_vec()).unwrap();
+    assert_eq!([&read["a"], &read["b"]], ["ö", "ö"]);
+    let appended = properties(b"site=berlin\r\nkey=old\r\nk\0e\0y\0=\0n\0\r\0\n\0".to_vec()).unwrap_err();
+    assert!(appended.to_string().contains("line 3 has zero bytes"), "{appended}");
+}

@@ -57,7 +57,7 @@ const BROKER: &[Known] = &[
     (
         &["schedulerSupport", "schedulerDirectory"],
         Fate::Changed,
-        "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY; period, repeat and cron work over OpenWire",
+        "delayed delivery is always there, by JMS's setDeliveryDelay or AMQ_SCHEDULED_DELAY, also with period, repeat and cron",
     ),
     (&["schedulePeriodForDestinationPurge"], Fate::Needless, "it counts with gcInactiveDestinations only"),
     (
