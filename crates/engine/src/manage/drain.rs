@@ -59,8 +59,10 @@ pub(super) fn drain(
                 let transit = Some(Arc::new(Transit { path, ..Transit::default() }));
                 broker.storage.prove_identity(store);
                 let body = broker.storage.state.bodies.take_in(Sent::New(message.message));
-                // The subscribers here have their copies. Without a hop it would enter the network at the neighbour, and come back.
-                let extra = Extra { topic, transit, interest_hops: 1, ..Extra::default() };
+                // The subscribers here have their copies. With the path and hop of one from `$topics`, it does not come back.
+                let log = broker.storage.topic_log();
+                let path = vec![broker.storage.state.stores[log].uid];
+                let extra = Extra { topic, transit, path, interest_hops: 1, ..Extra::default() };
                 broker.store_event(store, body, &facts, Some(Arc::new(extra)));
             }
         }
