@@ -49,7 +49,8 @@ struct Encrypted {
 impl Encrypted {
     fn new(name: &'static str, authority: &Authority, config: &str) -> Self {
         let sockets = [(), ()].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [amqp, http] = sockets.map(|socket| socket.local_addr().unwrap().port());
+        // The sockets stay open until the node has chosen its own ports.
+        let [amqp, http] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().port());
         let listener = |protocol, port| {
             format!("[[listener]]\nprotocol = \"{protocol}\"\naddress = \"127.0.0.1:{port}\"\ntls = true\n")
         };
