@@ -13,7 +13,7 @@ use postroad_model::transit::QueueTraits;
 use postroad_record::{MadeBy, Record, StoreDefinition};
 use serde::{Deserialize, Serialize};
 
-/// What a queue tells its neighbours.
+/// The redelivery settings that a queue tells its neighbours, with their time.
 #[derive(Serialize, Deserialize)]
 struct Told {
     /// When the broker where they were chosen told them; 0 if a restart has lost the time. Queues that pass settings on keep it,
