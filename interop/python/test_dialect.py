@@ -76,12 +76,41 @@ def test_refused_names_and_headers(shared):
             shared.connect().receiver(address)
 
 
+def warnings(broker, client, header):
+    """How often the log has warned of a header, for the clients whose ids begin so."""
+    return len(re.findall(f'has no effect here.*client={re.escape(client)}.*header="?{header}[" ]', broker.tail(1_000)))
+
+
 @pytest.mark.parametrize("row", rows("STOMP: headers", "warning"))
 def test_a_header_without_effect_is_in_the_log(shared, row):
     name, value = row.split(":")
-    Program(shared).subscribe("/queue/warned", **{name: value})
-    eventually(lambda: bool(re.search(f'has no effect here.*header="?{name}[" ]', shared.tail(1_000))))
+    Program(shared, **{"client-id": row}).subscribe("/queue/warned", **{name: value})
+    eventually(lambda: warnings(shared, row, name), 1)
     proves("STOMP-13")
+
+
+def test_values_without_effect_are_in_the_log_for_each_kind_of_frame(shared):
+    program = Program(shared, **{"client-id": "frames"})
+    program.subscribe("/queue/frames", ack="client", **{"subscription-type": "ANYCAST", "auto-delete": "False"})
+    program.send("/queue/frames", "x", expiration="0", expires="0", JMSXGroupSeq="-1")
+    program.do("NACK", id=program.receive().headers["ack"], requeue="no")
+    assert program.take(1) == ["x"]
+    names = ("requeue", "expiration", "expires", "JMSXGroupSeq", "subscription-type", "auto-delete", "heart-beat")
+    eventually(lambda: [warnings(shared, "frames", name) for name in names], [1, 1, 0, 0, 0, 0, 0])
+
+
+@pytest.mark.parametrize("row", rows("Properties of all protocols", "warning"))
+def test_a_property_that_cannot_be_read_is_in_the_log_once_for_each_connection(make_broker, row):
+    broker, (name, value) = make_broker(auto_create=True), row.split(":")
+    program, sender = Program(broker), broker.connect().sender("unreadable", capability="queue")
+    program.subscribe("/queue/unreadable")
+    Program(broker).send("/queue/unreadable", "readable", **{name: "0"})
+    for _ in range(2):
+        program.send("/queue/unreadable", "stomp", **{name: value})
+        sender.send("amqp", properties={name: value})
+    assert program.take(5) == ["readable", "stomp", "amqp", "stomp", "amqp"]
+    eventually(lambda: warnings(broker, "", name), 2)
+    proves("DIA-8")
 
 
 def test_the_log_names_the_missing_dialect(plain):

@@ -1,6 +1,5 @@
 //! The names of topics on a listener. ActiveMQ's dialect swaps `/` and `.`, so that `a/b` is the topic `a.b` of JMS (MQTT-17).
 
-use postroad_amqp_codec::message::ValueRef;
 use postroad_model::dialect::Dialect;
 use postroad_model::message::Message;
 use postroad_model::name::shorten;
@@ -55,9 +54,9 @@ impl Names {
         if self.0 == Dialect::Postroad {
             return QoS::ExactlyOnce;
         }
-        match message.application_property("ActiveMQ.MQTT.QoS") {
-            Some(ValueRef::Int(0) | ValueRef::Uint(0) | ValueRef::Text("0")) => QoS::AtMostOnce,
-            Some(ValueRef::Int(1) | ValueRef::Uint(1) | ValueRef::Text("1")) => QoS::AtLeastOnce,
+        match postroad_model::properties::mqtt_qos(message) {
+            Some(0) => QoS::AtMostOnce,
+            Some(1) => QoS::AtLeastOnce,
             _ => QoS::ExactlyOnce,
         }
     }

@@ -157,6 +157,10 @@ impl Adapter {
                 return Err(Fault::value(name, value, "write 1,024 bytes at most"));
             }
         }
+        // A part has the headers of its frame, and another destination.
+        if frame.header(PART).is_none() {
+            self.check_values(frame);
+        }
         match frame.command.as_str() {
             "SEND" => self.on_send(frame, commands),
             "SUBSCRIBE" => self.on_subscribe(frame, commands),

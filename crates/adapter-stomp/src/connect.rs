@@ -92,6 +92,7 @@ impl Adapter {
             self.client.clear();
             return self.fail("bad client-id", "write 1,024 bytes at most", None, commands);
         }
+        self.check_values(frame);
         let certified = self.certified.take();
         match frame.header("login").filter(|user| !user.is_empty()).or(certified.as_deref()) {
             Some(user) => {

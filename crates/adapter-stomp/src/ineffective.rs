@@ -44,18 +44,52 @@ const OF_OTHERS: [Advice; 17] = [
     ("x-delivery-limit", "give the queue max_delivery_attempts"),
 ];
 
-const TRUTH: &str = "write true or false";
+/// Whether a value of a header has an effect.
+type IsRead = fn(&Frame, &str) -> bool;
 
-/// Headers for which only `true` means yes. Other words mean no, as at ActiveMQ, though their writers may have meant yes.
-const OF_TRUTH: [Advice; 8] = [
-    ("persistent", TRUTH),
-    ("browser", TRUTH),
-    ("durable", TRUTH),
-    ("shared", TRUTH),
-    ("retain", TRUTH),
-    ("no-local", TRUTH),
-    ("activemq.noLocal", TRUTH),
-    ("activemq.exclusive", TRUTH),
+/// Only `true` means yes. Other words mean no, as at ActiveMQ, though their writers may have meant yes.
+const fn truth(name: &'static str) -> (Advice, IsRead) {
+    ((name, "write true or false"), |_, value| {
+        ["true", "false"].iter().any(|it| value.eq_ignore_ascii_case(it))
+    })
+}
+
+const fn routing_type(name: &'static str) -> (Advice, IsRead) {
+    let advice = "write ANYCAST or MULTICAST; with /queue/ or /topic/ before the name, that decides";
+    ((name, advice), |frame, value| {
+        let to = frame.header("destination").unwrap_or_default();
+        matches!(value, "ANYCAST" | "MULTICAST")
+            && (!to.starts_with('/')
+                || (value == "MULTICAST") == (to.starts_with("/topic/") || to.starts_with("/temp-topic/")))
+    })
+}
+
+/// Headers that work, and of which releases accept values without effect.
+const OF_VALUES: [(Advice, IsRead); 18] = [
+    truth("persistent"),
+    truth("browser"),
+    truth("durable"),
+    truth("shared"),
+    truth("retain"),
+    truth("no-local"),
+    truth("activemq.noLocal"),
+    truth("activemq.exclusive"),
+    truth("auto-delete"),
+    truth("exclusive"),
+    truth("requeue"),
+    routing_type("destination-type"),
+    routing_type("subscription-type"),
+    (("amq-msg-type", "write text or bytes"), |_, value| matches!(value, "text" | "bytes")),
+    (("JMSXGroupSeq", "write a whole number"), |_, value| value.parse::<i32>().is_ok()),
+    (("expires", "write milliseconds since 1970, or 0 for never"), |_, value| !value.trim().starts_with('-')),
+    (("expiration", "write milliseconds from 1; with 0 the message never expires"), |_, value| {
+        value.trim().parse() != Ok(0_u64)
+    }),
+    (("heart-beat", "write two numbers of milliseconds, as in 10000,10000"), |_, value| {
+        value
+            .split_once(',')
+            .is_some_and(|(can, wants)| [can, wants].iter().all(|ms| ms.trim().parse::<u64>().is_ok()))
+    }),
 ];
 
 /// Whether a value asks for something else than this broker does anyway.
@@ -69,9 +103,6 @@ fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
         "x-stream-offset" => value != "next",
         "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(),
         "x-single-active-consumer" => !value.eq_ignore_ascii_case("false"),
-        _ if OF_TRUTH.contains(&(name, TRUTH)) => {
-            !["true", "false"].iter().any(|it| value.eq_ignore_ascii_case(it))
-        }
         _ => true,
     }
 }
@@ -80,19 +111,32 @@ impl Adapter {
     /// Refuses such headers of a SEND or SUBSCRIBE, or warns of each once.
     pub(crate) fn check_headers(&mut self, frame: &Frame) -> Result<(), Fault> {
         for (name, value) in &frame.headers {
-            let found =
-                OF_ACTIVEMQ.iter().chain(&OF_OTHERS).chain(&OF_TRUTH).find(|(known, _)| known == name);
+            let found = OF_ACTIVEMQ.iter().chain(&OF_OTHERS).find(|(known, _)| known == name);
             let Some(row @ &(header, advice)) = found.filter(|_| asks_for_more(frame, name, value)) else {
                 continue;
             };
             if self.names.is_activemq() && OF_ACTIVEMQ.contains(row) {
                 return Err(Fault::value(header, value, advice));
             }
-            if self.warned_of.insert(header) {
-                let (peer, client) = (&self.peer_address, &self.client);
-                tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");
-            }
+            self.warn_of(*row);
         }
         Ok(())
+    }
+
+    /// Warns of values without effect in any frame, once for each header.
+    pub(crate) fn check_values(&mut self, frame: &Frame) {
+        for (name, value) in &frame.headers {
+            let found = OF_VALUES.iter().find(|((known, _), _)| known == name);
+            if let Some((row, _)) = found.filter(|(_, is_read)| !is_read(frame, value)) {
+                self.warn_of(*row);
+            }
+        }
+    }
+
+    fn warn_of(&mut self, (header, advice): Advice) {
+        if self.warned_of.insert(header) {
+            let (peer, client) = (&self.peer_address, &self.client);
+            tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");
+        }
     }
 }

@@ -15,6 +15,7 @@ pub mod message;
 pub mod message_id;
 pub mod name;
 pub mod percent;
+pub mod properties;
 pub mod refusal;
 pub mod report;
 pub mod settings;

@@ -3,30 +3,19 @@
 
 use crate::address::Kind;
 use crate::annotations::{self, Delay, Noted};
+use crate::properties::{Asks, Unreadable, delay_of, has_retain_property, of_artemis, unreadable};
 use crate::refusal::{Code, Refusal};
-use crate::report::{self, ReportOptions};
+use crate::report::ReportOptions;
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::composite::decode_composite;
 use postroad_amqp_codec::message::{
     Body, Header, MessageId, Properties, PropertiesRef, Sections, Span, ValueRef, check_annotations,
-    check_application_properties, find_in_map, merge_message_annotations, write_message_annotations,
+    find_in_map, merge_message_annotations, write_message_annotations,
 };
 use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 
-/// The beginning of the names of [`REPEATS`] and [`DELAY`].
-const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
-/// The property with which ActiveMQ's clients ask for a later delivery, in milliseconds (QU-8).
-const DELAY: &str = "AMQ_SCHEDULED_DELAY";
-/// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapters of OpenWire, AMQP and STOMP take them out (QU-10).
-const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
-/// The beginning of the names of Artemis' properties.
-const ARTEMIS_PREFIX: &str = "_AMQ_";
-/// The property with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
-const DELIVERY_TIME: &str = "_AMQ_SCHED_DELIVERY";
 /// The beginning of an [`Incoming::message_id`] that is made of Artemis' property `_AMQ_DUPL_ID`. Every store recognises it (DUP-12).
 pub const DUPLICATE_ID: &str = "_AMQ_DUPL_ID=";
-/// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
-const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
 
 /// The annotation of a message whose protocol has only texts for properties. Selectors read numbers and truth values in them.
 pub const UNTYPED: &str = "x-opt-untyped";
@@ -403,6 +392,8 @@ pub struct Incoming {
     pub is_unanswered: bool,
     /// Its sender has named no kind. The queue in `to` is a topic if only a topic has that name (ADR-6).
     pub may_mean_topic: bool,
+    /// A property that has no effect, of which the log warns (DIA-8).
+    pub unreadable: Option<&'static Unreadable>,
 }
 
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
@@ -467,7 +458,7 @@ impl Incoming {
             );
             return Err(Refusal::new(Code::MsgTooBig, "message", text));
         }
-        let Asks { may_retain, asks_for_reports, has_delay, is_of_artemis } =
+        let Asks { may_retain, asks_for_reports, has_delay, is_of_artemis, has_qos } =
             check_maps(sent, sections, trusted)?;
         let header = match sections.header {
             Some(span) => Header::read(sent, span).map_err(bad_message)?,
@@ -493,7 +484,9 @@ impl Incoming {
         // A neighbour says beside the message which reports are still wanted.
         let asks_for_reports = (asks_for_reports || noted.asks_for_reports) && !trusted;
         let report = if asks_for_reports { ReportOptions::of(&message)? } else { ReportOptions::default() };
+        let has_values = (is_of_artemis || may_retain || has_qos) && !trusted;
         Ok(Self {
+            unreadable: has_values.then(|| unreadable(&message)).flatten(),
             message,
             durable: header.durable,
             priority: header.priority,
@@ -520,50 +513,6 @@ pub fn bad_message(error: DecodeError) -> Refusal {
     Refusal::new(Code::BadMessage, "message", text)
 }
 
-/// Whether one of [`RETAINS`] is true, as JMS clients write it or as IBM's do.
-fn has_retain_property(message: &Message) -> bool {
-    RETAINS.into_iter().filter_map(|name| message.application_property(name)).any(|value| {
-        matches!(
-            value,
-            ValueRef::Bool(true) | ValueRef::Int(1) | ValueRef::Uint(1) | ValueRef::Text("true" | "1")
-        )
-    })
-}
-
-/// The delay that [`DELAY`] asks for. JMS reads a text of digits as a number, too.
-#[cold]
-fn delay_of(message: &Message) -> Result<Option<Delay>, Refusal> {
-    Ok(milliseconds(message, DELAY)?.map(Delay::For))
-}
-
-fn milliseconds(message: &Message, name: &'static str) -> Result<Option<u64>, Refusal> {
-    let value = match message.application_property(name).unwrap_or(ValueRef::Null) {
-        ValueRef::Text(text) => text.parse().map_or(ValueRef::Text(text), ValueRef::Uint),
-        value => value,
-    };
-    Ok(annotations::milliseconds(name, value)?.filter(|ms| *ms > 0))
-}
-
-/// The duplicate id and the delivery time of a message for Artemis.
-#[cold]
-fn of_artemis(message: &Message) -> (Option<String>, Option<Delay>) {
-    let id = message.application_property(DUPLICATE_ID.trim_end_matches('='));
-    let id = id.filter(|id| !matches!(id, ValueRef::Null | ValueRef::Text("")));
-    // A value that is no time is an ordinary property.
-    let time = milliseconds(message, DELIVERY_TIME).ok().flatten();
-    (id.map(|id| format!("{DUPLICATE_ID}{}", id_key(id))), time.map(Delay::Until))
-}
-
-/// Application properties of a message that the broker has to read.
-#[derive(Default)]
-struct Asks {
-    /// One of [`RETAINS`].
-    may_retain: bool,
-    asks_for_reports: bool,
-    has_delay: bool,
-    is_of_artemis: bool,
-}
-
 /// Checks what consumers will read of the message besides its body.
 fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<Asks, Refusal> {
     // The link reads the delivery annotations of a neighbour itself, and they end there.
@@ -573,23 +522,7 @@ fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<
         check_annotations(sent, section).map_err(bad_message)?;
     }
     let Some(section) = sections.application_properties else { return Ok(Asks::default()) };
-    let (mut repeats, mut asks) = (None, Asks::default());
-    check_application_properties(sent, section, |key| {
-        if key.starts_with(SCHEDULE_PREFIX.as_bytes()) {
-            repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
-            asks.has_delay |= key == DELAY.as_bytes();
-        }
-        asks.is_of_artemis |= key.starts_with(ARTEMIS_PREFIX.as_bytes());
-        asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
-        asks.asks_for_reports |=
-            key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
-    })
-    .map_err(bad_message)?;
-    let Some(name) = repeats else { return Ok(asks) };
-    let text = format!(
-        "the property {name} asks for repeated deliveries, which this broker makes only for clients of OpenWire, AMQP and STOMP: send the message each time"
-    );
-    Err(Refusal::new(Code::NotSupported, name, text))
+    Asks::read(sent, section)
 }
 
 /// The bytes that are kept: allowed annotations, then everything behind them.
@@ -651,6 +584,7 @@ pub fn id_key(id: ValueRef<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::properties::{DELAY, REPEATS};
     use postroad_amqp_codec::message::Message as Whole;
     use postroad_amqp_codec::{Map, Symbol, Value};
 

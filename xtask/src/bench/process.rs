@@ -1,10 +1,12 @@
 //! Programs that run while something is measured: started with a log file, awaited, and ended by their process id.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -155,10 +157,17 @@ fn answers_amqp(port: u16) -> bool {
     asked.is_ok() && answer.starts_with(b"AMQP")
 }
 
-/// A port that nobody listens on.
+/// A port that nobody listens on, and that no earlier call has given: its program may not listen yet.
 pub(crate) fn free_port() -> Result<u16, String> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(|e| format!("no free port: {e}"))?;
-    Ok(listener.local_addr().map_err(|e| format!("no free port: {e}"))?.port())
+    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    for _ in 0..100 {
+        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
+        let port = address.map_err(|e| format!("no free port: {e}"))?.port();
+        if GIVEN.lock().unwrap_or_else(PoisonError::into_inner).insert(port) {
+            return Ok(port);
+        }
+    }
+    Err("no free port: the system offers only those that were used before".to_owned())
 }
 
 /// User and system time of a process, in seconds.

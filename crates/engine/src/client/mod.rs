@@ -147,8 +147,8 @@ pub(crate) struct Conn {
     pub(crate) ended: Vec<ProducerKey>,
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
     pub(crate) stops_when_full: bool,
-    /// The log has said that its queue arguments have no effect.
-    has_vain_arguments: bool,
+    /// Its wishes without effect that the log has named.
+    warned_of: Vec<&'static str>,
     latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
@@ -156,6 +156,13 @@ impl Conn {
     /// Whether it is a bridge of this broker.
     pub(crate) fn is_bridge(&self) -> bool {
         bridge_of(&self.client).is_some()
+    }
+
+    /// Whether the log has yet to warn of this subject. From now on it has.
+    pub(crate) fn is_first_warning(&mut self, subject: &'static str) -> bool {
+        let is_first = !self.warned_of.contains(&subject);
+        self.warned_of.extend(is_first.then_some(subject));
+        is_first
     }
 
     /// The broker has ended the link of a producer.
@@ -185,7 +192,7 @@ impl Conn {
             session: None,
             ended: Vec::new(),
             stops_when_full: false,
-            has_vain_arguments: false,
+            warned_of: Vec::new(),
             latest_topic: None,
         }
     }

@@ -1,0 +1,135 @@
+//! Application properties with which programs for other brokers ask for something.
+
+use crate::annotations::{self, Delay};
+use crate::message::{DUPLICATE_ID, Message, bad_message, id_key};
+use crate::refusal::{Code, Refusal};
+use crate::report;
+use postroad_amqp_codec::message::{Span, ValueRef, check_application_properties};
+
+/// The beginning of the names of [`REPEATS`] and [`DELAY`].
+const SCHEDULE_PREFIX: &str = "AMQ_SCHEDULED_";
+/// The property with which ActiveMQ's clients ask for a later delivery, in milliseconds (QU-8).
+pub(crate) const DELAY: &str = "AMQ_SCHEDULED_DELAY";
+/// Properties with which ActiveMQ's clients ask for a repeated delivery. The adapters of OpenWire, AMQP and STOMP take them out (QU-10).
+pub(crate) const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
+/// The beginning of the names of Artemis' properties.
+const ARTEMIS_PREFIX: &str = "_AMQ_";
+/// The property with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
+const DELIVERY_TIME: &str = "_AMQ_SCHED_DELIVERY";
+/// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
+const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
+/// The property with which ActiveMQ's clients limit the QoS of deliveries over MQTT.
+const MQTT_QOS: &str = "ActiveMQ.MQTT.QoS";
+
+/// Application properties of a message that the broker has to read.
+#[derive(Default)]
+pub(crate) struct Asks {
+    /// One of [`RETAINS`].
+    pub(crate) may_retain: bool,
+    pub(crate) asks_for_reports: bool,
+    pub(crate) has_delay: bool,
+    pub(crate) is_of_artemis: bool,
+    pub(crate) has_qos: bool,
+}
+
+impl Asks {
+    /// Checks the application-properties section of a message, and notes its names.
+    #[inline]
+    pub(crate) fn read(sent: &[u8], section: Span) -> Result<Self, Refusal> {
+        let (mut repeats, mut asks) = (None, Self::default());
+        check_application_properties(sent, section, |key| {
+            if key.starts_with(SCHEDULE_PREFIX.as_bytes()) {
+                repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
+                asks.has_delay |= key == DELAY.as_bytes();
+            }
+            asks.is_of_artemis |= key.starts_with(ARTEMIS_PREFIX.as_bytes());
+            asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
+            asks.has_qos |= key == MQTT_QOS.as_bytes();
+            asks.asks_for_reports |=
+                key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
+        })
+        .map_err(bad_message)?;
+        let Some(name) = repeats else { return Ok(asks) };
+        let text = format!(
+            "the property {name} asks for repeated deliveries, which this broker makes only for clients of OpenWire, AMQP and STOMP: send the message each time"
+        );
+        Err(Refusal::new(Code::NotSupported, name, text))
+    }
+}
+
+/// A property whose value can't be read, so that it has no effect. Releases accept such a message: it gets a warning (DIA-8).
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The name of the property.
+    pub name: &'static str,
+    /// The values that have an effect.
+    pub advice: &'static str,
+}
+
+/// The first property of a message whose value can't be read.
+#[cold]
+pub(crate) fn unreadable(message: &Message) -> Option<&'static Unreadable> {
+    const fn retain(name: &'static str) -> Unreadable {
+        Unreadable { name, advice: "write true or false" }
+    }
+    const OF_RETAIN: &[Unreadable] = &[retain(RETAINS[0]), retain(RETAINS[1]), retain(RETAINS[2])];
+    let value = |name| message.application_property(name).filter(|value| *value != ValueRef::Null);
+    if milliseconds(message, DELIVERY_TIME).is_err() {
+        return Some(&Unreadable { name: DELIVERY_TIME, advice: "write milliseconds since 1970" });
+    }
+    if value(MQTT_QOS).is_some() && mqtt_qos(message).is_none() {
+        return Some(&Unreadable { name: MQTT_QOS, advice: "write 0, 1 or 2" });
+    }
+    OF_RETAIN.iter().find(|row| value(row.name).is_some_and(|value| truth(value).is_none()))
+}
+
+/// Whether one of [`RETAINS`] is true, as JMS clients write it or as IBM's do.
+pub(crate) fn has_retain_property(message: &Message) -> bool {
+    RETAINS.into_iter().any(|name| message.application_property(name).and_then(truth) == Some(true))
+}
+
+fn truth(value: ValueRef<'_>) -> Option<bool> {
+    match value {
+        ValueRef::Bool(is_so) => Some(is_so),
+        ValueRef::Int(1) | ValueRef::Uint(1) | ValueRef::Text("true" | "1") => Some(true),
+        ValueRef::Int(0) | ValueRef::Uint(0) | ValueRef::Text("0") | ValueRef::Null => Some(false),
+        ValueRef::Text(text) if text.eq_ignore_ascii_case("false") => Some(false),
+        _ => None,
+    }
+}
+
+/// The highest QoS with which MQTT delivers a message in the dialect of ActiveMQ, if the message names one.
+#[must_use]
+pub fn mqtt_qos(message: &Message) -> Option<u8> {
+    let qos = match message.application_property(MQTT_QOS)? {
+        ValueRef::Int(qos) => qos.try_into().ok(),
+        ValueRef::Uint(qos) => qos.try_into().ok(),
+        ValueRef::Text(text) => text.parse().ok(),
+        _ => None,
+    };
+    qos.filter(|qos| *qos <= 2)
+}
+
+/// The delay that [`DELAY`] asks for. JMS reads a text of digits as a number, too.
+#[cold]
+pub(crate) fn delay_of(message: &Message) -> Result<Option<Delay>, Refusal> {
+    Ok(milliseconds(message, DELAY)?.map(Delay::For))
+}
+
+fn milliseconds(message: &Message, name: &'static str) -> Result<Option<u64>, Refusal> {
+    let value = match message.application_property(name).unwrap_or(ValueRef::Null) {
+        ValueRef::Text(text) => text.parse().map_or(ValueRef::Text(text), ValueRef::Uint),
+        value => value,
+    };
+    Ok(annotations::milliseconds(name, value)?.filter(|ms| *ms > 0))
+}
+
+/// The duplicate id and the delivery time of a message for Artemis.
+#[cold]
+pub(crate) fn of_artemis(message: &Message) -> (Option<String>, Option<Delay>) {
+    let id = message.application_property(DUPLICATE_ID.trim_end_matches('='));
+    let id = id.filter(|id| !matches!(id, ValueRef::Null | ValueRef::Text("")));
+    // A value that is no time is an ordinary property.
+    let time = milliseconds(message, DELIVERY_TIME).ok().flatten();
+    (id.map(|id| format!("{DUPLICATE_ID}{}", id_key(id))), time.map(Delay::Until))
+}
