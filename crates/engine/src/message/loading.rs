@@ -276,6 +276,16 @@ impl State {
 }
 
 impl Reads {
+    /// Asks for the first of these messages, as many as are read ahead. No work waits for them.
+    pub(crate) fn ask_for_some(&mut self, state: &State, bodies: impl Iterator<Item = BodyId>) {
+        let mut bytes = 0;
+        let fits = |body: &BodyId| {
+            bytes += state.bodies.size(*body);
+            bytes <= AHEAD_BYTES
+        };
+        self.loading.asked.extend(bodies.filter(|body| state.is_away(*body)).take_while(fits));
+    }
+
     pub(crate) fn wait_for(&mut self, body: BodyId, task: Task) {
         let waiting = self.loading.waiting.entry(body).or_default();
         if !waiting.contains(&task) {

@@ -187,7 +187,7 @@ impl Broker {
             return true;
         }
         if expires != 0 && expires <= self.storage.state.now.wall {
-            if self.storage.state.dead_letters_by_keys(key) && !self.read_due(key) {
+            if self.storage.state.dead_letters_by_keys(key) && !self.read_due(key, scheduled.event.body) {
                 return false;
             }
             self.expire_scheduled(key, number, &scheduled);
@@ -203,7 +203,7 @@ impl Broker {
             .latest_place(key, scheduled.event.extra.as_ref().and_then(|extra| extra.topic.as_deref()));
         let store = &self.storage.state.stores[target];
         // Only the message says whether a publication is to be retained.
-        if (store.has_publish_keys() || !store.is_queue()) && !self.read_due(key) {
+        if (store.has_publish_keys() || !store.is_queue()) && !self.read_due(key, scheduled.event.body) {
             return false;
         }
         let Scheduled { event, on_disk, due, repeat, .. } = scheduled;
@@ -278,19 +278,17 @@ impl Broker {
         }
     }
 
-    /// Whether the messages that are due next are in memory; else the task goes on when they are.
-    fn read_due(&mut self, key: StoreKey) -> bool {
-        let store = &self.storage.state.stores[key];
-        let due =
-            store.schedule.by_time.range(..=(self.storage.state.now.wall, u64::MAX)).take(READ_TOGETHER);
-        let bodies: Vec<_> =
-            due.filter_map(|(_, number)| Some(store.schedule.get(*number)?.event.body)).collect();
-        let mut all_here = true;
-        for body in bodies {
-            // All of them are asked for, whichever is missing.
-            all_here &= self.load_body_or_wait(body, Task::Due(key));
+    /// Whether the message that is due is in memory; else the task goes on when it is. Those behind it are read with it, but
+    /// not waited for: the cache may never hold them all at once.
+    fn read_due(&mut self, key: StoreKey, body: BodyId) -> bool {
+        if self.load_body_or_wait(body, Task::Due(key)) {
+            return true;
         }
-        all_here
+        let (schedule, now) = (&self.storage.state.stores[key].schedule, self.storage.state.now.wall);
+        let due = schedule.by_time.range(..=(now, u64::MAX)).take(READ_TOGETHER);
+        let bodies = due.filter_map(|(_, number)| Some(schedule.get(*number)?.event.body));
+        self.reads.ask_for_some(&self.storage.state, bodies);
+        false
     }
 
     /// The life of a message was over before it was due (QU-9): it goes where expired ones go, or waits for room there.

@@ -406,3 +406,13 @@ fn what_a_join_leaves_behind_is_counted_without_making_pages_hot() {
         assert_eq!(*not_forwarded, left, "{join}");
     }
 }
+
+#[test]
+fn delayed_publications_come_though_the_cache_holds_few_of_them() {
+    for cache in [0, 500, 2_000] {
+        let mut broker = Broker::with(BrokerSettings { cache, ..Broker::settings() });
+        let all: Vec<String> = (1..=100).map(|number| format!("{number}{{delay=100}}")).collect();
+        continue_with(&mut broker, &format!("channel c\npublish c {}", all.join(" ")));
+        continue_with(&mut broker, "wait 100\nscheduled c =\nstored c = 1..100");
+    }
+}
