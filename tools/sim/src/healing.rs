@@ -18,6 +18,8 @@ use postroad_record::StoreDefinition;
 
 /// Rounds after which a world that still has something to do has stopped making progress.
 const ROUNDS: u64 = 3_000;
+/// Connections that one consumer may need to take everything.
+const CONNECTIONS: usize = 10;
 
 /// Heals the world and checks that it comes to rest with nothing left to deliver.
 ///
@@ -259,8 +261,19 @@ fn drain(world: &mut World) -> Result<(), Violation> {
     check_backlogs(world)
 }
 
+/// A consumer takes everything from one place. The members of a cluster may still elect another leader: then it connects again.
 fn drain_one(world: &mut World, owner: Option<&str>, place: &Place) -> Result<(), Violation> {
     let seat = owner.and_then(|id| world.seats.iter().position(|s| s.id == id)).unwrap_or(0);
+    for _ in 0..CONNECTIONS {
+        drain_while_connected(world, seat, place)?;
+        if world.seats[seat].live.is_some() {
+            return Ok(());
+        }
+    }
+    Err(Violation::new("progress", format!("the consumer of {place:?} loses its connection again and again")))
+}
+
+fn drain_while_connected(world: &mut World, seat: usize, place: &Place) -> Result<(), Violation> {
     if world.seats.get(seat).is_some_and(|s| s.live.is_none()) {
         world.connect(seat);
         settle_down(world)?;

@@ -150,7 +150,7 @@ impl Account {
             }
             Record::StoreCreated { store, name, .. } => drop(self.stores.insert(*store, name.clone())),
             Record::StoreDeleted { store } => self.held.retain(|(of, _), _| of != store),
-            Record::FlowMade { flow, queue, .. } => drop(self.flows.insert(*flow, (*queue, 0))),
+            Record::FlowMade { flow, queue, sent, .. } => drop(self.flows.insert(*flow, (*queue, *sent))),
             Record::Given { flow, number, event } => {
                 let Some((queue, last)) = self.flows.get_mut(flow) else { return };
                 *last = *number;
