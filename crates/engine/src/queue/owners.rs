@@ -87,7 +87,7 @@ pub(crate) struct Owners {
 pub(crate) struct Known {
     /// The brokers that share the queue.
     pub(crate) circle: BTreeSet<BrokerId>,
-    /// One of them has a consumer that wants all messages.
+    /// One of them has a consumer that wants all messages, or had one a moment ago.
     pub(crate) is_exclusive: bool,
     /// The consumer for which this broker owns the whole queue.
     pub(crate) active: Option<ConsumerKey>,

@@ -2,7 +2,7 @@
 //!
 //! Subscribers come to any broker, leave, change their selectors and unsubscribe. Publications enter anywhere, also while all links are
 //! down. Both twins must give each subscription the same publications, and new subscribers the same retained ones.
-//! A subscription with one consumer keeps the order of each entry broker.
+//! A subscription with one consumer keeps the order of each entry broker, unless a cut can change the way of its publications.
 
 use super::broker::Broker;
 use super::histories::config;
@@ -81,13 +81,15 @@ struct Client {
 /// One of the twins.
 struct World {
     net: Network,
+    /// Some brokers have several ways between them.
+    is_meshed: bool,
     clients: Vec<Client>,
     attached: usize,
     /// The site of each publication.
     sent: Vec<usize>,
     /// The publications of each subscription since it was last compared.
     got: [Vec<usize>; 4],
-    /// The first publication that each subscription can't have got as a retained one.
+    /// The first publication whose order each subscription keeps: it came not as a retained one, nor over a way that changed.
     since: [usize; 4],
     /// Whether each has a selector, while it is there.
     defined: [Option<bool>; 4],
@@ -104,7 +106,9 @@ impl World {
         }
         play(&mut net, "pass 2");
         let (clients, sent, got, since, defined, latest, seen) = Default::default();
-        Self { net, clients, attached: 0, sent, got, since, defined, latest, seen }
+        let is_meshed =
+            (1..).zip(shape).any(|(from, (one, other, _))| other.is_some_and(|it| it % from != one % from));
+        Self { net, is_meshed, clients, attached: 0, sent, got, since, defined, latest, seen }
     }
 
     /// The sites are the last brokers, so that the first ones are in between.
@@ -141,7 +145,7 @@ impl World {
                 }
                 self.net.crash(broker % self.net.brokers.len());
                 self.net.cut();
-                self.pass(8)?;
+                self.come_back()?;
             }
         }
         self.pass(1)?;
@@ -169,7 +173,15 @@ impl World {
         attempted(self.at(site), line).unwrap();
         self.net.settle();
         part(&mut self.net, false);
-        self.pass(if is_cut { 8 } else { 0 })
+        if is_cut { self.come_back() } else { self.pass(0) }
+    }
+
+    /// The links come back one by one. In a mesh, publications overtake those that wait for a link which is still down (NET-1303).
+    fn come_back(&mut self) -> Result<(), TestCaseError> {
+        if self.is_meshed {
+            self.since = [self.sent.len(); 4];
+        }
+        self.pass(8)
     }
 
     fn attach(&mut self, site: usize, subscription: usize, selects: bool, credit: u64) {

@@ -281,3 +281,26 @@ proptest! {
         prop_assert_eq!(World::new(&shape).run(&deeds)?, alone?);
     }
 }
+
+fn agree(shape: &Shape, deeds: &[Deed]) {
+    assert_eq!(World::new(shape).run(deeds).unwrap(), World::new(&Shape::new()).run(deeds).unwrap());
+}
+
+const fn attach(site: usize, credit: u64) -> Deed {
+    Deed::Attach { site, queue: SOLO, credit }
+}
+
+const fn send(site: usize, count: usize) -> Deed {
+    Deed::Send { site, queue: SOLO, count, name: 0, failures: 0 }
+}
+
+#[test]
+fn waiting_consumers_follow_in_the_order_of_their_attach_whatever_the_clocks_say() {
+    agree(&vec![(0, None, 1)], &[attach(1, 0), attach(0, 0), attach(1, 0), send(0, 1), attach(0, 1)]);
+}
+
+#[test]
+fn the_demand_of_an_exclusive_consumer_that_has_left_draws_no_messages() {
+    let triangle = vec![(0, None, 1), (1, Some(0), 1)];
+    agree(&triangle, &[send(0, 3), attach(2, 0), Deed::Leave(0), attach(1, 1)]);
+}

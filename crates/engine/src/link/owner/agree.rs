@@ -23,6 +23,8 @@ use std::sync::Arc;
 const GRACE_MS: u64 = 5_000;
 /// Milliseconds after which a round counts as answered. A broker that hangs must not stop the others.
 const PATIENCE_MS: u64 = 10_000;
+/// Milliseconds for which a broker says that its exclusive consumer has left: longer than its demand lasts.
+const LEFT_MS: u64 = 5 * demand::LINGER_MS;
 /// Queues that one turn reviews.
 const AT_ONCE: usize = 256;
 
@@ -51,7 +53,9 @@ struct Contest {
     asked_at: u64,
     /// The keys of the round before, and the moves that each broker had made then.
     before: Option<(Keys, Vec<(BrokerId, u64)>)>,
-    /// Keys whose last owner was another broker.
+    /// When the last exclusive consumer here left, in monotonic milliseconds.
+    left_at: Option<u64>,
+    /// Keys that another broker has owned or claimed since this one had them.
     foreign: Keys,
     /// Own groups that had no consumer at the last tick, and those that had none at the one before, too.
     unused: (Keys, Keys),
@@ -166,6 +170,8 @@ fn queue_named(state: &State, name: &str) -> Option<StoreKey> {
 struct Here {
     first: Option<ConsumerKey>,
     rank: Option<Rank>,
+    /// The time of attach of the youngest consumer, if the queue is exclusive.
+    latest_attach: u64,
     /// The groups that its consumers have.
     groups: Keys,
     /// Messages of other brokers lie here, and no consumer takes them. A new owner must not overtake them.
@@ -184,11 +190,13 @@ fn look_at(broker: &Broker, key: StoreKey) -> Here {
         priority: turn.priority(),
         since: broker.clients.consumers[consumer].since,
     });
+    let attaches = rank.iter().flat_map(|_| queue.rings.all()).map(|it| broker.clients.consumers[it].since);
     let has_groups =
         !queue.groups.is_empty() || queue.routes.owners.as_ref().is_some_and(|it| !it.known.own.is_empty());
     Here {
         first: first.map(|(_, consumer)| consumer),
         rank,
+        latest_attach: attaches.max().unwrap_or(0),
         groups: queue.groups.buckets().collect(),
         has_leftovers: first.is_none() && !store.came_from.is_empty(),
         takers: queue.routes.consuming().map(|there| there.broker).collect(),
@@ -211,7 +219,9 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
         false => state.links.contests.told.remove(name),
     };
     contest.hear(statement::read(network, name, &circle), &circle, now);
+    contest.tell_consumers(&here, now);
     let is_used = here.rank.is_some()
+        || contest.own.has_left
         || here.has_leftovers
         || !contest.own.owns.is_empty()
         || !here.takers.is_disjoint(&circle);
@@ -265,12 +275,12 @@ fn dispatch_again(broker: &mut Broker, key: StoreKey) {
 impl Contest {
     fn hear(&mut self, said: BTreeMap<BrokerId, Statement>, circle: &BTreeSet<BrokerId>, now: u64) {
         self.others.retain(|broker, (statement, lost)| {
-            let Statement { rank, owns, .. } = *statement;
-            *statement = Statement { rank, owns, ..Statement::default() };
+            let Statement { rank, latest_attach, owns, .. } = *statement;
+            *statement = Statement { rank, latest_attach, owns, ..Statement::default() };
             !circle.contains(broker) && !owns.is_empty() && now < *lost.get_or_insert(now) + GRACE_MS
         });
         self.others.extend(said.into_iter().map(|(broker, statement)| (broker, (statement, None))));
-        self.foreign = (self.foreign | self.of_others(|_, it| it.owns)) - self.own.owns;
+        self.foreign = (self.foreign | self.of_others(|_, it| it.owns | it.claimed())) - self.own.owns;
     }
 
     fn of_others(&self, keys: impl Fn(BrokerId, &Statement) -> Keys) -> Keys {
@@ -284,10 +294,24 @@ impl Contest {
         ranks.filter_map(|(rank, broker)| Some((rank?.order(), broker))).min().map(|(_, broker)| broker)
     }
 
+    /// Whether all demand for the queue is that of exclusive consumers who have left. Its messages then wait where they are: on the
+    /// ways to these brokers they would lose their order.
+    fn is_deserted(&self, here: &Here) -> bool {
+        let has_left = |taker| self.others.get(taker).is_some_and(|(statement, _)| statement.has_left);
+        here.first.is_none() && !here.takers.is_empty() && here.takers.iter().all(has_left)
+    }
+
+    /// Brings the facts about the consumers here up to date in the statement.
+    fn tell_consumers(&mut self, here: &Here, now: u64) {
+        let left_at = self.own.rank.map(|_| now).or(self.left_at);
+        self.left_at = left_at.filter(|at| here.first.is_none() && now < at + LEFT_MS);
+        self.own.has_left = self.left_at.is_some();
+        (self.own.rank, self.own.latest_attach) = (here.rank, here.latest_attach);
+    }
+
     /// Gives up the keys that this broker can't serve, or that another one owns with a better right after a partition.
     fn keep_and_give_up(&mut self, own: BrokerId, here: &Here) {
         let whole = Keys::of(WHOLE_QUEUE);
-        self.own.rank = here.rank;
         if !std::mem::replace(&mut self.is_open, true) {
             if here.has_leftovers {
                 // A start or a cut has made it forget for which owner they came.
@@ -426,14 +450,15 @@ impl Contest {
             .filter(|(_, keys)| !keys.is_empty());
         let known = Known {
             circle: circle.clone(),
-            is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some(),
+            is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some()
+                || self.is_deserted(here),
             active: here.first.filter(|_| self.own.owns.has(WHOLE_QUEUE)),
             own: self.own.owns,
             others: others.collect(),
         };
         let queue = broker.storage.state.stores[key].expect_queue_mut();
         let owners = queue.routes.owners.get_or_insert_default();
-        let attaches = self.others.values().filter_map(|(it, _)| it.rank).map(|rank| rank.since);
+        let attaches = self.others.values().map(|(it, _)| it.latest_attach);
         owners.latest_attach = attaches.max().unwrap_or(0);
         if owners.known != known {
             owners.known = known;

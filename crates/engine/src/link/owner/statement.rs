@@ -18,6 +18,10 @@ pub(super) const PREFIX: &str = "$owner/";
 pub(super) struct Statement {
     /// Its first consumer, if the queue is exclusive there.
     pub(super) rank: Option<Rank>,
+    /// The time of attach of its youngest consumer then. Consumers that attach later are younger, at any broker.
+    pub(super) latest_attach: u64,
+    /// Its last consumer was exclusive, and has just left. Its demand lasts a moment longer, and must draw no messages.
+    pub(super) has_left: bool,
     pub(super) owns: Keys,
     pub(super) claim: Option<Claim>,
     /// Groups that it asks other brokers to claim.

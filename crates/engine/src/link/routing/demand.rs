@@ -24,7 +24,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// Milliseconds that a queue counts as wanted after its last consumer left: it may come back at once.
-const LINGER_MS: u64 = 200;
+pub(crate) const LINGER_MS: u64 = 200;
 /// Queues whose routes are planned in one turn.
 const PLANNED_AT_ONCE: usize = 256;
 /// Milliseconds after which a queue goes that was made for messages in transit, once it is empty and unused.
