@@ -413,6 +413,25 @@ impl Offer<'_> {
     }
 }
 
+/// The first message that some taker must read before it can name its next one. Takers that are further on need not be asked
+/// before: the cache may never hold the messages of all at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FirstUnread(Option<EventId>);
+
+impl FirstUnread {
+    /// One more taker has come to a message that is not in memory.
+    pub(crate) fn note(&mut self, store: &Store, id: EventId) {
+        self.0 = self.before(store, Some(id)).or(Some(id));
+    }
+
+    /// That message, unless one that is at hand goes before it.
+    #[inline]
+    pub(crate) fn before(self, store: &Store, at_hand: Option<EventId>) -> Option<EventId> {
+        let place = |id| (Reverse(store.expect_queue().level(store.log[id].event.priority)), id);
+        self.0.filter(|unread| at_hand.is_none_or(|id| place(*unread) <= place(id)))
+    }
+}
+
 /// The best message for consumers of one priority, and the first of them in turn that takes it.
 fn best_of(
     turns: impl Iterator<Item = (Turn, ConsumerKey)>,
@@ -422,15 +441,14 @@ fn best_of(
     first: (u8, EventId),
 ) -> Found {
     let (mut best, mut asked): (Option<Choice>, u64) = (None, 0);
+    let mut unread = FirstUnread::default();
     for (turn, consumer) in turns {
         let Some(state) = consumers.get(consumer) else { continue };
         let selective = state.is_selective() || offer.is_for_another(first.1, consumer, consumers);
         let found = if selective { candidate(offer, consumer, consumers, tries) } else { Ok(Some(first)) };
-        let found = match found {
-            Ok(found) => found,
-            Err(unread) => return Found::Unread(unread),
-        };
-        if let Some((level, event)) = found {
+        if let Err(id) = found {
+            unread.note(offer.store, id);
+        } else if let Ok(Some((level, event))) = found {
             let better = |b: &Choice| (Reverse(level), event) < (Reverse(b.level), b.event);
             if best.as_ref().is_none_or(better) {
                 best = Some(Choice { consumer, event, level, turn: Some(turn) });
@@ -443,7 +461,10 @@ fn best_of(
         asked += 1;
     }
     offer.turn.note_steps(asked);
-    best.map_or(Found::Nothing, Found::Choice)
+    match unread.before(offer.store, best.as_ref().map(|best| best.event)) {
+        Some(id) => Found::Unread(id),
+        None => best.map_or(Found::Nothing, Found::Choice),
+    }
 }
 
 /// The next message that a consumer would take which does not take every message; `Err` with one that must be read before it

@@ -2,11 +2,14 @@
 
 use super::Draft;
 use super::broker::Broker;
+use super::meaning::play;
+use super::network::Network;
 use super::script::{check, check_with, continue_with};
 use crate::admin::{Request, Response};
 use crate::{Command, Loaded, ProducerTarget};
 use postroad_amqp_codec::Value;
 use postroad_model::address::Address;
+use postroad_model::definition::LinkSettings;
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
 use std::collections::BTreeSet;
@@ -415,4 +418,30 @@ fn delayed_publications_come_though_the_cache_holds_few_of_them() {
         continue_with(&mut broker, &format!("channel c\npublish c {}", all.join(" ")));
         continue_with(&mut broker, "wait 100\nscheduled c =\nstored c = 1..100");
     }
+}
+
+#[test]
+fn consumers_that_select_far_apart_are_served_though_the_cache_holds_the_messages_of_one() {
+    let served = ["aa", "bc", "ab", "ba"].map(|sites| {
+        let mut net = Network::new(&["a", "b", "c"]);
+        net.brokers[0].engine.broker.storage.state.settings.cache = 0;
+        for (name, to) in [("b", 1), ("c", 2)] {
+            net.link(0, name, to, LinkSettings { hop_priority: false, ..LinkSettings::default() });
+        }
+        play(&mut net, "abc: queue q\npass 2\na: publish q 1..2{k=1} 3..1100{k=0} 1101..1102{k=2}");
+        net.brokers[0].slow = true;
+        let consumers = || ["1", "2"].into_iter().zip(sites.bytes());
+        for (k, site) in consumers() {
+            play(&mut net, &format!("{}: consume C{k} q selector=\"k = {k}\"", char::from(site)));
+        }
+        for _ in 0..30 {
+            net.brokers[0].read_asked();
+            net.settle();
+        }
+        let got = |(k, site): (&str, u8)| {
+            net.brokers[usize::from(site - b'a')].consumers[&format!("C{k}")].got.len()
+        };
+        (sites, consumers().map(got).sum::<usize>())
+    });
+    assert_eq!(served, [("aa", 4), ("bc", 4), ("ab", 4), ("ba", 4)]);
 }

@@ -11,7 +11,7 @@ use crate::command::ConsumerKey;
 use crate::link::owner::{self, Owner};
 use crate::link::routing::stays;
 use crate::message::bodies::Sight;
-use crate::queue::dispatch::{Choice, Found};
+use crate::queue::dispatch::{Choice, FirstUnread, Found};
 use crate::queue::groups::group_number;
 use crate::queue::routes::{RemoteConsumers, Route};
 use crate::scheduler::mix;
@@ -56,14 +56,18 @@ pub(crate) fn choose_route(broker: &mut Broker, key: StoreKey, tries: &mut usize
 /// The next message and who gets it, where some routes are as good as the consumers here.
 pub(crate) fn choose_among_all(broker: &mut Broker, key: StoreKey, tries: &mut usize) -> Found {
     let here = match broker.choose(key, tries, true) {
-        Found::Choice(choice) => Some(choice),
-        Found::Nothing => None,
-        unread @ Found::Unread(_) => return unread,
+        Found::Choice(choice) => Ok(Some(choice)),
+        Found::Nothing => Ok(None),
+        Found::Unread(id) => Err(id),
     };
-    let away = match best_route(broker, key, tries, |route| route.is_equal) {
-        Ok(away) => away,
-        Err(unread) => return Found::Unread(unread),
-    };
+    let away = best_route(broker, key, tries, |route| route.is_equal);
+    let (store, mut unread) = (&broker.storage.state.stores[key], FirstUnread::default());
+    let here = here.map_err(|id| unread.note(store, id)).unwrap_or(None);
+    let away = away.map_err(|id| unread.note(store, id)).unwrap_or(None);
+    let at_hand = here.as_ref().map(|choice| choice.event).or(away.map(|(offer, _)| offer.event));
+    if let Some(id) = unread.before(store, at_hand) {
+        return Found::Unread(id);
+    }
     let queue = broker.storage.state.stores[key].expect_queue_mut();
     match (here, away) {
         (Some(here), Some((offer, route))) => {
@@ -107,23 +111,27 @@ fn best_route(
         .filter(|route| among(route))
         .filter_map(|route| Some((route.consumer?, route.turn.max(latest))))
         .collect();
-    let mut best: Option<(Offer, ConsumerKey)> = None;
+    let (mut best, mut unread): (Option<(Offer, ConsumerKey)>, _) = (None, FirstUnread::default());
     for (route, turn) in routes {
         let state = broker.clients.consumers.get(route);
         if state.is_none_or(|consumer| window_of(&broker.storage.state, consumer) == 0) {
             continue;
         }
-        if let Some((level, event, priority)) = route_offer(broker, key, route, tries)? {
+        let found = route_offer(broker, key, route, tries);
+        if let Err(id) = found {
+            unread.note(&broker.storage.state.stores[key], id);
+        } else if let Ok(Some((level, event, priority))) = found {
             let offer = Offer { level: Reverse(level), event, priority: Reverse(priority), turn };
             if best.is_none_or(|(best, _)| offer < best) {
                 best = Some((offer, route));
             }
         }
         if *tries == 0 {
-            return Ok(None);
+            best = None;
+            break;
         }
     }
-    Ok(best)
+    unread.before(&broker.storage.state.stores[key], best.map(|(offer, _)| offer.event)).map_or(Ok(best), Err)
 }
 
 /// Whether a message waits for a better way that is full, because its queue is not to be diverted.
