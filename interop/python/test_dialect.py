@@ -113,6 +113,16 @@ def test_a_property_that_cannot_be_read_is_in_the_log_once_for_each_connection(m
     proves("DIA-8")
 
 
+def test_each_property_that_cannot_be_read_is_named_and_capitals_are_read(make_broker):
+    broker = make_broker()
+    program = Program(broker)
+    program.send("/topic/caps", "kept", **{"ActiveMQ.Retain": "True", "amq-msg-type": "TEXT", "content-length": "4"})
+    program.send("/topic/other", "x", _AMQ_SCHED_DELIVERY="soon", retain_publication="yes")
+    assert broker.connect().receiver("topic://caps").receive().body == "kept"
+    names = ("_AMQ_SCHED_DELIVERY", "retain_publication", "ActiveMQ.Retain", "amq-msg-type")
+    eventually(lambda: [warnings(broker, "", name) for name in names], [1, 1, 0, 0])
+
+
 def test_the_log_names_the_missing_dialect(plain):
     Program(plain).subscribe("/queue/Consumer.A.VirtualTopic.X")
     plain.connect().sender("one,two")

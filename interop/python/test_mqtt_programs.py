@@ -99,6 +99,14 @@ def test_the_dialect_holds_for_wills_and_response_topics_and_its_lack_is_logged(
     proves("MQTT-17")
 
 
+def test_a_limit_of_the_qos_without_the_dialect_is_logged(dotted):
+    reader = device(dotted)
+    reader.subscribe("limited", qos=1)
+    Program(dotted).send("/topic/limited", "x", persistent="true", **{"ActiveMQ.MQTT.QoS": "0"})
+    assert reader.receive().qos == 1
+    eventually(lambda: "ActiveMQ.MQTT.QoS, which has no effect here" in dotted.tail(1_000))
+
+
 def test_the_figures_follow_what_clients_do(make_broker):
     broker = make_broker(OFTEN)
     away = device(broker, "away", clean=False, expiry=600)

@@ -11,9 +11,11 @@ use bytes::BytesMut;
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo, SessionEvent, SessionRequest};
 use postroad_model::login::{ANONYMOUS, Farewell, Login, LoginRequest};
+use postroad_model::message::Message;
+use postroad_model::properties::mqtt_qos;
 use postroad_model::refusal::Refusal;
 use postroad_mqtt::{
-    Ack, AckKind, DecodeError, Dialect, Disconnect, Packet, Properties, Version, decode, reason,
+    Ack, AckKind, DecodeError, Dialect, Disconnect, Packet, Properties, QoS, Version, decode, reason,
 };
 use postroad_wire::{Outgoing, Output, Share};
 use std::collections::VecDeque;
@@ -114,6 +116,27 @@ impl Adapter {
                 "a client uses a name of ActiveMQ, which is an ordinary topic here: set dialect = \"activemq\" on its listener"
             );
         }
+    }
+
+    /// The QoS of a delivery, if its sender limits that in ActiveMQ's words. Without the dialect, the limit gets a warning.
+    #[inline]
+    pub(crate) fn allowed_qos(&mut self, qos: QoS, message: &Message) -> QoS {
+        let highest = match (qos > QoS::AtMostOnce).then(|| mqtt_qos(message)).flatten() {
+            Some(0) => QoS::AtMostOnce,
+            Some(1) if qos > QoS::AtLeastOnce => QoS::AtLeastOnce,
+            _ => return qos,
+        };
+        if self.names.is_activemq() {
+            return highest;
+        }
+        if !std::mem::replace(&mut self.has_named_dialect, true) {
+            let (peer, client) = (&self.peer_address, &self.client);
+            tracing::warn!(
+                %peer, %client,
+                "a message has the property ActiveMQ.MQTT.QoS, which has no effect here: set dialect = \"activemq\" on the listener of this client"
+            );
+        }
+        qos
     }
 
     pub(crate) fn packet(&mut self, packet: Packet, commands: &mut Vec<Command>) {

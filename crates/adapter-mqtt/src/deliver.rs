@@ -228,7 +228,7 @@ impl Adapter {
     fn deliver(&mut self, delivery: &Delivery, commands: &mut Vec<Command>) -> bool {
         // Without its place it has gone back to the engine.
         let Some((mut publish, ids)) = self.delivering.head_of(delivery) else { return true };
-        publish.qos = publish.qos.min(self.names.highest_qos(&delivery.message));
+        publish.qos = self.allowed_qos(publish.qos, &delivery.message);
         publish.dup &= publish.qos > QoS::AtMostOnce;
         let (link, tag, qos) = (delivery.link, delivery.tag, publish.qos);
         if qos > QoS::AtMostOnce {

@@ -1,10 +1,8 @@
 //! The names of topics on a listener. ActiveMQ's dialect swaps `/` and `.`, so that `a/b` is the topic `a.b` of JMS (MQTT-17).
 
 use postroad_model::dialect::Dialect;
-use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_mqtt::QoS;
 use postroad_topics::{DOTTED, has_wildcards};
 
 /// Subscriptions that several clients share begin with this.
@@ -48,17 +46,9 @@ impl Names {
         Ok(format!("{group}{DOTTED}{}", swapped(topics).replace('+', "*").replace('#', ">")))
     }
 
-    /// The highest QoS that the sender of a message allows in ActiveMQ's words.
-    #[inline]
-    pub(crate) fn highest_qos(self, message: &Message) -> QoS {
-        if self.0 == Dialect::Postroad {
-            return QoS::ExactlyOnce;
-        }
-        match postroad_model::properties::mqtt_qos(message) {
-            Some(0) => QoS::AtMostOnce,
-            Some(1) => QoS::AtLeastOnce,
-            _ => QoS::ExactlyOnce,
-        }
+    /// Whether the listener has ActiveMQ's dialect.
+    pub(crate) fn is_activemq(self) -> bool {
+        self.0 != Dialect::Postroad
     }
 
     /// Whether a client's topic or filter has a meaning in ActiveMQ that it lacks here.

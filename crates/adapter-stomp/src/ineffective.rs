@@ -47,11 +47,13 @@ const OF_OTHERS: [Advice; 17] = [
 /// Whether a value of a header has an effect.
 type IsRead = fn(&Frame, &str) -> bool;
 
+fn is_one_of(words: [&str; 2], value: &str) -> bool {
+    words.iter().any(|word| value.eq_ignore_ascii_case(word))
+}
+
 /// Only `true` means yes. Other words mean no, as at ActiveMQ, though their writers may have meant yes.
 const fn truth(name: &'static str) -> (Advice, IsRead) {
-    ((name, "write true or false"), |_, value| {
-        ["true", "false"].iter().any(|it| value.eq_ignore_ascii_case(it))
-    })
+    ((name, "write true or false"), |_, value| is_one_of(["true", "false"], value))
 }
 
 const fn routing_type(name: &'static str) -> (Advice, IsRead) {
@@ -79,7 +81,7 @@ const OF_VALUES: [(Advice, IsRead); 18] = [
     truth("requeue"),
     routing_type("destination-type"),
     routing_type("subscription-type"),
-    (("amq-msg-type", "write text or bytes"), |_, value| matches!(value, "text" | "bytes")),
+    (("amq-msg-type", "write text or bytes"), |_, value| is_one_of(["text", "bytes"], value)),
     (("JMSXGroupSeq", "write a whole number"), |_, value| value.parse::<i32>().is_ok()),
     (("expires", "write milliseconds since 1970, or 0 for never"), |_, value| !value.trim().starts_with('-')),
     (("expiration", "write milliseconds from 1; with 0 the message never expires"), |_, value| {

@@ -89,7 +89,7 @@ pub(crate) fn draft(
 /// As ActiveMQ has it: a client that counts the bytes sends bytes, unless it says that they are text.
 fn body_of(frame: &Frame) -> Body {
     let is_text = match frame.header("amq-msg-type") {
-        Some(kind) => kind == "text",
+        Some(kind) => kind.eq_ignore_ascii_case("text"),
         None => {
             frame.header("content-length").is_none()
                 || frame.header("content-type").is_some_and(|kind| kind.starts_with("text/"))

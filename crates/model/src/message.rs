@@ -3,7 +3,7 @@
 
 use crate::address::Kind;
 use crate::annotations::{self, Delay, Noted};
-use crate::properties::{Asks, Unreadable, delay_of, has_retain_property, of_artemis, unreadable};
+use crate::properties::{Asks, delay_of, has_retain_property, of_artemis, unreadable};
 use crate::refusal::{Code, Refusal};
 use crate::report::ReportOptions;
 use bytes::{Bytes, BytesMut};
@@ -392,8 +392,8 @@ pub struct Incoming {
     pub is_unanswered: bool,
     /// Its sender has named no kind. The queue in `to` is a topic if only a topic has that name (ADR-6).
     pub may_mean_topic: bool,
-    /// A property that has no effect, of which the log warns (DIA-8).
-    pub unreadable: Option<&'static Unreadable>,
+    /// Some of its properties are [`unreadable`].
+    pub has_unreadable: bool,
 }
 
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
@@ -486,7 +486,7 @@ impl Incoming {
         let report = if asks_for_reports { ReportOptions::of(&message)? } else { ReportOptions::default() };
         let has_values = (is_of_artemis || may_retain || has_qos) && !trusted;
         Ok(Self {
-            unreadable: has_values.then(|| unreadable(&message)).flatten(),
+            has_unreadable: has_values && unreadable(&message).next().is_some(),
             message,
             durable: header.durable,
             priority: header.priority,

@@ -57,30 +57,18 @@ impl Asks {
     }
 }
 
-/// A property whose value can't be read, so that it has no effect. Releases accept such a message: it gets a warning (DIA-8).
-#[derive(Debug, PartialEq, Eq)]
-pub struct Unreadable {
-    /// The name of the property.
-    pub name: &'static str,
-    /// The values that have an effect.
-    pub advice: &'static str,
-}
-
-/// The first property of a message whose value can't be read.
+/// The properties of a message whose values can't be read, each with the values that have an effect. Releases accept such a
+/// message: it gets a warning (DIA-8).
 #[cold]
-pub(crate) fn unreadable(message: &Message) -> Option<&'static Unreadable> {
-    const fn retain(name: &'static str) -> Unreadable {
-        Unreadable { name, advice: "write true or false" }
-    }
-    const OF_RETAIN: &[Unreadable] = &[retain(RETAINS[0]), retain(RETAINS[1]), retain(RETAINS[2])];
+pub fn unreadable(message: &Message) -> impl Iterator<Item = (&'static str, &'static str)> {
     let value = |name| message.application_property(name).filter(|value| *value != ValueRef::Null);
-    if milliseconds(message, DELIVERY_TIME).is_err() {
-        return Some(&Unreadable { name: DELIVERY_TIME, advice: "write milliseconds since 1970" });
-    }
-    if value(MQTT_QOS).is_some() && mqtt_qos(message).is_none() {
-        return Some(&Unreadable { name: MQTT_QOS, advice: "write 0, 1 or 2" });
-    }
-    OF_RETAIN.iter().find(|row| value(row.name).is_some_and(|value| truth(value).is_none()))
+    let time = milliseconds(message, DELIVERY_TIME).is_err();
+    let qos = value(MQTT_QOS).is_some() && mqtt_qos(message).is_none();
+    let retains = RETAINS.into_iter().filter(move |name| value(name).is_some_and(|it| truth(it).is_none()));
+    retains
+        .map(|name| (name, "write true or false, or 1 or 0"))
+        .chain(time.then_some((DELIVERY_TIME, "write milliseconds since 1970")))
+        .chain(qos.then_some((MQTT_QOS, "write 0, 1 or 2")))
 }
 
 /// Whether one of [`RETAINS`] is true, as JMS clients write it or as IBM's do.
@@ -91,9 +79,9 @@ pub(crate) fn has_retain_property(message: &Message) -> bool {
 fn truth(value: ValueRef<'_>) -> Option<bool> {
     match value {
         ValueRef::Bool(is_so) => Some(is_so),
-        ValueRef::Int(1) | ValueRef::Uint(1) | ValueRef::Text("true" | "1") => Some(true),
+        ValueRef::Int(1) | ValueRef::Uint(1) | ValueRef::Text("1") => Some(true),
         ValueRef::Int(0) | ValueRef::Uint(0) | ValueRef::Text("0") | ValueRef::Null => Some(false),
-        ValueRef::Text(text) if text.eq_ignore_ascii_case("false") => Some(false),
+        ValueRef::Text(text) => text.to_ascii_lowercase().parse().ok(),
         _ => None,
     }
 }
