@@ -24,6 +24,7 @@ import org.springframework.messaging.simp.SimpMessageHeaderAccessor;
 import org.springframework.messaging.simp.SimpMessageType;
 import org.springframework.messaging.simp.SimpMessagingTemplate;
 import org.springframework.messaging.simp.config.AbstractMessageBrokerConfiguration;
+import org.springframework.messaging.simp.config.ChannelRegistration;
 import org.springframework.messaging.simp.config.MessageBrokerRegistry;
 import org.springframework.messaging.simp.stomp.StompBrokerRelayMessageHandler;
 import org.springframework.messaging.simp.stomp.StompCommand;
@@ -56,6 +57,12 @@ class StompRelayTest {
         protected void configureMessageBroker(MessageBrokerRegistry registry) {
             registry.enableStompBrokerRelay("/topic", "/queue").setRelayHost("127.0.0.1").setRelayPort(port)
                     .setClientLogin("spring").setClientPasscode(PASSWORD).setSystemLogin("spring").setSystemPasscode(PASSWORD);
+        }
+
+        /** In Spring's pool of threads, its own ERROR for the closed connection could overtake the broker's. */
+        @Override
+        protected void configureClientOutboundChannel(ChannelRegistration registration) {
+            registration.executor(Runnable::run);
         }
 
         /** No browser logs in, so Spring knows each by its session. */
