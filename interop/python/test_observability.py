@@ -150,3 +150,18 @@ def test_dead_letters_raise_an_alarm_in_any_queue(broker):
     assert "--queue DLQ.jobs" in broker.cli("dlq", "retry", "--all").stderr
     broker.cli("dlq", "retry", "--all", "--queue", "DLQ.jobs")
     eventually(alarms, [])
+
+
+def test_an_operator_names_a_client_unless_several_have_that_name(make_broker):
+    broker = make_broker()
+    for name in ("billing/eu", "twin", "twin"):
+        broker.connect(name)
+
+    def names():
+        return sorted(client["name"] for client in broker.api.must("GET", "clients")["items"])
+
+    eventually(names, ["billing/eu", "twin", "twin"])
+    assert "2 clients have the name 'twin'" in broker.cli("client", "close", "twin").stderr
+    assert json.loads(broker.cli("client", "show", "billing/eu", "--json").stdout)["name"] == "billing/eu"
+    assert broker.cli("client", "close", "billing/eu").returncode == 0
+    eventually(names, ["twin", "twin"])

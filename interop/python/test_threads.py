@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from harness import eventually
 from harness.mqtt import Device
 
 CONFIG = """
@@ -60,3 +61,19 @@ def test_connections_go_on_wherever_they_are_served(make_broker, monkeypatch, tl
     assert broker.stop() == 0
     assert root.ended.get(timeout=15) != "Unspecified error", "Paho's word for an end without DISCONNECT"
     assert "panicked" not in broker.tail(10_000)
+
+
+def test_a_metric_counts_the_threads_in_use(make_broker, monkeypatch):
+    monkeypatch.setenv("POSTROAD_RESTLESS", "1")
+    broker = make_broker("[limits]\nthreads = 2\n")
+    eventually(lambda: broker.metrics()["postroad_threads"], 1)
+    device = Device(broker.mqtt_port, "restless")
+    device.connect()
+
+    def after_a_move():
+        device.publish("unheard", "x", qos=0)
+        return broker.metrics()["postroad_threads"]
+
+    eventually(after_a_move, 2)
+    device.leave()
+    eventually(lambda: broker.metrics()["postroad_threads"], 1)

@@ -804,6 +804,8 @@ pub struct StatusView {
     pub absent: Vec<AbsentView>,
     /// XA transactions that were prepared more than a minute ago.
     pub in_doubt: u64,
+    /// Messages of QoS 0 that slow MQTT clients did not get, since the start.
+    pub mqtt_dropped_total: u64,
     /// Named objects.
     pub named_objects: usize,
     /// Events stored in all stores.

@@ -62,6 +62,7 @@ impl Engine {
             unserved: network::unserved_queues(self.state()),
             absent: retire::absent_brokers(self.state()),
             in_doubt: xa::count_in_doubt(self),
+            mqtt_dropped_total: self.state().sessions.dropped.get(),
             named_objects: self.state().objects.len(),
             events: self
                 .state()

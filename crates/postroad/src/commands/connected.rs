@@ -23,18 +23,18 @@ pub(crate) struct ConnectedCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List them; those that hold messages without answering have a reason behind them
+    /// List them as they were up to two seconds ago; those that hold messages without answering have a reason behind them
     #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show one, with everything that it sends to and takes from
     #[command(visible_alias = "info")]
     Show {
-        /// Its id in the list
+        /// Its id in the list, or a name that no other client has
         id: String,
     },
     /// Close its connection. What it holds goes to others; it may come back
     Close {
-        /// Its id in the list
+        /// Its id in the list, or a name that no other client has
         id: String,
     },
 }

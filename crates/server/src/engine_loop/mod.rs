@@ -193,7 +193,7 @@ impl EngineLoop {
             more = self.turn(&mut inputs)?;
             // Operators who page through a store have their next request ready at once.
             more |= std::mem::take(&mut self.was_asked);
-            self.helpers.observer.timings.turn.record(began.elapsed());
+            self.helpers.observer.turned(began, self.helpers.pacer.threads_in_use());
             if self.advance_shutdown()? {
                 if let Some(leader) = &mut self.leader {
                     leader.leave(&mut self.engine, self.clock).await;

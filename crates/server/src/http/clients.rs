@@ -83,14 +83,33 @@ pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiRes
     })
 }
 
-fn unknown(number: &str) -> ApiError {
-    let text = format!("no client has the connection {number}: it may have left already");
-    Refusal::new(Code::ClientNotFound, number, text).into()
+fn unknown(client: &str) -> ApiError {
+    let text = format!("no client has the id or name '{client}': it may have left already");
+    Refusal::new(Code::ClientNotFound, client, text).into()
 }
 
-pub(super) async fn show(app: App, Names(number): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
+/// The number of the connection that an operator means. A number is never a name: a client chooses its name, and could take another one's id.
+fn number_of(table: &Table, client: &str) -> ApiResult<u64> {
+    if let Ok(number) = client.parse() {
+        return Ok(number);
+    }
+    let mut numbers = table.clients().filter(|line| line.name() == client).map(|line| line.count.number);
+    match (numbers.next(), numbers.count()) {
+        (None, _) => Err(unknown(client)),
+        (Some(number), 0) => Ok(number),
+        (Some(_), others) => {
+            let text = format!(
+                "{} clients have the name '{client}': write an id from the list of clients",
+                others + 1
+            );
+            Err(ApiError::coded(Code::BadValue, client, text))
+        }
+    }
+}
+
+pub(super) async fn show(app: App, Names(meant): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     let table = app.info.statistics.table();
-    let line = number.parse().ok().and_then(|number| table.client(number)).ok_or_else(|| unknown(&number))?;
+    let line = table.client(number_of(&table, &meant)?).ok_or_else(|| unknown(&meant))?;
     let mut client = json!(row(&table, &alarms(&table), line));
     client["samples"] = json!(line.messages.samples());
     client["links"] = json!(line.count.ends);
@@ -101,12 +120,12 @@ pub(super) async fn show(app: App, Names(number): Names<String>, _: NoParams) ->
 pub(super) async fn close(
     app: App,
     caller: Option<Extension<Caller>>,
-    Names(number): Names<String>,
+    Names(meant): Names<String>,
     _: NoParams,
 ) -> ApiResult<Json<Value>> {
     let by = caller
         .map_or_else(|| "an operator".to_owned(), |Extension(caller)| format!("operator {}", caller.user));
-    let number: u64 = number.parse().map_err(|_| unknown(&number))?;
+    let number = number_of(&app.info.statistics.table(), &meant)?;
     app.admin.ask(ask::close_client(number, by)).await?;
     Ok(Json(json!({ "id": number.to_string() })))
 }

@@ -123,6 +123,9 @@ const BROKER: &[Family<StatusView>] = &[
     ("transactions_in_doubt", false, "XA transactions prepared more than a minute ago", |b| {
         b.in_doubt.into()
     }),
+    ("mqtt_dropped", true, "Messages of QoS 0 that slow clients did not get", |b| {
+        b.mqtt_dropped_total.into()
+    }),
     ("channels", false, "Channels defined", |b| b.channels as i128),
     ("queues", false, "Queues defined", |b| b.queues as i128),
     ("joins", false, "Joins defined", |b| b.joins as i128),
@@ -224,7 +227,7 @@ impl Page {
             details.objects.iter().filter(|object| object.settings.persistent || object.owner == "native");
         let objects = &choice.among(lasting, |object| (&object.channel, object.backlog));
         let interest = &choice.among(details.interest.iter(), |(channel, to)| (channel, to.waiting));
-        let Timings { turn, sync, request, spans_dropped } = &*info.statistics.timings;
+        let Timings { turn, sync, request, spans_dropped, threads } = &*info.statistics.timings;
         let mut page = self;
         page.process(&Process {
             name: &info.name,
@@ -254,6 +257,7 @@ impl Page {
             "Time of the engine for one request of an operator or of the statistics",
             request,
         );
+        page.gauge("threads", "Threads that serve connections now", Some(threads.load(Ordering::Relaxed)));
         page.family("spans_dropped", "counter", "Spans that did not reach the collector");
         page.sample("spans_dropped_total", &[], spans_dropped.load(Ordering::Relaxed));
         page

@@ -21,7 +21,7 @@ use postroad_journal::Lsn;
 use spans::Tracer;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// Figures that the engine loop writes and `/metrics` reads.
@@ -35,6 +35,8 @@ pub(crate) struct Timings {
     pub(crate) request: Histogram,
     /// Spans that did not reach the collector.
     pub(crate) spans_dropped: AtomicU64,
+    /// Threads that served connections at the last turn.
+    pub(crate) threads: AtomicU64,
 }
 
 /// Batches on their way to the disk.
@@ -88,6 +90,12 @@ impl Observer {
             }
         }
         tracer.flush();
+    }
+
+    /// A turn has ended, while so many threads serve connections.
+    pub(crate) fn turned(&self, began: Instant, threads: usize) {
+        self.timings.turn.record(began.elapsed());
+        self.timings.threads.store(threads as u64, Ordering::Relaxed);
     }
 
     /// These effects leave for a connection.

@@ -361,6 +361,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Pacer {
+    /// The first thread, and the further ones that have connections.
+    pub(crate) fn threads_in_use(&self) -> usize {
+        1 + self.threads.in_use().count()
+    }
+
     /// So many effects went to a connection.
     pub(crate) const fn note_effects(&mut self, count: usize) {
         self.effects += count;

@@ -210,6 +210,8 @@ fn a_client_can_be_sent_away() {
     api.backend.publish("jobs", &["a"]);
     api.count(&info, 1_000);
     assert_eq!(api.must("GET /clients/1", Value::Null)["name"], "c");
+    assert_eq!(api.must("GET /clients/c", Value::Null)["id"], "1");
+    assert_eq!(api.refused("DELETE /clients/d", Value::Null), refusal(404, "CLIENT_NOT_FOUND"));
     api.must("DELETE /clients/1", Value::Null);
     assert_eq!(api.refused("DELETE /clients/77", Value::Null), refusal(404, "CLIENT_NOT_FOUND"));
 }
