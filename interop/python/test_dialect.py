@@ -1,6 +1,5 @@
 """Names and headers of ActiveMQ, Artemis and RabbitMQ over STOMP and AMQP: the rows of docs/coming-from/headers.md."""
 
-import pathlib
 import re
 import time
 
@@ -9,18 +8,8 @@ from proton import Terminus
 
 from harness import Coordinator, eventually, proves
 from harness.client import Refused
+from harness.headers import rows
 from harness.stomp import Program
-
-PAGE = (pathlib.Path(__file__).parents[2] / "docs/coming-from/headers.md").read_text(encoding="utf-8")
-
-
-def rows(section, *verdicts):
-    """The first cells of a section's rows with one of these verdicts, without their quotes."""
-    text = PAGE.split(f"\n## {section}\n")[1].split("\n## ")[0]
-    found = re.findall(r"^\| (.+?) \| .+? \| (\w+) \|", text, re.MULTILINE)
-    cells = [cell.replace("`", "") for cell, verdict in found if verdict in verdicts]
-    assert cells, section
-    return cells
 
 
 def in_dialect(make, **options):
@@ -100,17 +89,40 @@ def test_values_without_effect_are_in_the_log_for_each_kind_of_frame(shared):
 
 
 @pytest.mark.parametrize("row", rows("Properties of all protocols", "warning"))
-def test_a_property_that_cannot_be_read_is_in_the_log_once_for_each_connection(make_broker, row):
-    broker, (name, value) = make_broker(auto_create=True), row.split(":")
-    program, sender = Program(broker), broker.connect().sender("unreadable", capability="queue")
-    program.subscribe("/queue/unreadable")
-    Program(broker).send("/queue/unreadable", "readable", **{name: "0"})
+def test_a_property_without_effect_is_in_the_log_once_for_each_connection_and_in_the_answer_of_rest(plain, row):
+    name, _, value = row.partition(":")
+    bad, good = {name: value or "1"}, {name if value else "JMS_own": "0"}
+    program, sender = Program(plain), plain.connect().sender(name, capability="queue")
+    program.subscribe(f"/queue/{name}")
+    Program(plain).send(f"/queue/{name}", "good", **good)
     for _ in range(2):
-        program.send("/queue/unreadable", "stomp", **{name: value})
-        sender.send("amqp", properties={name: value})
-    assert program.take(5) == ["readable", "stomp", "amqp", "stomp", "amqp"]
-    eventually(lambda: warnings(broker, "", name), 2)
+        program.send(f"/queue/{name}", "stomp", **bad)
+        sender.send("amqp", properties=bad)
+    assert program.take(5) == ["good", "stomp", "amqp", "stomp", "amqp"]
+    eventually(lambda: warnings(plain, "", name), 2)
+    answers = [plain.api.must("POST", "messages", body={"to": name, "properties": it}) for it in (bad, good)]
+    assert [[name in warning for warning in answer.get("warnings", [])] for answer in answers] == [[True], []]
     proves("DIA-8")
+
+
+@pytest.mark.parametrize("name", rows("AMQP: properties", "warning"))
+def test_a_group_that_is_only_a_property_is_in_the_log(plain, name):
+    for client, fields in (("grouped", {"group_id": "g"}), ("loose", {})):
+        plain.connect(client + name).sender("groups", capability="queue").send("x", properties={name: "g"}, **fields)
+    eventually(lambda: [warnings(plain, client, name) for client in ("grouped", "loose")], [0, 1])
+
+
+def test_properties_of_ibm_mq_reach_the_consumer_and_none_is_added(plain):
+    properties, client = dict.fromkeys(rows("IBM MQ: properties", "works"), 1), plain.connect()
+    client.sender("ibm", capability="queue").send("x", properties=properties)
+    selector = " AND ".join(f"{name} = 1" for name in properties)
+    assert client.receiver("ibm", credit=1, selector=selector).receive().properties == properties
+
+
+def test_heart_beats_over_stomp_1_0_are_in_the_log(plain):
+    for beats in ("0,0", "5000,0"):
+        Program(plain, "1.0", **{"client-id": f"old-{beats}", "heart-beat": beats})
+    eventually(lambda: [warnings(plain, f"old-{beats}", "heart-beat") for beats in ("0,0", "5000,0")], [0, 1])
 
 
 def test_each_property_that_cannot_be_read_is_named_and_capitals_are_read(make_broker):

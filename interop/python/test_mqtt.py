@@ -68,6 +68,17 @@ def test_programs_and_devices_answer_each_other(broker):
     proves("MQTT-4")
 
 
+def test_a_binary_correlation_id_comes_back_binary_though_it_reads_as_text(broker):
+    broker.queues("BINARY")
+    device, program = Device(broker.mqtt_port, "binary"), broker.connect()
+    device.connect()
+    device.subscribe("cmd/binary")
+    program.sender("cmd/binary", capability="topic").send("ask", reply_to="BINARY", correlation_id=b"\0\0\0\1")
+    asked = device.receive().properties
+    device.publish(asked.ResponseTopic, "answer", 1, CorrelationData=asked.CorrelationData)
+    assert program.receiver("BINARY", credit=1).receive().wire.correlation_id == b"\0\0\0\1"
+
+
 def test_mosquittos_clients_work(broker):
     subscriber = subprocess.Popen(
         ["stdbuf", "-oL", "mosquitto_sub", "-h", "127.0.0.1", "-p", str(broker.mqtt_port), "-t", "a/#", "-q", "2", "-C", "3", "-W", str(PATIENCE_S), "-d"],

@@ -105,6 +105,8 @@ def test_a_limit_of_the_qos_without_the_dialect_is_logged(dotted):
     Program(dotted).send("/topic/limited", "x", persistent="true", **{"ActiveMQ.MQTT.QoS": "0"})
     assert reader.receive().qos == 1
     eventually(lambda: "ActiveMQ.MQTT.QoS, which has no effect here" in dotted.tail(1_000))
+    reader.publish("VirtualTopic/limited", "x", 1)
+    eventually(lambda: bool(re.search("set dialect.*VirtualTopic/limited", dotted.tail(1_000))))
 
 
 def test_the_figures_follow_what_clients_do(make_broker):
@@ -145,6 +147,7 @@ def test_the_figures_count_what_a_slow_client_does_not_get(make_broker):
     reader = device(broker)
     reader.subscribe("$SYS/broker/publish/messages/dropped")
     await_values(reader, {"publish/messages/dropped": "3"})
+    eventually(lambda: broker.metrics()["postroad_mqtt_dropped_total"], 3)
 
 
 def test_the_figures_stay_at_their_broker(make_broker):

@@ -6,6 +6,7 @@ import struct
 import pytest
 
 from harness import eventually, proves
+from harness.headers import rows
 
 CONTROL, STREAM = "SYSTEM.BROKER.CONTROL.QUEUE", "SYSTEM.BROKER.DEFAULT.STREAM"
 LATIN = struct.pack(">2I", 546, 819) + b"MQSTR   "
@@ -120,3 +121,15 @@ def test_report_options_choose_the_answers(program):
     answers = [(each.wire.correlation_id, re.search(rb"MQPSReason (\d+)", bytes(each.body))[1]) for each in program.queue.take(2)]
     assert answers == [("id2", b"3084"), ("own4", b"0")]
     proves("QC-11")
+
+
+@pytest.mark.parametrize("verdict", ["works", "refused"])
+def test_the_options_of_the_manual_are_taken_or_refused(shared, verdict):
+    program = Program(shared, verdict)
+    for number, row in enumerate(rows("IBM MQ: queued commands", verdict)):
+        name, value = row.split(":")
+        command, reason = {"PubOpt": ("Publish", "3084"), "DelOpt": ("DeletePub", "3087")}.get(name, ("RegSub", "3083"))
+        folder = f"<psc><Command>{command}</Command><Topic>row/{number}</Topic><{name}>{value}</{name}></psc>"
+        program.put(rfh2(folder.encode()), reply_to=verdict, correlation_id="own")
+        expected = "<Completion>ok<" if verdict == "works" else f"<Reason>{reason}<"
+        assert expected.encode() in program.body(), row

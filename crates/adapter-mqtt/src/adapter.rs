@@ -39,6 +39,8 @@ pub struct Adapter {
     pub(crate) names: Names,
     /// The log has said that the client seems to need ActiveMQ's dialect.
     has_named_dialect: bool,
+    /// The log has said that a limit of the QoS needs that dialect.
+    has_named_qos: bool,
     /// The client wants no reason strings in acknowledgements.
     pub(crate) is_terse: bool,
     /// Its CONNECT has asked for a session that outlives the connection.
@@ -84,6 +86,7 @@ impl Adapter {
             dialect: Dialect::default(),
             names: Names::default(),
             has_named_dialect: false,
+            has_named_qos: false,
             is_terse: false,
             asked_to_last: false,
             stage: Stage::Fresh,
@@ -129,7 +132,7 @@ impl Adapter {
         if self.names.is_activemq() {
             return highest;
         }
-        if !std::mem::replace(&mut self.has_named_dialect, true) {
+        if !std::mem::replace(&mut self.has_named_qos, true) {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(
                 %peer, %client,

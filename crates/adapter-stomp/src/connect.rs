@@ -51,10 +51,14 @@ impl Beats {
     }
 
     /// Heart-beats that the client can send, and those that it wants: `x,y`.
-    fn agree(&mut self, header: Option<&str>) {
+    fn asked(header: Option<&str>) -> (u64, u64) {
         let numbers = header.and_then(|text| text.split_once(','));
         let number = |text: &str| text.trim().parse::<u64>().unwrap_or(0);
-        let (can, wants) = numbers.map_or((0, 0), |(can, wants)| (number(can), number(wants)));
+        numbers.map_or((0, 0), |(can, wants)| (number(can), number(wants)))
+    }
+
+    fn agree(&mut self, header: Option<&str>) {
+        let (can, wants) = Self::asked(header);
         // Clients are late now and then: twice the time that was agreed.
         self.patience = (can > 0).then(|| can.max(BEAT_MS).saturating_mul(2));
         // As often as the client, at least: over WebSocket a ping goes with each, which a browser answers for a sleeping page.
@@ -91,6 +95,9 @@ impl Adapter {
         if self.client.len() > MAX_NAME {
             self.client.clear();
             return self.fail("bad client-id", "write 1,024 bytes at most", None, commands);
+        }
+        if version == Version::V10 && Beats::asked(frame.header("heart-beat")) != (0, 0) {
+            self.warn_of(("heart-beat", "STOMP 1.0 has no heart-beats: write accept-version:1.2"));
         }
         self.check_values(frame);
         let certified = self.certified.take();

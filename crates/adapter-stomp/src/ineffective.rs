@@ -20,8 +20,8 @@ const CAPACITY: &str =
 const UNUSED: &str = "a queue that first use made ends after [auto_create] delete_after; /temp-queue/NAME ends with its connection";
 const STREAMS: &str = "a channel keeps events, and a named object reads them from a position";
 
-/// Those of RabbitMQ and Artemis. ActiveMQ passes over them, and libraries send them to every broker, so no dialect refuses them.
-const OF_OTHERS: [Advice; 17] = [
+/// Those of RabbitMQ. ActiveMQ passes over them, and libraries send them to every broker, so no dialect refuses them.
+const OF_OTHERS: [Advice; 16] = [
     ("x-dead-letter-exchange", DEAD_LETTERS),
     ("x-dead-letter-routing-key", DEAD_LETTERS),
     ("x-max-length", CAPACITY),
@@ -39,7 +39,6 @@ const OF_OTHERS: [Advice; 17] = [
     ("x-stream-offset", STREAMS),
     ("x-stream-filter", "write a selector"),
     ("x-stream-match-unfiltered", "write a selector"),
-    ("_AMQ_LVQ_NAME", "a channel with publish keys keeps the last event of each key"),
     ("x-single-active-consumer", "write activemq.exclusive:true"),
     ("x-delivery-limit", "give the queue max_delivery_attempts"),
 ];
@@ -135,7 +134,8 @@ impl Adapter {
         }
     }
 
-    fn warn_of(&mut self, (header, advice): Advice) {
+    /// Names a header without effect in the log, once.
+    pub(crate) fn warn_of(&mut self, (header, advice): Advice) {
         if self.warned_of.insert(header) {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");

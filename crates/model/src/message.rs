@@ -3,7 +3,7 @@
 
 use crate::address::Kind;
 use crate::annotations::{self, Delay, Noted};
-use crate::properties::{Asks, delay_of, has_retain_property, of_artemis, unreadable};
+use crate::properties::{Asks, delay_of, has_retain_property, ineffective, of_artemis};
 use crate::refusal::{Code, Refusal};
 use crate::report::ReportOptions;
 use bytes::{Bytes, BytesMut};
@@ -392,8 +392,8 @@ pub struct Incoming {
     pub is_unanswered: bool,
     /// Its sender has named no kind. The queue in `to` is a topic if only a topic has that name (ADR-6).
     pub may_mean_topic: bool,
-    /// Some of its properties are [`unreadable`].
-    pub has_unreadable: bool,
+    /// Some of its properties are [`ineffective`].
+    pub has_ineffective: bool,
 }
 
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
@@ -458,7 +458,7 @@ impl Incoming {
             );
             return Err(Refusal::new(Code::MsgTooBig, "message", text));
         }
-        let Asks { may_retain, asks_for_reports, has_delay, is_of_artemis, has_qos } =
+        let Asks { may_retain, asks_for_reports, has_delay, is_of_artemis, is_doubtful } =
             check_maps(sent, sections, trusted)?;
         let header = match sections.header {
             Some(span) => Header::read(sent, span).map_err(bad_message)?,
@@ -484,9 +484,9 @@ impl Incoming {
         // A neighbour says beside the message which reports are still wanted.
         let asks_for_reports = (asks_for_reports || noted.asks_for_reports) && !trusted;
         let report = if asks_for_reports { ReportOptions::of(&message)? } else { ReportOptions::default() };
-        let has_values = (is_of_artemis || may_retain || has_qos) && !trusted;
+        let is_doubtful = (is_doubtful || may_retain) && !trusted;
         Ok(Self {
-            has_unreadable: has_values && unreadable(&message).next().is_some(),
+            has_ineffective: is_doubtful && ineffective(&message).next().is_some(),
             message,
             durable: header.durable,
             priority: header.priority,

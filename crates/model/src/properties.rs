@@ -20,6 +20,26 @@ const DELIVERY_TIME: &str = "_AMQ_SCHED_DELIVERY";
 const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
 /// The property with which ActiveMQ's clients limit the QoS of deliveries over MQTT.
 const MQTT_QOS: &str = "ActiveMQ.MQTT.QoS";
+/// The beginning of the names of JMS, IBM MQ's among them.
+const JMS_PREFIX: &str = "JMS";
+/// Names of a message's group. The adapters of STOMP and OpenWire, and clients of JMS, put the group into `group-id`.
+const GROUPS: [&str; 2] = ["JMSXGroupID", "_AMQ_GROUP_ID"];
+const CONVERT: &str = "no body is converted: send bytes that the program has encoded";
+/// Properties that have no effect with any value, each with the way to get its effect.
+const WITHOUT_EFFECT: [(&str, &str); 12] = [
+    ("_AMQ_LVQ_NAME", "a channel with publish keys keeps the last event of each key"),
+    ("JMS_IBM_Character_Set", CONVERT),
+    ("JMS_IBM_Encoding", CONVERT),
+    ("JMS_IBM_MQMD_Priority", "set the priority of the producer"),
+    ("JMS_IBM_MQMD_Persistence", "set the delivery mode of the producer"),
+    ("JMS_IBM_MQMD_Expiry", "set the time to live of the producer"),
+    ("JMS_IBM_MQMD_Report", "set JMS_IBM_Report_COA and the like"),
+    ("JMS_IBM_MQMD_MsgId", "set the message-id of AMQP"),
+    ("JMS_IBM_MQMD_CorrelId", "set JMSCorrelationID"),
+    ("JMS_IBM_MQMD_GroupId", "set JMSXGroupID"),
+    ("JMS_IBM_MQMD_ReplyToQ", "set JMSReplyTo"),
+    ("JMS_IBM_MQMD_ReplyToQMgr", "set JMSReplyTo to QUEUE@BROKER"),
+];
 
 /// Application properties of a message that the broker has to read.
 #[derive(Default)]
@@ -29,7 +49,8 @@ pub(crate) struct Asks {
     pub(crate) asks_for_reports: bool,
     pub(crate) has_delay: bool,
     pub(crate) is_of_artemis: bool,
-    pub(crate) has_qos: bool,
+    /// Another one that may be [`ineffective`].
+    pub(crate) is_doubtful: bool,
 }
 
 impl Asks {
@@ -44,7 +65,7 @@ impl Asks {
             }
             asks.is_of_artemis |= key.starts_with(ARTEMIS_PREFIX.as_bytes());
             asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
-            asks.has_qos |= key == MQTT_QOS.as_bytes();
+            asks.is_doubtful |= key == MQTT_QOS.as_bytes() || is_doubtful(key);
             asks.asks_for_reports |=
                 key == report::PROPERTY.as_bytes() || key.starts_with(report::MQ_PREFIX.as_bytes());
         })
@@ -57,16 +78,29 @@ impl Asks {
     }
 }
 
-/// The properties of a message whose values can't be read, each with the values that have an effect. Releases accept such a
-/// message: it gets a warning (DIA-8).
+/// Whether a name is one of [`WITHOUT_EFFECT`] or [`GROUPS`], or is [`DELIVERY_TIME`].
+#[inline]
+fn is_doubtful(key: &[u8]) -> bool {
+    let mut names = WITHOUT_EFFECT.iter().map(|(name, _)| name).chain(&GROUPS).chain([&DELIVERY_TIME]);
+    [JMS_PREFIX, ARTEMIS_PREFIX].iter().any(|it| key.starts_with(it.as_bytes()))
+        && names.any(|name| name.as_bytes() == key)
+}
+
+/// The properties of a message that have no effect, by their names or their values, each with what to do instead. Releases accept
+/// such a message: it gets a warning (DIA-8).
 #[cold]
-pub fn unreadable(message: &Message) -> impl Iterator<Item = (&'static str, &'static str)> {
+pub fn ineffective(message: &Message) -> impl Iterator<Item = (&'static str, &'static str)> {
     let value = |name| message.application_property(name).filter(|value| *value != ValueRef::Null);
     let time = milliseconds(message, DELIVERY_TIME).is_err();
     let qos = value(MQTT_QOS).is_some() && mqtt_qos(message).is_none();
     let retains = RETAINS.into_iter().filter(move |name| value(name).is_some_and(|it| truth(it).is_none()));
-    retains
-        .map(|name| (name, "write true or false, or 1 or 0"))
+    let groups = GROUPS.into_iter().filter(|_| message.group_id().is_none());
+    let groups =
+        groups.map(|name| (name, "set the group-id of AMQP, or JMSXGroupID in a client of JMS or STOMP"));
+    groups
+        .chain(WITHOUT_EFFECT)
+        .filter(move |(name, _)| value(name).is_some())
+        .chain(retains.map(|name| (name, "write true or false, or 1 or 0")))
         .chain(time.then_some((DELIVERY_TIME, "write milliseconds since 1970")))
         .chain(qos.then_some((MQTT_QOS, "write 0, 1 or 2")))
 }

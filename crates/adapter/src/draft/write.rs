@@ -97,7 +97,7 @@ impl Draft {
             report: ReportOptions::default(),
             is_unanswered: false,
             may_mean_topic: false,
-            has_unreadable: false,
+            has_ineffective: false,
         };
         debug_assert_eq!(general, Some(Ok(incoming.clone())));
         incoming

@@ -18,7 +18,7 @@ use postroad_model::address::Options;
 use postroad_model::annotations::Repeat;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::message::{DUPLICATE_ID, Incoming, Message};
-use postroad_model::properties::unreadable;
+use postroad_model::properties::ineffective;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::transit::Transit;
@@ -164,10 +164,10 @@ impl Broker {
             let text = "the queue or channel was deleted: attach again";
             return Err(Refusal::new(Code::Deleted, String::new(), text));
         }
-        if message.has_unreadable
+        if message.has_ineffective
             && let Source::Client(conn) | Source::Transaction(conn) = source
         {
-            self.warn_of_unreadable(conn, &message.message);
+            self.warn_of_ineffective(conn, &message.message);
         }
         if let Some(id) = message.message_id.as_mut().filter(|id| id.starts_with(DUPLICATE_ID)) {
             complete_duplicate_id(id, &placed);
@@ -193,9 +193,9 @@ impl Broker {
 
     /// Names each property without effect in the log, once for each connection (DIA-8).
     #[cold]
-    fn warn_of_unreadable(&mut self, conn: ConnId, message: &Message) {
+    fn warn_of_ineffective(&mut self, conn: ConnId, message: &Message) {
         let Some(conn) = self.clients.conns.get_mut(&conn) else { return };
-        for (header, advice) in unreadable(message) {
+        for (header, advice) in ineffective(message) {
             if conn.is_first_warning(header) {
                 let (peer, client) = (&conn.client.address, &conn.client.id);
                 tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");

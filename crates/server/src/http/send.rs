@@ -4,12 +4,15 @@ use super::App;
 use super::body::{JsonBody, NoParams, Noted};
 use super::errors::{ApiError, ApiResult};
 use super::settings::merge;
+use super::warnings;
 use axum::{Extension, Json};
 use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties};
 use postroad_amqp_codec::{Encode, Map, Value as AmqpValue};
 use postroad_api::ask;
 use postroad_model::fields::Members;
+use postroad_model::message::Incoming;
+use postroad_model::properties::ineffective;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -52,6 +55,9 @@ pub(super) async fn send(
     }
     let address = sent.to.clone();
     let message = Bytes::from(encoded(sent, properties)?);
+    for (name, advice) in ineffective(&Incoming::parse_owned(&message)?.message) {
+        warnings::warn(&format!("the property '{name}' has no effect: {advice}"));
+    }
     let user = caller.map(|Extension(caller)| caller.user);
     app.admin.ask(ask::send(address.clone(), message, user)).await?;
     // The content of messages must not appear in the log.

@@ -1,0 +1,15 @@
+"""The tables of docs/coming-from/headers.md, of which tests are made."""
+
+import pathlib
+import re
+
+PAGE = (pathlib.Path(__file__).parents[3] / "docs/coming-from/headers.md").read_text(encoding="utf-8")
+
+
+def rows(section, *verdicts):
+    """The entries in the first cells of a section's rows with one of these verdicts, without their quotes."""
+    text = PAGE.split(f"\n## {section}\n")[1].split("\n## ")[0]
+    found = re.findall(r"^\| (.+?) \| .+? \| (\w+) \|", text, re.MULTILINE)
+    cells = [entry.replace("`", "") for cell, verdict in found if verdict in verdicts for entry in cell.split("`, `")]
+    assert cells, section
+    return cells
