@@ -86,6 +86,10 @@ pub(super) const LINKS_FROM: u64 = 1_000_000;
 
 /// One link, whose effects keep their order.
 type Lane = (u64, u32);
+/// All that a replay depends on.
+type Replayed = (Now, usize, Vec<Vec<u8>>);
+/// The digest of an engine, and the names of its stores.
+type Held = (u64, Vec<(Arc<str>, StoreKey)>);
 
 pub(super) struct Broker {
     pub engine: Engine,
@@ -117,7 +121,9 @@ pub(super) struct Broker {
     pub linked: VecDeque<Effect>,
     /// Everything that came out, in order, to compare two runs.
     pub seen_steps: Vec<(Step, Vec<u8>)>,
-    pub seen_effects: Vec<String>,
+    pub seen_effects: Vec<(Step, Effect)>,
+    /// The time, the length of the journal and the snapshot of the last replay since the start, and its result.
+    replayed: Option<(Replayed, Held)>,
     /// Pieces of work that one call does.
     pub pieces: usize,
     /// Each store rests as soon as it can. Nothing that can be seen may change by it.
@@ -175,6 +181,7 @@ impl Broker {
             linked: VecDeque::new(),
             seen_steps: Vec::new(),
             seen_effects: Vec::new(),
+            replayed: None,
             pieces: 1,
             rests: true,
             until_rest: 0,
@@ -214,8 +221,13 @@ impl Broker {
         let mut snapshot = Vec::new();
         self.engine.snapshot(&mut |piece| snapshot.push(piece.to_vec()));
         let held = (self.digest(), names(&self.engine));
-        assert_eq!(state(&self.synced), held, "replay of the journal");
-        assert_eq!(state(&snapshot), held, "replay of a snapshot");
+        let present = ((self.now, self.synced.len(), snapshot), held);
+        if self.replayed.as_ref() != Some(&present) {
+            let ((.., snapshot), held) = &present;
+            assert_eq!(&state(&self.synced), held, "replay of the journal");
+            assert_eq!(&state(snapshot), held, "replay of a snapshot");
+            self.replayed = Some(present);
+        }
     }
 
     /// The digest of what is durable.
@@ -256,7 +268,7 @@ impl Broker {
 
     fn start_with(&mut self, engine: Engine) {
         self.starts += 1;
-        self.engine = engine;
+        (self.engine, self.replayed) = (engine, None);
         self.unsynced.clear();
         self.held.clear();
         self.durable = Step(0);
@@ -382,7 +394,7 @@ impl Broker {
         }
         for (after, effect) in out.effects {
             if !matches!(effect, Effect::Load { .. }) {
-                self.seen_effects.push(format!("{after:?} {effect:?}"));
+                self.seen_effects.push((after, effect.clone()));
             }
             self.held.entry(lane(&effect)).or_default().push_back((after, effect));
         }

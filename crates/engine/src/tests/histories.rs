@@ -323,7 +323,7 @@ proptest! {
     fn a_second_run_gives_the_same_effects(ops in prop::collection::vec(op(), 1..60), pieces in 2..50usize) {
         let (one, two) = (history(&ops, 1, 1 << 30), history(&ops, pieces, 1 << 30));
         prop_assert_eq!(&one.seen_steps, &two.seen_steps);
-        prop_assert_eq!(&one.seen_effects, &two.seen_effects);
+        prop_assert_eq!(format!("{:?}", one.seen_effects), format!("{:?}", two.seen_effects));
         prop_assert_eq!(one.digest(), two.digest());
     }
 }

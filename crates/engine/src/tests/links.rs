@@ -458,8 +458,11 @@ fn a_join_that_is_deleted_and_made_again_begins_anew_at_the_neighbour() {
         assert_eq!(flows(&net), usize::from(is_cut));
     }
     // A flow that is attached again for lost numbers would have been detached before.
-    let again = net.brokers[0].seen_effects.iter().find(|effect| effect.contains("forget: false"));
-    assert_eq!(again, None);
+    let again = net.brokers[0]
+        .seen_effects
+        .iter()
+        .find(|(_, effect)| matches!(effect, crate::Effect::DetachFlow { forget: false, .. }));
+    assert!(again.is_none(), "{again:?}");
 }
 
 #[test]
