@@ -234,9 +234,6 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let queue = store.expect_queue();
         let Some(first) = queue.ready.first() else { return Found::Nothing };
-        if queue.routes.compete && !only_here && !queue.is_exclusive() {
-            return hooks::choose_among_all(self, key, tries);
-        }
         let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
         let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.is_exclusive());
         let shared = queue.routes.owners.as_ref().map(|_| &self.storage.state);
@@ -255,11 +252,17 @@ impl Broker {
                 found => found,
             };
         }
-        for ring in queue.rings.in_turn() {
+        // Routes that compete have the priority 0, so consumers above it are asked before them.
+        let compete = queue.routes.compete && !only_here && !queue.is_exclusive();
+        let before_routes = if compete { queue.rings.priorities_above(0) } else { usize::MAX };
+        for ring in queue.rings.in_turn().take(before_routes) {
             let best = best_of(ring, &offer, &mut self.clients.consumers, tries, first);
             if !matches!(best, Found::Nothing) || *tries == 0 {
                 return best;
             }
+        }
+        if compete {
+            return hooks::choose_among_all(self, key, tries);
         }
         // Mostly no other broker has consumers for it.
         if only_here || queue.routes.are_closed() {

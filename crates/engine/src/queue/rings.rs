@@ -162,6 +162,11 @@ impl Rings {
         Some((Turn { priority, number }, ring, consumer))
     }
 
+    /// How many of the consumers' priorities are higher than this one.
+    pub(crate) fn priorities_above(&self, priority: i32) -> usize {
+        self.rings.range(..Reverse(priority)).count()
+    }
+
     /// For each priority, highest first, the consumers with window in the order of their turns.
     pub(crate) fn in_turn(
         &self,

@@ -445,3 +445,18 @@ fn consumers_that_select_far_apart_are_served_though_the_cache_holds_the_message
     });
     assert_eq!(served, [("aa", 4), ("bc", 4), ("ab", 4), ("ba", 4)]);
 }
+
+#[test]
+fn no_route_overtakes_a_preferred_consumer_while_another_one_waits_for_the_disk() {
+    let mut net = Network::new(&["a", "b"]);
+    net.brokers[0].engine.broker.storage.state.settings.cache = 0;
+    net.link(0, "b", 1, LinkSettings { hop_priority: false, ..LinkSettings::default() });
+    play(&mut net, "ab: queue q\npass 2\na: publish q 1{mem} 2");
+    net.brokers[0].slow = true;
+    play(
+        &mut net,
+        "a: consume first q priority=5 selector=\"k = 1\"; consume second q priority=1\nb: consume far q",
+    );
+    net.brokers[0].slow = false;
+    play(&mut net, "pass 1\na: got second = 1 2");
+}
