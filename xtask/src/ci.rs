@@ -71,6 +71,7 @@ const LONG: Lane = &[
     stage("many queues", interop::many_queues),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),
     stage("long soaks", soak::long),
+    stage("twins", |_, report| sim::twins(report)),
     stage("simulator", |_, report| sim::long(report)),
 ];
 

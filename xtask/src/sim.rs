@@ -27,6 +27,13 @@ pub(crate) fn long(report: &mut Report) -> Result<(), String> {
     report.suite("a thousand brokers", Runner::Cargo, Command::new("cargo").args(test))
 }
 
+/// 10,000 histories of queues and 2,500 of topics, each on one broker and on a random network.
+pub(crate) fn twins(report: &mut Report) -> Result<(), String> {
+    let test =
+        ["test", "--quiet", "--release", "--locked", "--package", "postroad-engine", "--lib", "tests::twin"];
+    report.suite("twins", Runner::Cargo, Command::new("cargo").args(test).env("POSTROAD_CASES_FACTOR", "500"))
+}
+
 /// Runs the simulator with these arguments; true if no promise was broken.
 pub(crate) fn run(arguments: &[String]) -> Result<bool, String> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| String::from("cargo"));

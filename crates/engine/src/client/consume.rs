@@ -503,8 +503,8 @@ impl Broker {
             let turn = state.rings.attach(key, priority);
             if let Some(consumer) = self.clients.consumers.get_mut(key) {
                 consumer.turn = Some(turn);
-                consumer.since =
-                    state.routes.owners.as_ref().map_or(0, |it| it.latest_attach.saturating_add(1)).max(now);
+                let state = &self.storage.state;
+                consumer.since = state.links.contests.time_of_attach(&state.stores[queue].name, now);
             }
             demand::note_demand(&mut self.storage, queue);
         }

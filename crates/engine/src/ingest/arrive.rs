@@ -109,12 +109,9 @@ impl Broker {
             return refusal.into();
         }
         let store = &self.storage.state.stores[target];
-        let (durable, remembered) = (store.keeps_on_disk(parcel.durable), store.remembers_on_disk());
         let needed = self.storage.state.is_needed(store);
-        if let (Some(origin), true) = (origin, remembered && !(durable && needed)) {
-            // A parcel that is not stored on disk here must not be taken again all the same (DUP-5).
-            let at = self.storage.state.now.wall;
-            self.storage.record(Record::OriginTaken { store: target, origin, at }, true);
+        if !(needed && store.keeps_on_disk(parcel.durable)) {
+            self.storage.remember_unwritten(target, origin);
         }
         if origin.is_none() {
             self.storage.prove_identity(target);
@@ -124,6 +121,13 @@ impl Broker {
 }
 
 impl Storage {
+    /// Writes the origin of a parcel that is not written itself: it must not be taken again all the same (DUP-5).
+    pub(crate) fn remember_unwritten(&mut self, target: StoreKey, origin: Option<Origin>) {
+        if let Some(origin) = origin.filter(|_| self.state.stores[target].remembers_on_disk()) {
+            self.record(Record::OriginTaken { store: target, origin, at: self.state.now.wall }, true);
+        }
+    }
+
     /// A copy of what the store has: not stored, but archived (ARC-3), and it may raise the hops left (HOP-6).
     fn arrive_again(&mut self, target: StoreKey, parcel: &StoredEvent, origin: Origin) -> Arrival {
         let store = &self.state.stores[target];

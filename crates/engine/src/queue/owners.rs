@@ -76,8 +76,6 @@ impl Sub for Keys {
 #[derive(Debug, Default)]
 pub(crate) struct Owners {
     pub(crate) known: Known,
-    /// The highest time of attach that another broker has told. A new consumer here is younger, whatever the clocks say.
-    pub(crate) latest_attach: u64,
     /// Dispatch only looks at the state, hence the cell.
     pub(crate) wishes: RefCell<Wishes>,
 }

@@ -264,3 +264,38 @@ fn nothing_is_remembered_of_the_owners_of_a_deleted_queue() {
         assert!(!contests.contains("\"q"), "{contests}");
     }
 }
+
+#[test]
+fn a_consumer_that_makes_its_queue_by_first_use_is_the_younger_one_whatever_the_clocks_say() {
+    let mut net = linked(&[(0, 1)]);
+    net.brokers[0].set_clock(|wall| wall + 60_000);
+    let settings = &mut net.brokers[1].engine.broker.storage.state.settings;
+    settings.auto_create_queues = vec![">".into()];
+    settings.defaults.queue.exclusive = true;
+    play(
+        &mut net,
+        "a: queue jobs exclusive=true; consume A jobs
+         pass 2
+         b: consume B jobs
+         pass 2
+         a: publish jobs 1; got A = 1",
+    );
+}
+
+#[test]
+fn a_claim_that_ends_while_messages_go_home_leaves_their_order() {
+    let mut net = linked(&[(0, 1)]);
+    net.brokers[1].engine.broker.storage.state.settings.cache = 0;
+    play(
+        &mut net,
+        "ab: queue jobs exclusive=true
+         b: consume B jobs credit=0
+         a: publish jobs 1{mem} 2 3
+         b: stored jobs = 1..3; close B",
+    );
+    // Only the first message goes home: the others must be read.
+    net.brokers[1].slow = true;
+    play(&mut net, "a: consume A jobs credit=0\na: stored jobs = 1; close A");
+    net.brokers[1].slow = false;
+    play(&mut net, "b: consume B2 jobs\npass 2\nb: got B2 = 1..3");
+}

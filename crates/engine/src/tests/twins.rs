@@ -24,7 +24,7 @@ const SITES: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Deed {
-    /// `count` messages with one message-id or group, each of which fails `failures` times.
+    /// `count` messages with one message-id or group, each of which fails `failures` times. A third of the sends are not persistent.
     Send { site: usize, queue: usize, count: usize, name: u8, failures: u32 },
     /// A consumer attaches. It takes so many messages, and then hangs.
     Attach { site: usize, queue: usize, credit: u64 },
@@ -133,9 +133,12 @@ impl World {
             Deed::Send { site, queue, count, name, failures } => {
                 let (first, last) = (self.sent.len(), self.sent.len() + count - 1);
                 let facts = ["".into(), format!("id=m{name}"), "".into(), format!("group=g{name}")];
+                // A persistent message is no twin of one that a crash may lose, so a message-id has one kind.
+                let is_fleeting = if queue == ONCE { name == 2 } else { count % 3 == 2 };
+                let kept = if is_fleeting { ",mem" } else { "" };
                 perform(
                     self.at(site),
-                    &format!("publish {} {first}..{last}{{{}}}", QUEUES[queue].0, facts[queue]),
+                    &format!("publish {} {first}..{last}{{{}{kept}}}", QUEUES[queue].0, facts[queue]),
                 );
                 let failures = if queue == ONCE { 0 } else { failures };
                 self.sent.resize_with(last + 1, || Sent {

@@ -78,6 +78,12 @@ impl Contests {
         !self.waiting.is_empty()
     }
 
+    /// The time of attach of a queue's new consumer. It is younger than those of other brokers, whatever the clocks say.
+    pub(crate) fn time_of_attach(&self, queue: &str, now: u64) -> u64 {
+        let others = self.all.get(queue).into_iter().flat_map(|contest| contest.others.values());
+        others.map(|(it, _)| it.latest_attach.saturating_add(1)).fold(now, u64::max)
+    }
+
     /// The messages of a queue that go home.
     pub(super) fn sweep_of(&mut self, queue: &str) -> Option<&mut Sweep> {
         self.all.get_mut(queue).map(|contest| &mut contest.sweep)
@@ -458,8 +464,6 @@ impl Contest {
         };
         let queue = broker.storage.state.stores[key].expect_queue_mut();
         let owners = queue.routes.owners.get_or_insert_default();
-        let attaches = self.others.values().map(|(it, _)| it.latest_attach);
-        owners.latest_attach = attaches.max().unwrap_or(0);
         if owners.known != known {
             owners.known = known;
             dispatch_again(broker, key);

@@ -207,9 +207,15 @@ pub(crate) fn take_back(
     if durable {
         state.check_disk(&store.name)?;
     }
-    let (facts, extra) = (Facts::of(event), Some(Arc::new(extra)));
-    let Some(id) = place else {
+    let facts = Facts::of(event);
+    if place.is_none() {
         broker.admit(key, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts))?;
+    }
+    if !durable {
+        broker.storage.remember_unwritten(key, extra.origin);
+    }
+    let extra = Some(Arc::new(extra));
+    let Some(id) = place else {
         let id = broker.store_event(key, event.body, &facts, extra);
         receive::keep_tries(&mut broker.storage, key, id, tries);
         return Ok(());
