@@ -112,9 +112,11 @@ impl Pace {
 }
 
 impl Queue {
-    /// Whether one consumer gets all messages: the queue says so (QU-3), or a consumer (OW-6).
+    /// Whether one consumer gets all messages: the queue says so (QU-3), a consumer (OW-6), or the queue of another broker (NET-1301).
     pub(crate) fn is_exclusive(&self) -> bool {
-        self.settings.exclusive || self.rings.has_exclusive()
+        self.settings.exclusive
+            || self.rings.has_exclusive()
+            || self.routes.owners.as_ref().is_some_and(|it| it.known.inherits_exclusive)
     }
 
     /// An empty queue.

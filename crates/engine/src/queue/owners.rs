@@ -87,6 +87,8 @@ pub(crate) struct Known {
     pub(crate) circle: BTreeSet<BrokerId>,
     /// One of them has a consumer that wants all messages, or had one a moment ago.
     pub(crate) is_exclusive: bool,
+    /// Nobody has defined the queue here, and it has the setting `exclusive` at one of them.
+    pub(crate) inherits_exclusive: bool,
     /// The consumer for which this broker owns the whole queue.
     pub(crate) active: Option<ConsumerKey>,
     pub(crate) own: Keys,

@@ -299,3 +299,41 @@ fn a_claim_that_ends_while_messages_go_home_leaves_their_order() {
     net.brokers[1].slow = false;
     play(&mut net, "b: consume B2 jobs\npass 2\nb: got B2 = 1..3");
 }
+
+/// A line in which only `a` defines the exclusive queue `jobs`.
+fn defined_at_one_end() -> Network {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    for broker in &mut net.brokers {
+        broker.engine.broker.storage.state.settings.auto_create_queues = vec![">".into()];
+    }
+    play(&mut net, "a: queue jobs exclusive=true");
+    net
+}
+
+#[test]
+fn a_queue_that_first_use_makes_is_exclusive_as_the_defined_one_is() {
+    for (first, next) in
+        ["a", "b", "c"].into_iter().flat_map(|first| ["a", "b", "c"].map(|next| (first, next)))
+    {
+        let begin =
+            format!("{first}: consume F jobs credit=3\na: publish jobs 1..8\n{first}: got F = 1..3; ack F 1");
+        let waits =
+            format!("{next}: consume N jobs\na: publish jobs 9\npass 3\n{next}: got N =\n{first}: close F");
+        let comes_later = format!("{first}: close F\npass 9\na: publish jobs 9\n{next}: consume N jobs");
+        for change in [waits, comes_later] {
+            play(&mut defined_at_one_end(), &format!("{begin}\n{change}\npass 2\n{next}: got N = 2..9"));
+        }
+    }
+}
+
+#[test]
+fn a_queue_is_not_exclusive_if_it_is_defined_or_no_broker_has_the_setting_any_more() {
+    for change in ["c: delete jobs; queue jobs", "a: delete jobs; queue jobs"] {
+        let consumers =
+            "c: consume C jobs; consume D jobs\npass 2\nc: publish jobs 1 2; got C = 1; got D = 2";
+        play(
+            &mut defined_at_one_end(),
+            &format!("c: consume F jobs\nc: close F\npass 90\n{change}\n{consumers}"),
+        );
+    }
+}

@@ -15,7 +15,9 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, StoreKey};
+use postroad_record::MadeBy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -178,6 +180,8 @@ struct Here {
     rank: Option<Rank>,
     /// The time of attach of the youngest consumer, if the queue is exclusive.
     latest_attach: u64,
+    /// It has the setting `exclusive`, and is no subscription's, whose settings are the same everywhere.
+    is_exclusive: bool,
     /// The groups that its consumers have.
     groups: Keys,
     /// Messages of other brokers lie here, and no consumer takes them. A new owner must not overtake them.
@@ -203,6 +207,7 @@ fn look_at(broker: &Broker, key: StoreKey) -> Here {
         first: first.map(|(_, consumer)| consumer),
         rank,
         latest_attach: attaches.max().unwrap_or(0),
+        is_exclusive: queue.settings.exclusive && topics_of_queue(&store.name).is_none(),
         groups: queue.groups.buckets().collect(),
         has_leftovers: first.is_none() && !store.came_from.is_empty(),
         takers: queue.routes.consuming().map(|there| there.broker).collect(),
@@ -253,7 +258,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     contest.claim_and_answer(broker, (name, key), &circle, wanted);
     key.into_iter().for_each(|key| contest.tell_dispatch(broker, key, &circle, &here));
     let links = &mut broker.storage.state.links;
-    let said = Some(&contest.own).filter(|said| here.has_leftovers || **said != Statement::default());
+    let said = Some(&contest.own).filter(|said| **said != Statement::default());
     if let Some(network) = links.network.as_mut().filter(|_| said.is_some() || contest.is_published) {
         statement::publish(network, name, said, now);
     }
@@ -313,6 +318,10 @@ impl Contest {
         self.left_at = left_at.filter(|at| here.first.is_none() && now < at + LEFT_MS);
         self.own.has_left = self.left_at.is_some();
         (self.own.rank, self.own.latest_attach) = (here.rank, here.latest_attach);
+        self.own.has_leftovers = here.has_leftovers;
+        let is_used_elsewhere =
+            !here.takers.is_empty() || self.others.values().any(|(it, _)| it.has_leftovers);
+        self.own.is_exclusive = here.is_exclusive && is_used_elsewhere;
     }
 
     /// Gives up the keys that this broker can't serve, or that another one owns with a better right after a partition.
@@ -454,7 +463,10 @@ impl Contest {
             .iter()
             .map(|(broker, (it, _))| (*broker, it.owns))
             .filter(|(_, keys)| !keys.is_empty());
+        let is_undefined =
+            matches!(broker.storage.state.stores[key].made_by, MadeBy::FirstUse | MadeBy::Transit);
         let known = Known {
+            inherits_exclusive: is_undefined && self.others.values().any(|(it, _)| it.is_exclusive),
             circle: circle.clone(),
             is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some()
                 || self.is_deserted(here),
@@ -465,7 +477,11 @@ impl Contest {
         let queue = broker.storage.state.stores[key].expect_queue_mut();
         let owners = queue.routes.owners.get_or_insert_default();
         if owners.known != known {
+            let changes_rank = owners.known.inherits_exclusive != known.inherits_exclusive;
             owners.known = known;
+            if changes_rank {
+                review_soon(&mut broker.storage, key);
+            }
             dispatch_again(broker, key);
         }
     }

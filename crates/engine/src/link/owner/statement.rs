@@ -22,6 +22,10 @@ pub(super) struct Statement {
     pub(super) latest_attach: u64,
     /// Its last consumer was exclusive, and has just left. Its demand lasts a moment longer, and must draw no messages.
     pub(super) has_left: bool,
+    /// Messages of other brokers lie there, and no consumer takes them.
+    pub(super) has_leftovers: bool,
+    /// Its queue has the setting `exclusive`. It says so while another broker has consumers or leftovers.
+    pub(super) is_exclusive: bool,
     pub(super) owns: Keys,
     pub(super) claim: Option<Claim>,
     /// Groups that it asks other brokers to claim.
