@@ -237,6 +237,7 @@ def test_headers_of_stomp(plain, row):
 AMQP = {
     "_AMQ_DUPL_ID": ({}, [{"_AMQ_DUPL_ID": name} for name in "aab"], [0, 2]),
     "_AMQ_SCHED_DELIVERY": ({}, [{"_AMQ_SCHED_DELIVERY": int(time.time() + 86_400) * 1_000}, {}], [1]),
+    "AMQ_SCHEDULED_TIME": ({}, [{"AMQ_SCHEDULED_TIME": int(time.time() + 86_400) * 1_000}, {}], [1]),
     "AMQ_SCHEDULED_REPEAT": ({}, [{"AMQ_SCHEDULED_REPEAT": 2, "AMQ_SCHEDULED_PERIOD": 10}], [0, 0, 0]),
     "convert_string_expressions:": ({"selector": "convert_string_expressions:n > 5"}, [{"n": "5"}, {"n": "10"}], [1]),
     "durable source": ({"durable": True}, [{}], [0]),

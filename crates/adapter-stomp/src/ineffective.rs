@@ -55,6 +55,12 @@ const fn truth(name: &'static str) -> (Advice, IsRead) {
     ((name, "write true or false"), |_, value| is_one_of(["true", "false"], value))
 }
 
+const fn time_to_live(name: &'static str) -> (Advice, IsRead) {
+    ((name, "write milliseconds from 1; with 0 the message never expires"), |_, value| {
+        value.trim().parse() != Ok(0_u64)
+    })
+}
+
 const fn routing_type(name: &'static str) -> (Advice, IsRead) {
     let advice = "write ANYCAST or MULTICAST; with /queue/ or /topic/ before the name, that decides";
     ((name, advice), |frame, value| {
@@ -66,7 +72,7 @@ const fn routing_type(name: &'static str) -> (Advice, IsRead) {
 }
 
 /// Headers that work, and of which releases accept values without effect.
-const OF_VALUES: [(Advice, IsRead); 18] = [
+const OF_VALUES: [(Advice, IsRead); 19] = [
     truth("persistent"),
     truth("browser"),
     truth("durable"),
@@ -83,9 +89,8 @@ const OF_VALUES: [(Advice, IsRead); 18] = [
     (("amq-msg-type", "write text or bytes"), |_, value| is_one_of(["text", "bytes"], value)),
     (("JMSXGroupSeq", "write a whole number"), |_, value| value.parse::<i32>().is_ok()),
     (("expires", "write milliseconds since 1970, or 0 for never"), |_, value| !value.trim().starts_with('-')),
-    (("expiration", "write milliseconds from 1; with 0 the message never expires"), |_, value| {
-        value.trim().parse() != Ok(0_u64)
-    }),
+    time_to_live("expiration"),
+    time_to_live("ttl"),
     (("heart-beat", "write two numbers of milliseconds, as in 10000,10000"), |_, value| {
         value
             .split_once(',')
@@ -100,7 +105,7 @@ fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
         _ if crate::arguments::has(frame, name, value) => false,
         "activemq.maximumPendingMessageLimit" => !matches!(value, "0" | "-1"),
         "transformation" => value != "jms-byte",
-        "x-queue-type" => value == "stream",
+        "x-queue-type" => !matches!(value, "classic" | "quorum"),
         "x-stream-offset" => value != "next",
         "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(),
         "x-single-active-consumer" => !value.eq_ignore_ascii_case("false"),

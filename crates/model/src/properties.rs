@@ -14,8 +14,8 @@ pub(crate) const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 pub(crate) const REPEATS: [&str; 3] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON"];
 /// The beginning of the names of Artemis' properties.
 const ARTEMIS_PREFIX: &str = "_AMQ_";
-/// The property with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
-const DELIVERY_TIME: &str = "_AMQ_SCHED_DELIVERY";
+/// Properties with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
+const DELIVERY_TIMES: [&str; 2] = ["_AMQ_SCHED_DELIVERY", "AMQ_SCHEDULED_TIME"];
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
 const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
 /// The property with which ActiveMQ's clients limit the QoS of deliveries over MQTT.
@@ -26,7 +26,8 @@ const JMS_PREFIX: &str = "JMS";
 const GROUPS: [&str; 2] = ["JMSXGroupID", "_AMQ_GROUP_ID"];
 const CONVERT: &str = "no body is converted: send bytes that the program has encoded";
 /// Properties that have no effect with any value, each with the way to get its effect.
-const WITHOUT_EFFECT: [(&str, &str); 12] = [
+const WITHOUT_EFFECT: [(&str, &str); 13] = [
+    ("x-delay", "write AMQ_SCHEDULED_DELAY"),
     ("_AMQ_LVQ_NAME", "a channel with publish keys keeps the last event of each key"),
     ("JMS_IBM_Character_Set", CONVERT),
     ("JMS_IBM_Encoding", CONVERT),
@@ -62,6 +63,7 @@ impl Asks {
             if key.starts_with(SCHEDULE_PREFIX.as_bytes()) {
                 repeats = repeats.or_else(|| REPEATS.into_iter().find(|name| name.as_bytes() == key));
                 asks.has_delay |= key == DELAY.as_bytes();
+                asks.is_of_artemis |= DELIVERY_TIMES.iter().any(|name| name.as_bytes() == key);
             }
             asks.is_of_artemis |= key.starts_with(ARTEMIS_PREFIX.as_bytes());
             asks.may_retain |= RETAINS.iter().any(|name| name.as_bytes() == key);
@@ -78,11 +80,11 @@ impl Asks {
     }
 }
 
-/// Whether a name is one of [`WITHOUT_EFFECT`] or [`GROUPS`], or is [`DELIVERY_TIME`].
+/// Whether a name is one of [`WITHOUT_EFFECT`], [`GROUPS`] or [`DELIVERY_TIMES`].
 #[inline]
 fn is_doubtful(key: &[u8]) -> bool {
-    let mut names = WITHOUT_EFFECT.iter().map(|(name, _)| name).chain(&GROUPS).chain([&DELIVERY_TIME]);
-    [JMS_PREFIX, ARTEMIS_PREFIX].iter().any(|it| key.starts_with(it.as_bytes()))
+    let mut names = WITHOUT_EFFECT.iter().map(|(name, _)| name).chain(&GROUPS).chain(&DELIVERY_TIMES);
+    [JMS_PREFIX, ARTEMIS_PREFIX, SCHEDULE_PREFIX, "x-"].iter().any(|it| key.starts_with(it.as_bytes()))
         && names.any(|name| name.as_bytes() == key)
 }
 
@@ -91,7 +93,7 @@ fn is_doubtful(key: &[u8]) -> bool {
 #[cold]
 pub fn ineffective(message: &Message) -> impl Iterator<Item = (&'static str, &'static str)> {
     let value = |name| message.application_property(name).filter(|value| *value != ValueRef::Null);
-    let time = milliseconds(message, DELIVERY_TIME).is_err();
+    let times = DELIVERY_TIMES.into_iter().filter(|name| milliseconds(message, name).is_err());
     let qos = value(MQTT_QOS).is_some() && mqtt_qos(message).is_none();
     let retains = RETAINS.into_iter().filter(move |name| value(name).is_some_and(|it| truth(it).is_none()));
     let groups = GROUPS.into_iter().filter(|_| message.group_id().is_none());
@@ -101,7 +103,7 @@ pub fn ineffective(message: &Message) -> impl Iterator<Item = (&'static str, &'s
         .chain(WITHOUT_EFFECT)
         .filter(move |(name, _)| value(name).is_some())
         .chain(retains.map(|name| (name, "write true or false, or 1 or 0")))
-        .chain(time.then_some((DELIVERY_TIME, "write milliseconds since 1970")))
+        .chain(times.map(|name| (name, "write milliseconds since 1970")))
         .chain(qos.then_some((MQTT_QOS, "write 0, 1 or 2")))
 }
 
@@ -152,6 +154,6 @@ pub(crate) fn of_artemis(message: &Message) -> (Option<String>, Option<Delay>) {
     let id = message.application_property(DUPLICATE_ID.trim_end_matches('='));
     let id = id.filter(|id| !matches!(id, ValueRef::Null | ValueRef::Text("")));
     // A value that is no time is an ordinary property.
-    let time = milliseconds(message, DELIVERY_TIME).ok().flatten();
+    let time = DELIVERY_TIMES.into_iter().find_map(|name| milliseconds(message, name).ok().flatten());
     (id.map(|id| format!("{DUPLICATE_ID}{}", id_key(id))), time.map(Delay::Until))
 }

@@ -29,12 +29,12 @@ enum Verb {
     /// Show one, with everything that it sends to and takes from
     #[command(visible_alias = "info")]
     Show {
-        /// Its id in the list, or a name that no other client has
+        /// Its id in the list, or a name that no other client has. A number is always an id
         id: String,
     },
     /// Close its connection. What it holds goes to others; it may come back
     Close {
-        /// Its id in the list, or a name that no other client has
+        /// Its id in the list, or a name that no other client has. A number is always an id
         id: String,
     },
 }

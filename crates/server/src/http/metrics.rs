@@ -123,7 +123,7 @@ const BROKER: &[Family<StatusView>] = &[
     ("transactions_in_doubt", false, "XA transactions prepared more than a minute ago", |b| {
         b.in_doubt.into()
     }),
-    ("mqtt_dropped", true, "Messages of QoS 0 that slow clients did not get", |b| {
+    ("mqtt_dropped", true, "Messages of QoS 0 left out because too many waited for a client", |b| {
         b.mqtt_dropped_total.into()
     }),
     ("channels", false, "Channels defined", |b| b.channels as i128),
