@@ -327,13 +327,19 @@ fn a_queue_that_first_use_makes_is_exclusive_as_the_defined_one_is() {
 }
 
 #[test]
-fn a_queue_is_not_exclusive_if_it_is_defined_or_no_broker_has_the_setting_any_more() {
-    for change in ["c: delete jobs; queue jobs", "a: delete jobs; queue jobs"] {
-        let consumers =
-            "c: consume C jobs; consume D jobs\npass 2\nc: publish jobs 1 2; got C = 1; got D = 2";
-        play(
-            &mut defined_at_one_end(),
-            &format!("c: consume F jobs\nc: close F\npass 90\n{change}\n{consumers}"),
-        );
-    }
+fn a_queue_that_is_defined_without_the_setting_shares_its_messages() {
+    play(
+        &mut defined_at_one_end(),
+        "c: queue jobs; consume C jobs; consume D jobs\npass 2\nc: publish jobs 1 2; got C = 1; got D = 2",
+    );
+}
+
+#[test]
+fn a_queue_of_first_use_stays_exclusive_through_a_short_cut_and_is_so_again_after_a_long_one() {
+    let mut net = defined_at_one_end();
+    play(&mut net, "c: consume C jobs credit=0; consume D jobs\npass 2\nc: publish jobs 1");
+    part(&mut net, true);
+    play(&mut net, "pass 3\nc: got D =\npass 5\nc: got D = 1");
+    part(&mut net, false);
+    play(&mut net, "pass 70\nc: publish jobs 2\npass 2\nc: got D =; close C\npass 2\nc: got D = 2");
 }

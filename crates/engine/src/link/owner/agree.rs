@@ -94,7 +94,7 @@ impl Contests {
     /// Why messages of a queue wait for longer than a round trip, for operators.
     pub(crate) fn delay_of(&self, queue: &str) -> Option<&'static str> {
         let contest = self.all.get(queue)?;
-        if contest.others.values().any(|(_, lost)| lost.is_some()) {
+        if contest.others.values().any(|(it, lost)| lost.is_some() && !it.owns.is_empty()) {
             return Some(
                 "the broker that serves the queue or their group can't be reached, and keeps it for 5 seconds",
             );
@@ -181,7 +181,7 @@ struct Here {
     /// The time of attach of the youngest consumer, if the queue is exclusive.
     latest_attach: u64,
     /// It has the setting `exclusive`, and is no subscription's, whose settings are the same everywhere.
-    is_exclusive: bool,
+    is_defined_exclusive: bool,
     /// The groups that its consumers have.
     groups: Keys,
     /// Messages of other brokers lie here, and no consumer takes them. A new owner must not overtake them.
@@ -207,7 +207,7 @@ fn look_at(broker: &Broker, key: StoreKey) -> Here {
         first: first.map(|(_, consumer)| consumer),
         rank,
         latest_attach: attaches.max().unwrap_or(0),
-        is_exclusive: queue.settings.exclusive && topics_of_queue(&store.name).is_none(),
+        is_defined_exclusive: queue.settings.exclusive && topics_of_queue(&store.name).is_none(),
         groups: queue.groups.buckets().collect(),
         has_leftovers: first.is_none() && !store.came_from.is_empty(),
         takers: queue.routes.consuming().map(|there| there.broker).collect(),
@@ -286,9 +286,13 @@ fn dispatch_again(broker: &mut Broker, key: StoreKey) {
 impl Contest {
     fn hear(&mut self, said: BTreeMap<BrokerId, Statement>, circle: &BTreeSet<BrokerId>, now: u64) {
         self.others.retain(|broker, (statement, lost)| {
-            let Statement { rank, latest_attach, owns, .. } = *statement;
-            *statement = Statement { rank, latest_attach, owns, ..Statement::default() };
-            !circle.contains(broker) && !owns.is_empty() && now < *lost.get_or_insert(now) + GRACE_MS
+            let Statement { rank, latest_attach, owns, is_defined_exclusive, .. } = *statement;
+            let rank = rank.filter(|_| !owns.is_empty());
+            *statement =
+                Statement { rank, latest_attach, owns, is_defined_exclusive, ..Statement::default() };
+            !circle.contains(broker)
+                && (!owns.is_empty() || is_defined_exclusive)
+                && now < *lost.get_or_insert(now) + GRACE_MS
         });
         self.others.extend(said.into_iter().map(|(broker, statement)| (broker, (statement, None))));
         self.foreign = (self.foreign | self.of_others(|_, it| it.owns | it.claimed())) - self.own.owns;
@@ -321,7 +325,7 @@ impl Contest {
         self.own.has_leftovers = here.has_leftovers;
         let is_used_elsewhere =
             !here.takers.is_empty() || self.others.values().any(|(it, _)| it.has_leftovers);
-        self.own.is_exclusive = here.is_exclusive && is_used_elsewhere;
+        self.own.is_defined_exclusive = here.is_defined_exclusive && is_used_elsewhere;
     }
 
     /// Gives up the keys that this broker can't serve, or that another one owns with a better right after a partition.
@@ -466,7 +470,7 @@ impl Contest {
         let is_undefined =
             matches!(broker.storage.state.stores[key].made_by, MadeBy::FirstUse | MadeBy::Transit);
         let known = Known {
-            inherits_exclusive: is_undefined && self.others.values().any(|(it, _)| it.is_exclusive),
+            inherits_exclusive: is_undefined && self.others.values().any(|(it, _)| it.is_defined_exclusive),
             circle: circle.clone(),
             is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some()
                 || self.is_deserted(here),

@@ -25,7 +25,7 @@ pub(super) struct Statement {
     /// Messages of other brokers lie there, and no consumer takes them.
     pub(super) has_leftovers: bool,
     /// Its queue has the setting `exclusive`. It says so while another broker has consumers or leftovers.
-    pub(super) is_exclusive: bool,
+    pub(super) is_defined_exclusive: bool,
     pub(super) owns: Keys,
     pub(super) claim: Option<Claim>,
     /// Groups that it asks other brokers to claim.
