@@ -100,8 +100,9 @@ def test_a_property_without_effect_is_in_the_log_once_for_each_connection_and_in
         sender.send("amqp", properties=bad)
     assert program.take(5) == ["good", "stomp", "amqp", "stomp", "amqp"]
     eventually(lambda: warnings(plain, "", name), 2)
-    answers = [plain.api.must("POST", "messages", body={"to": name, "properties": it}) for it in (bad, good)]
-    assert [[name in warning for warning in answer.get("warnings", [])] for answer in answers] == [[True], []]
+    answers = [plain.api.must("POST", "messages", body={"to": name, "properties": it}) for it in (bad, bad, good)]
+    assert [[name in warning for warning in answer.get("warnings", [])] for answer in answers] == [[True], [True], []]
+    eventually(lambda: len(re.findall(f'(?:without|no) effect.*header="?{name}[" ]', plain.tail(1_000))), 3)
     proves("DIA-8")
 
 
@@ -110,6 +111,9 @@ def test_a_group_that_is_only_a_property_is_in_the_log(plain, name):
     for client, fields in (("grouped", {"group_id": "g"}), ("loose", {})):
         plain.connect(client + name).sender("groups", capability="queue").send("x", properties={name: "g"}, **fields)
     eventually(lambda: [warnings(plain, client, name) for client in ("grouped", "loose")], [0, 1])
+    receiver = plain.connect().receiver(name, credit=1, capability="queue")
+    assert "warnings" not in plain.api.must("POST", "messages", body={"to": name, "properties": {name: "g"}})
+    assert receiver.receive().wire.group_id == "g"
 
 
 def test_properties_of_ibm_mq_reach_the_consumer_and_none_is_added(plain):

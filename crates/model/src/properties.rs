@@ -23,7 +23,7 @@ const MQTT_QOS: &str = "ActiveMQ.MQTT.QoS";
 /// The beginning of the names of JMS, IBM MQ's among them.
 const JMS_PREFIX: &str = "JMS";
 /// Names of a message's group. The adapters of STOMP and OpenWire, and clients of JMS, put the group into `group-id`.
-const GROUPS: [&str; 2] = ["JMSXGroupID", "_AMQ_GROUP_ID"];
+pub const GROUPS: [&str; 2] = ["JMSXGroupID", "_AMQ_GROUP_ID"];
 const CONVERT: &str = "no body is converted: send bytes that the program has encoded";
 /// Properties that have no effect with any value, each with the way to get its effect.
 const WITHOUT_EFFECT: [(&str, &str); 13] = [

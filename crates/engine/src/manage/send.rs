@@ -21,7 +21,8 @@ pub(super) fn send(
     user: Option<String>,
 ) -> Result<Response, Refusal> {
     let address = Address::parse(address, None)?;
-    let incoming = Incoming::parse_owned(message)?;
+    // The server warns of such properties. Here each message has a connection of its own, and would get a line in the log.
+    let incoming = Incoming { has_ineffective: false, ..Incoming::parse_owned(message)? };
     let before = broker.storage.state.stores.of_first_use();
     let placed = broker.storage.place(&address, Intent::Put)?;
     let (store, mut charged) = (placed.store, Ok(()));

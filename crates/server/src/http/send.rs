@@ -4,7 +4,6 @@ use super::App;
 use super::body::{JsonBody, NoParams, Noted};
 use super::errors::{ApiError, ApiResult};
 use super::settings::merge;
-use super::warnings;
 use axum::{Extension, Json};
 use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties};
@@ -12,10 +11,12 @@ use postroad_amqp_codec::{Encode, Map, Value as AmqpValue};
 use postroad_api::ask;
 use postroad_model::fields::Members;
 use postroad_model::message::Incoming;
-use postroad_model::properties::ineffective;
+use postroad_model::properties::{GROUPS, ineffective};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 /// A message as JSON.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -55,16 +56,28 @@ pub(super) async fn send(
     }
     let address = sent.to.clone();
     let message = Bytes::from(encoded(sent, properties)?);
-    for (name, advice) in ineffective(&Incoming::parse_owned(&message)?.message) {
-        warnings::warn(&format!("the property '{name}' has no effect: {advice}"));
-    }
+    let unheeded: Vec<_> = ineffective(&Incoming::parse_owned(&message)?.message).collect();
     let user = caller.map(|Extension(caller)| caller.user);
     app.admin.ask(ask::send(address.clone(), message, user)).await?;
+    let mut answer = json!({ "to": address });
+    if !unheeded.is_empty() {
+        answer["warnings"] = unheeded.into_iter().map(warn_of).collect();
+    }
     // The content of messages must not appear in the log.
-    Ok((Extension(Noted(format!("to {address}"))), Json(json!({ "to": address }))))
+    Ok((Extension(Noted(format!("to {address}"))), Json(answer)))
+}
+
+/// The warning of a property without effect. The log gets it once, since a program may send the property in each message (DIA-8).
+fn warn_of((header, advice): (&'static str, &'static str)) -> String {
+    static LOGGED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    if LOGGED.lock().unwrap_or_else(PoisonError::into_inner).insert(header) {
+        tracing::warn!(header, advice, "a message from REST has a property without effect");
+    }
+    format!("the property '{header}' has no effect: {advice}")
 }
 
 fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {
+    let group_id = GROUPS.iter().find_map(|name| said.get(*name)?.as_str()).map(str::to_owned);
     let mut properties = Map::default();
     for (name, value) in said {
         let value = match value {
@@ -89,7 +102,8 @@ fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {
     let message_id = sent.message_id.map(MessageId::String);
     let message = Message {
         header: Some(header),
-        properties: message_id.map(|id| Properties { message_id: Some(id), ..Properties::default() }),
+        properties: Some(Properties { message_id, group_id, ..Properties::default() })
+            .filter(|it| *it != Properties::default()),
         application_properties: (!properties.is_empty()).then_some(properties),
         body: Body::Value(AmqpValue::String(sent.body)),
         ..Message::default()
