@@ -364,6 +364,8 @@ impl Engine {
             Task::Request(_) => false,
             Task::PlanRoutes(queue) => {
                 plan::plan_routes(&mut self.broker, queue);
+                // Its statement about the queue's owners may be new.
+                self.storage().work.schedule(Task::Talk);
                 false
             }
             Task::Compact => self.broker.compact(),

@@ -4,7 +4,7 @@ use crate::admin::{Response, Selection, StoreKind, StoreView};
 use crate::broker::Broker;
 use crate::client::consume::parse_selector;
 use crate::link::flow;
-use crate::link::routing::{advertised, demand};
+use crate::link::routing::demand;
 use crate::manage;
 use crate::manage::{configure, definitions, views};
 use crate::scheduler::Task;
@@ -112,11 +112,7 @@ fn put_store(
         configure::check_changeable(&broker.storage.state, noun_of(store), name)?;
     }
     if held != definition || store.made_by != made_by {
-        let was_advertised = advertised::is_advertised(store);
         broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
-        if was_advertised != advertised::is_advertised(&broker.storage.state.stores[key]) {
-            demand::note_demand(&mut broker.storage, key);
-        }
         reconsider(broker, key);
     }
     store_response(broker, key, false)
@@ -128,6 +124,7 @@ fn reconsider(broker: &mut Broker, key: StoreKey) {
     flow::joins::refit_queues_of_joins(&mut broker.storage, key);
     let is_queue = broker.storage.state.store(key).is_some_and(Store::is_queue);
     if is_queue {
+        demand::note_demand(&mut broker.storage, key);
         broker.look_again_everywhere(key);
     }
     broker.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });

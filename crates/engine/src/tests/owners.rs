@@ -312,18 +312,43 @@ fn defined_at_one_end() -> Network {
 
 #[test]
 fn a_queue_that_first_use_makes_is_exclusive_as_the_defined_one_is() {
-    for (first, next) in
-        ["a", "b", "c"].into_iter().flat_map(|first| ["a", "b", "c"].map(|next| (first, next)))
-    {
-        let begin =
-            format!("{first}: consume F jobs credit=3\na: publish jobs 1..8\n{first}: got F = 1..3; ack F 1");
-        let waits =
-            format!("{next}: consume N jobs\na: publish jobs 9\npass 3\n{next}: got N =\n{first}: close F");
-        let comes_later = format!("{first}: close F\npass 9\na: publish jobs 9\n{next}: consume N jobs");
+    let pairs = ["a", "b", "c"].into_iter().flat_map(|first| ["a", "b", "c"].map(|next| (first, next)));
+    for ((first, next), entry) in pairs.flat_map(|pair| [(pair, "a"), (pair, "c")]) {
+        let begin = format!(
+            "{first}: consume F jobs credit=3\n{entry}: publish jobs 1..8\n{first}: got F = 1..3; ack F 1"
+        );
+        let publish = format!("{entry}: publish jobs 9");
+        let waits = format!("{next}: consume N jobs\n{publish}\npass 3\n{next}: got N =\n{first}: close F");
+        let comes_later = format!("{first}: close F\npass 9\n{publish}\n{next}: consume N jobs");
         for change in [waits, comes_later] {
             play(&mut defined_at_one_end(), &format!("{begin}\n{change}\npass 2\n{next}: got N = 2..9"));
         }
     }
+}
+
+#[test]
+fn a_queue_of_first_use_follows_when_the_setting_changes() {
+    play(
+        &mut defined_at_one_end(),
+        "a: queue jobs exclusive=false
+         c: consume C jobs credit=0; consume D jobs
+         pass 9
+         a: queue jobs exclusive=true
+         c: publish jobs 1; got D =
+         a: queue jobs exclusive=false
+         c: got D = 1",
+    );
+}
+
+#[test]
+fn a_queue_of_first_use_follows_one_that_is_defined_later() {
+    play(
+        &mut defined_at_one_end(),
+        "c: consume C late credit=0; consume D late
+         pass 9
+         a: queue late exclusive=true
+         c: publish late 1; got D =",
+    );
 }
 
 #[test]

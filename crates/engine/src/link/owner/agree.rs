@@ -323,9 +323,9 @@ impl Contest {
         self.own.has_left = self.left_at.is_some();
         (self.own.rank, self.own.latest_attach) = (here.rank, here.latest_attach);
         self.own.has_leftovers = here.has_leftovers;
-        let is_used_elsewhere =
-            !here.takers.is_empty() || self.others.values().any(|(it, _)| it.has_leftovers);
-        self.own.is_defined_exclusive = here.is_defined_exclusive && is_used_elsewhere;
+        let are_leftovers = here.has_leftovers || self.others.values().any(|(it, _)| it.has_leftovers);
+        self.own.is_defined_exclusive =
+            here.is_defined_exclusive && (are_leftovers || !here.takers.is_empty());
     }
 
     /// Gives up the keys that this broker can't serve, or that another one owns with a better right after a partition.

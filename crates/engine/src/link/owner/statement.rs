@@ -24,7 +24,7 @@ pub(super) struct Statement {
     pub(super) has_left: bool,
     /// Messages of other brokers lie there, and no consumer takes them.
     pub(super) has_leftovers: bool,
-    /// Its queue has the setting `exclusive`. It says so while another broker has consumers or leftovers.
+    /// Its queue has the setting `exclusive`. It says so while another broker has consumers, or any has leftovers.
     pub(super) is_defined_exclusive: bool,
     pub(super) owns: Keys,
     pub(super) claim: Option<Claim>,
