@@ -85,6 +85,11 @@ impl Inbox {
         lock(&self.0).is_braked
     }
 
+    /// Whether effects wait.
+    pub(crate) fn has_effects(&self) -> bool {
+        !lock(&self.0).effects.is_empty()
+    }
+
     /// All effects that wait, as soon as there are some or the brake is released; `None` when no more can come.
     pub(crate) fn poll_recv(&self, context: &Context<'_>) -> Poll<Option<Vec<Effect>>> {
         let mut mailbox = lock(&self.0);

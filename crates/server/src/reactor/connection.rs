@@ -252,8 +252,7 @@ impl<S: Stream> Connection<S> {
     async fn run(&mut self, may_move: bool) -> io::Result<Left> {
         let mut stop = self.place.threads.stop.clone();
         let mut stop = pin!(stop.wait_for(|stop| *stop));
-        let mut stopping = false;
-        let (mut is_busy, mut burst) = (false, Burst::default());
+        let (mut stopping, mut is_busy, mut burst) = (false, false, Burst::default());
         loop {
             let (mut crowded, mut turn) = (false, None);
             self.write()?;
@@ -297,7 +296,7 @@ impl<S: Stream> Connection<S> {
                 Woken::Effects(Some(effects)) if scheduler::is_bulk(&effects) => {
                     Box::pin(self.write_in_line(effects)).await?;
                 }
-                Woken::Effects(Some(effects)) => self.take_effects(effects),
+                Woken::Effects(Some(effects)) => crowded = self.take_few(effects),
                 Woken::Effects(None) => return Ok(Left::Ended),
                 Woken::Impatience => {
                     self.adapter.report_unread(self.output.len());
@@ -340,7 +339,7 @@ impl<S: Stream> Connection<S> {
         }
     }
 
-    /// The next event. The stream comes last, because only it can be ready again and again without a turn of the engine.
+    /// The next event. The stream comes last, because a client can keep it ready for ever.
     fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<Woken> {
         if let Some(Poll::Ready(result)) = self.login.as_mut().map(|login| login.as_mut().poll(context)) {
             return Poll::Ready(Woken::Login(Box::new(result)));
@@ -453,6 +452,13 @@ impl<S: Stream> Connection<S> {
         Ok(())
     }
 
+    /// Translates a few effects; whether other connections are to have their turn now. An engine on another thread may
+    /// bring the next ones as fast as these are done.
+    fn take_few(&mut self, effects: Vec<Effect>) -> bool {
+        self.take_effects(effects);
+        self.inbox.has_effects()
+    }
+
     /// Translates and writes much, a slice of time whenever it is this connection's turn.
     async fn write_in_line(&mut self, effects: Vec<Effect>) -> io::Result<()> {
         let _unwritten = self.place.note_unwritten(&effects);
@@ -463,7 +469,14 @@ impl<S: Stream> Connection<S> {
             loop {
                 // Each piece goes to the socket while its bytes are in the processor's cache.
                 let piece = scheduler::piece(effects.as_slice());
-                self.take_effects(effects.by_ref().take(piece));
+                let mut piece = effects.by_ref().take(piece);
+                // Small messages can take long too, if many filters match them.
+                loop {
+                    self.take_effects(piece.by_ref().take(scheduler::FEW));
+                    if piece.len() == 0 || began.elapsed() >= scheduler::SLICE {
+                        break;
+                    }
+                }
                 self.write()?;
                 if effects.len() == 0 || began.elapsed() >= scheduler::SLICE {
                     break;

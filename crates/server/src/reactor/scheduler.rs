@@ -19,7 +19,7 @@ const READERS_WAIT: Duration = Duration::from_millis(50);
 /// Busy connections that are read before a turn of the engine: about 256 messages of 1 KiB.
 const READS_PER_TURN: usize = 4;
 /// Effects that are no bulk work.
-const FEW: usize = 16;
+pub(crate) const FEW: usize = 16;
 /// The same in bytes of messages.
 const FEW_BYTES: usize = 16 * 1024;
 /// Bytes that are translated and written together: one packet of the loopback, and one buffer of an adapter.
