@@ -28,15 +28,8 @@ def test_the_short_way_comes_first_and_cuts_and_kills_lose_nothing(tmp_path_fact
     for name in ours:
         stack.callback(sites[name].end)
         sites[name].start()
-    for (called, caller), line in lines.items():
-        stack.callback(line.close)
-        line.seen = {"there": bytearray(), "back": bytearray()}
-        if caller in ours:
-            sites[caller].call(called, line.port, prefetch=PREFETCH, credit_mode="store", dead="100s")
-        else:
-            sites[caller].connectors += connector(line.port, f"to{called}", duplex="true", networkTTL=5, prefetchSize=PREFETCH)
     if "B" in ours:
-        # The window of the way back is the called broker's.
+        # The window of the way back is the called broker's. An earlier call would make a link with the default window.
         for name in "CE":
             sites["B"].api.must(
                 "PUT",
@@ -44,7 +37,13 @@ def test_the_short_way_comes_first_and_cuts_and_kills_lose_nothing(tmp_path_fact
                 f"from{name}",
                 body={"to": name, "initiate": "never", "prefetch": PREFETCH, "credit_mode": "store", "dead": "100s"},
             )
-        sites["B"].restart()
+    for (called, caller), line in lines.items():
+        stack.callback(line.close)
+        line.seen = {"there": bytearray(), "back": bytearray()}
+        if caller in ours:
+            sites[caller].call(called, line.port, prefetch=PREFETCH, credit_mode="store", dead="100s")
+        else:
+            sites[caller].connectors += connector(line.port, f"to{called}", duplex="true", networkTTL=5, prefetchSize=PREFETCH)
     groups = [[sites[name] for name in group if name not in ours] for group in ("AF", "CDBE")]
     jvms = [Jvm(tmp_path_factory.mktemp("activemq"), *group) for group in groups]
     for jvm in jvms:
