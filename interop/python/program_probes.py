@@ -90,6 +90,17 @@ def stomp_timestamp(to, t):
     return abs(int(delivered(to, t)["timestamp"]) / 1_000 - time.time()) < 3_600
 
 
+@probe(["b"])
+def stomp_own_timestamp(to, t):
+    queue, old = f"/queue/{t}", {"timestamp": "1700000000000"}
+    return heard(to, queue, [(queue, {}), (queue, old)], (queue, {"k": "y"}), selector="JMSTimestamp = 1700000000000 OR k = 'y'")
+
+
+@probe("9")
+def stomp_high_priority(to, t):
+    return delivered(to, t, priority="99")["priority"]
+
+
 @probe("/queue/answers")
 def stomp_reply_to(to, t):
     return delivered(to, t, **{"reply-to": "/queue/answers"})["reply-to"]

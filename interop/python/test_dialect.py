@@ -8,14 +8,8 @@ from proton import Terminus
 
 from harness import Coordinator, eventually, proves
 from harness.client import Refused
-from harness.headers import rows
+from harness.headers import in_dialect, rows
 from harness.stomp import Program
-
-
-def in_dialect(make, **options):
-    broker = make(start=False, **options)
-    broker.config.write_text(re.sub(r'protocol = "(amqp|stomp)"', r'\g<0>\ndialect = "activemq"', broker.config.read_text()))
-    return broker.start()
 
 
 @pytest.fixture(scope="module")
@@ -65,84 +59,11 @@ def test_refused_names_and_headers(shared):
             shared.connect().receiver(address)
 
 
-def warnings(broker, client, header):
-    """How often the log has warned of a header, for the clients whose ids begin so."""
-    return len(re.findall(f'has no effect here.*client={re.escape(client)}.*header="?{header}[" ]', broker.tail(1_000)))
-
-
-@pytest.mark.parametrize("row", rows("STOMP: headers", "warning"))
-def test_a_header_without_effect_is_in_the_log(shared, row):
-    name, value = row.split(":")
-    Program(shared, **{"client-id": row}).subscribe("/queue/warned", **{name: value})
-    eventually(lambda: warnings(shared, row, name), 1)
-    proves("STOMP-13")
-
-
-def test_values_without_effect_are_in_the_log_for_each_kind_of_frame(shared):
-    program = Program(shared, **{"client-id": "frames"})
-    program.subscribe("/queue/frames", ack="client", **{"subscription-type": "ANYCAST", "auto-delete": "False"})
-    program.send("/queue/frames", "x", expiration="0", expires="0", JMSXGroupSeq="-1")
-    program.do("NACK", id=program.receive().headers["ack"], requeue="no")
-    assert program.take(1) == ["x"]
-    names = ("requeue", "expiration", "expires", "JMSXGroupSeq", "subscription-type", "auto-delete", "heart-beat")
-    eventually(lambda: [warnings(shared, "frames", name) for name in names], [1, 1, 0, 0, 0, 0, 0])
-
-
-@pytest.mark.parametrize("row", rows("Properties of all protocols", "warning"))
-def test_a_property_without_effect_is_in_the_log_once_for_each_connection_and_in_the_answer_of_rest(plain, row):
-    name, _, value = row.partition(":")
-    bad, good = {name: value or "1"}, {name if value else "JMS_own": "0"}
-    program, sender = Program(plain), plain.connect().sender(name, capability="queue")
-    program.subscribe(f"/queue/{name}")
-    Program(plain).send(f"/queue/{name}", "good", **good)
-    for _ in range(2):
-        program.send(f"/queue/{name}", "stomp", **bad)
-        sender.send("amqp", properties=bad)
-    assert program.take(5) == ["good", "stomp", "amqp", "stomp", "amqp"]
-    eventually(lambda: warnings(plain, "", name), 2)
-    answers = [plain.api.must("POST", "messages", body={"to": name, "properties": it}) for it in (bad, bad, good)]
-    assert [[name in warning for warning in answer.get("warnings", [])] for answer in answers] == [[True], [True], []]
-    eventually(lambda: len(re.findall(f'(?:without|no) effect.*header="?{name}[" ]', plain.tail(1_000))), 3)
-    proves("DIA-8")
-
-
-@pytest.mark.parametrize("name", rows("AMQP: properties", "warning"))
-def test_a_group_that_is_only_a_property_is_in_the_log(plain, name):
-    for client, fields in (("grouped", {"group_id": "g"}), ("loose", {})):
-        plain.connect(client + name).sender("groups", capability="queue").send("x", properties={name: "g"}, **fields)
-    eventually(lambda: [warnings(plain, client, name) for client in ("grouped", "loose")], [0, 1])
-    receiver = plain.connect().receiver(name, credit=1, capability="queue")
-    assert "warnings" not in plain.api.must("POST", "messages", body={"to": name, "properties": {name: "g"}})
-    assert receiver.receive().wire.group_id == "g"
-
-
-def test_properties_of_ibm_mq_reach_the_consumer_and_none_is_added(plain):
-    properties, client = dict.fromkeys(rows("IBM MQ: properties", "works"), 1), plain.connect()
-    client.sender("ibm", capability="queue").send("x", properties=properties)
-    selector = " AND ".join(f"{name} = 1" for name in properties)
-    assert client.receiver("ibm", credit=1, selector=selector).receive().properties == properties
-
-
-def test_heart_beats_over_stomp_1_0_are_in_the_log(plain):
-    for beats in ("0,0", "5000,0"):
-        Program(plain, "1.0", **{"client-id": f"old-{beats}", "heart-beat": beats})
-    eventually(lambda: [warnings(plain, f"old-{beats}", "heart-beat") for beats in ("0,0", "5000,0")], [0, 1])
-
-
-def test_each_property_that_cannot_be_read_is_named_and_capitals_are_read(make_broker):
-    broker = make_broker()
-    program = Program(broker)
-    program.send("/topic/caps", "kept", **{"ActiveMQ.Retain": "True", "amq-msg-type": "TEXT", "content-length": "4"})
-    program.send("/topic/other", "x", _AMQ_SCHED_DELIVERY="soon", retain_publication="yes")
-    assert broker.connect().receiver("topic://caps").receive().body == "kept"
-    names = ("_AMQ_SCHED_DELIVERY", "retain_publication", "ActiveMQ.Retain", "amq-msg-type")
-    eventually(lambda: [warnings(broker, "", name) for name in names], [1, 1, 0, 0])
-
-
 def test_the_log_names_the_missing_dialect(plain):
     Program(plain).subscribe("/queue/Consumer.A.VirtualTopic.X")
     plain.connect().sender("one,two")
-    for name in ("Consumer.A.VirtualTopic.X", "one,two"):
+    plain.connect().sender("/topic/three")
+    for name in ("Consumer.A.VirtualTopic.X", "one,two", "/topic/three"):
         eventually(lambda name=name: bool(re.search(f"set dialect.*{name}", plain.tail(1_000))))
     proves("DIA-1")
 

@@ -71,7 +71,7 @@ def test_a_device_answers_a_request_and_a_retained_one_of_its_own_gives_no_right
 def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secure):
     broker = secure(shop=["send"])
     login(broker, "shop").sender("q").send("x", user_id=b"admin", durable=True, annotations={"x-opt-postroad-sender": "admin"})
-    broker.config.write_text(broker.config.read_text().replace('protocol = "amqp"', 'protocol = "amqp"\ncheck_user_id = true'))
+    broker.config.write_text(broker.config.read_text().replace("[[listener]]", "[[listener]]\ncheck_user_id = true"))
     broker.restart("stop")
     assert login(broker, "admin").receiver("q").receive().annotations["x-opt-postroad-sender"] == "shop"
     sender = login(broker, "shop").sender("q")
@@ -79,6 +79,10 @@ def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secu
     sender.send("x")
     with pytest.raises(Refused, match="user-id"):
         sender.send("x", user_id=b"admin")
+    for header in ("user-id", "JMSXUserID"):
+        program = Program(broker, user="shop", password="shop")
+        program.send("/queue/q", "x", **{header: "shop"})
+        assert "user of the login" in program.refusal("SEND", destination="/queue/q", **{header: "admin"})
     proves("AU-17")
 
 

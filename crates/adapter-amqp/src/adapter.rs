@@ -23,6 +23,7 @@ use postroad_amqp_codec::sasl::SaslCode;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine_api::{Client, Command, ConnId, Effect};
 use postroad_model::dialect::Names;
+use postroad_model::ineffective::Warnings;
 use postroad_model::login::{self, ANONYMOUS, Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_wire::Outgoing;
@@ -74,6 +75,7 @@ pub struct Adapter {
     /// Messages with the `user-id` of somebody else are refused.
     pub(crate) checks_user_ids: bool,
     pub(crate) names: Names,
+    pub(crate) warnings: Warnings,
     /// Its links that receive from several places, once it has had one.
     pub(crate) merger: Option<Box<Merger>>,
     /// The client id, once it has opened.
@@ -124,6 +126,7 @@ impl Adapter {
             peer_address,
             user: String::from(ANONYMOUS),
             checks_user_ids: false,
+            warnings: Warnings::default(),
             names: Names::default(),
             merger: None,
             client: String::new(),
@@ -344,6 +347,7 @@ impl Adapter {
         self.sole = open.desired_capabilities.contains(&SOLE_CONNECTION);
         self.stage = Stage::Known;
         self.client.clone_from(&open.container_id);
+        self.check_open(open);
         let client = Client {
             id: open.container_id.clone(),
             user: self.user.clone(),

@@ -16,6 +16,7 @@ use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_engine_api::{Command, ConsumerKey, Delivery, LinkNo, Resolved, Settlement, TxnNo};
+use postroad_model::ineffective::of_source;
 use postroad_model::settings::NamedObjectSettings;
 use std::sync::Arc;
 
@@ -122,9 +123,12 @@ impl Adapter {
         let Some(source) = attach.source.as_ref().filter(asks) else {
             return self.attach_lookup(id, session, attach, commands);
         };
-        self.check_dialect(source.address.as_deref());
+        self.check_address(source.address.as_deref(), |from| {
+            of_source(from, source::kind_of(&source.capabilities))
+        });
         match source::read(attach, source, &self.names) {
             Ok(mut wanted) => {
+                self.check_source(attach, source, &wanted);
                 let (spec, parts) = (Box::new(wanted.spec.clone()), std::mem::take(&mut wanted.parts));
                 let consumer = End::Consumer(Box::new(Consumer::new(wanted, attach)));
                 let keeps_node = dynamic::outlives_detach(source.dynamic, source.expiry_policy);
@@ -192,7 +196,11 @@ impl Adapter {
     /// The client gave credit, took some back, or wants it used up (AM-15).
     pub(crate) fn credit(&mut self, id: LinkId, limit: u64, drain: bool, commands: &mut Vec<Command>) {
         let Some(no) = self.links.number(id) else { return };
-        let Some((consumer, state)) = self.links.get_mut(no).and_then(Link::consumer_mut) else { return };
+        let Some(link) = self.links.get_mut(no) else { return };
+        if limit > 0 && matches!(link.end, End::Lookup { .. }) {
+            return self.warn_of(("link-credit", "a link without a source only finds a subscription: detach it without closing, and attach with the topic's address"));
+        }
+        let Some((consumer, state)) = link.consumer_mut() else { return };
         match state.drain {
             Drain::Asked | Drain::Overtaken { .. } => {
                 state.drain = Drain::Overtaken { limit, drain };
@@ -250,6 +258,7 @@ impl Adapter {
                 debug_assert_eq!(number, delivery.tag, "deliveries are numbered alike on both sides");
             }
             Err(ApiMisuse::MessageTooLarge) => {
+                self.report_too_large(delivery.message.len());
                 self.skip_delivery(id, &head);
                 // The message must not come back to this consumer: it would be too large again.
                 let outcome =

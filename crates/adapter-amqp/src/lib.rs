@@ -13,7 +13,7 @@
 //! - `peer`: neighbour brokers instead of clients;
 //! - `source`: what sources mean (filters, durability, expiry); `deliver`: headers and annotations;
 //! - `detach`: how links, sessions and the connection end; `links`: the tables; `refusal`: errors on the wire;
-//! - `report`: what the operator is told.
+//! - `report`: what the operator is told; `ineffective`: settings that have no effect here.
 //!
 //! **What it knows.** How AMQP 1.0, and JMS over it, ask for what the engine has,
 //! and how the engine's answers are written. Numbers of deliveries are the same here and in the
@@ -35,6 +35,7 @@ mod deliver;
 mod detach;
 mod dynamic;
 mod failover;
+mod ineffective;
 mod links;
 mod loose;
 mod merge;

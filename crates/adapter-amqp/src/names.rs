@@ -5,6 +5,7 @@ use postroad_amqp_codec::performative::Open;
 use postroad_engine_api::{ConsumerSource, ConsumerSpec};
 use postroad_model::address::{Address, Kind};
 use postroad_model::dialect::{MISSING, Names, Source};
+use postroad_model::ineffective::{Advice, of_target};
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::Refusal;
@@ -34,6 +35,7 @@ pub(crate) fn consumer(
     let spec = ConsumerSpec {
         selector: options.selector,
         no_local: options.no_local,
+        skips_retained: options.skips_retained,
         priority: options.priority.unwrap_or(0),
         exclusive: options.exclusive,
         virtual_topic: source.virtual_topic,
@@ -56,9 +58,12 @@ impl Adapter {
         }
     }
 
-    /// Warns once if an address has a meaning only in ActiveMQ's dialect.
-    pub(crate) fn check_dialect(&mut self, address: Option<&str>) {
-        if let Some(address) = address.filter(|address| self.names.misses_dialect(address)) {
+    /// Warns once if `find` knows an address as another broker's, or if it has a meaning only in ActiveMQ's dialect.
+    pub(crate) fn check_address(&mut self, address: Option<&str>, find: impl FnOnce(&str) -> Option<Advice>) {
+        let Some(address) = address else { return };
+        if let Some(advice) = find(address) {
+            self.warn_of(advice);
+        } else if self.names.misses_dialect(address) {
             let (peer, client) = self.who();
             tracing::warn!(%peer, %client, name = shorten(address), "{MISSING}");
         }
@@ -66,7 +71,7 @@ impl Adapter {
 
     /// Gives a message of an anonymous producer the broker's address for its `to`. If that names several, it returns them.
     pub(crate) fn readdress(&mut self, message: &mut Incoming) -> Result<Vec<Address>, Refusal> {
-        self.check_dialect(message.to.as_deref());
+        self.check_address(message.to.as_deref(), |to| of_target(to, message.to_kind));
         let Some(to) = message.to.as_mut().filter(|_| self.names.is_activemq()) else {
             return Ok(Vec::new());
         };

@@ -18,6 +18,7 @@ use postroad_engine_api::{
 };
 use postroad_model::address::Address;
 use postroad_model::dialect::Names;
+use postroad_model::ineffective::of_target;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::VecDeque;
@@ -175,7 +176,7 @@ impl Adapter {
         }
         let mut keeps_node = false;
         if let Some(TargetKind::Target(target)) = &attach.target {
-            self.check_dialect(target.address.as_deref());
+            self.check_address(target.address.as_deref(), |to| of_target(to, kind_of(&target.capabilities)));
             keeps_node = dynamic::outlives_detach(target.dynamic, target.expiry_policy);
         }
         match Producer::read(attach, &self.names) {

@@ -7,6 +7,15 @@ use postroad_amqp_codec::{AmqpError, Value};
 use postroad_model::refusal::{Code, Refusal};
 
 impl Adapter {
+    /// The log gets this once for each connection.
+    #[cold]
+    pub(crate) fn report_too_large(&mut self, bytes: usize) {
+        if self.warnings.is_first("max-message-size") {
+            let (peer, client) = self.who();
+            tracing::warn!(%peer, %client, bytes, "a receiver does not get a message that exceeds its max-message-size");
+        }
+    }
+
     /// The connection is over by the client's fault.
     pub(crate) fn report_failed(&self, error: &Error) {
         // The refused login has been logged already, with its user and the reason.

@@ -22,6 +22,9 @@ const SELECTOR: (u64, &str) = (0x0000_468C_0000_0004, "apache.org:selector-filte
 /// The descriptors of the no-local filter (AM-9).
 const NO_LOCAL: (u64, &str) = (0x0000_468C_0000_0003, "apache.org:no-local-filter:list");
 
+/// RabbitMQ's name for the link property `priority`.
+pub(crate) const RABBITMQ_PRIORITY: &str = "rabbitmq:priority";
+
 /// The largest default outcome, in bytes: what it carries is kept for as long as the link lives.
 const MAX_DEFAULT_OUTCOME: usize = 1024;
 
@@ -114,6 +117,9 @@ pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wa
         Some(_) => Expiry::default(),
         None => Expiry { policy: expiry_policy(source.expiry_policy), timeout: source.timeout },
     };
+    let is_queue = matches!(&named.source, ConsumerSource::Address(it) if it.kind == Some(Kind::Queue));
+    // Releases accept one that is no number, so that only gets a warning.
+    let of_rabbitmq = priority(attach.properties.as_ref(), RABBITMQ_PRIORITY).unwrap_or(None);
     let spec = ConsumerSpec {
         selector: named.selector.or(filters.selector),
         no_local: named.no_local || filters.no_local,
@@ -121,14 +127,14 @@ pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wa
         may_be_queue: source.distribution_mode.as_ref() != Some(&distribution_mode::COPY),
         // Durable subscriptions have this mode too.
         browse: source.distribution_mode.as_ref() == Some(&distribution_mode::COPY)
-            && source.durable == TerminusDurability::None,
+            && (is_queue || source.durable == TerminusDurability::None),
         presettled: attach.snd_settle_mode == SenderSettleMode::Settled,
         durable,
         if_other: if_other(attach.properties.as_ref())?,
         sharing,
         expiry,
         start: start(attach.properties.as_ref())?,
-        priority: priority(attach.properties.as_ref())?.unwrap_or(named.priority),
+        priority: priority(attach.properties.as_ref(), "priority")?.or(of_rabbitmq).unwrap_or(named.priority),
         ..named
     };
     if !parts.is_empty() && (spec.browse || spec.durable.is_some() || spec.sharing.is_some()) {
@@ -284,8 +290,8 @@ fn if_other(properties: Option<&Fields>) -> Result<IfOther, AmqpError> {
 }
 
 /// The consumer's priority (AM-17).
-fn priority(properties: Option<&Fields>) -> Result<Option<i32>, AmqpError> {
-    let Some(value) = properties.and_then(|p| p.get("priority")) else { return Ok(None) };
+pub(crate) fn priority(properties: Option<&Fields>, name: &str) -> Result<Option<i32>, AmqpError> {
+    let Some(value) = properties.and_then(|p| p.get(name)) else { return Ok(None) };
     let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
     number.map(Some).ok_or_else(|| invalid_field("priority", "priority is a number of 32 bits"))
 }

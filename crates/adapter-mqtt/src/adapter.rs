@@ -10,6 +10,7 @@ use crate::subscribe::Subscribing;
 use bytes::BytesMut;
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo, SessionEvent, SessionRequest};
+use postroad_model::ineffective::{Advice, Warnings};
 use postroad_model::login::{ANONYMOUS, Farewell, Login, LoginRequest};
 use postroad_model::message::Message;
 use postroad_model::properties::mqtt_qos;
@@ -37,10 +38,7 @@ pub struct Adapter {
     pub(crate) version: Version,
     pub(crate) dialect: Dialect,
     pub(crate) names: Names,
-    /// The log has said that the client seems to need ActiveMQ's dialect.
-    has_named_dialect: bool,
-    /// The log has said that a limit of the QoS needs that dialect.
-    has_named_qos: bool,
+    warnings: Warnings,
     /// The client wants no reason strings in acknowledgements.
     pub(crate) is_terse: bool,
     /// Its CONNECT has asked for a session that outlives the connection.
@@ -85,8 +83,7 @@ impl Adapter {
             version: Version::default(),
             dialect: Dialect::default(),
             names: Names::default(),
-            has_named_dialect: false,
-            has_named_qos: false,
+            warnings: Warnings::default(),
             is_terse: false,
             asked_to_last: false,
             stage: Stage::Fresh,
@@ -109,10 +106,17 @@ impl Adapter {
         self.names = Names(dialect);
     }
 
-    /// Warns once if a topic or filter has a meaning only in ActiveMQ's dialect.
+    /// Names an option without effect in the log, once.
+    pub(crate) fn warn_of(&mut self, advice: Advice) {
+        self.warnings.warn(&self.peer_address, &self.client, advice);
+    }
+
+    /// Warns once if a topic or filter has a meaning only at another broker, or in ActiveMQ's dialect.
     #[inline]
-    pub(crate) fn check_dialect(&mut self, topic: &str) {
-        if self.names.misses_dialect(topic) && !std::mem::replace(&mut self.has_named_dialect, true) {
+    pub(crate) fn check_topic(&mut self, topic: &str) {
+        if let Some(advice) = crate::names::ineffective(topic) {
+            self.warn_of(advice);
+        } else if self.names.misses_dialect(topic) && self.warnings.is_first("dialect") {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(
                 %peer, %client, topic,
@@ -132,7 +136,7 @@ impl Adapter {
         if self.names.is_activemq() {
             return highest;
         }
-        if !std::mem::replace(&mut self.has_named_qos, true) {
+        if self.warnings.is_first("QoS") {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(
                 %peer, %client,

@@ -1,6 +1,7 @@
 //! The names of topics on a listener. ActiveMQ's dialect swaps `/` and `.`, so that `a/b` is the topic `a.b` of JMS (MQTT-17).
 
 use postroad_model::dialect::Dialect;
+use postroad_model::ineffective::Advice;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_topics::{DOTTED, has_wildcards};
@@ -56,6 +57,28 @@ impl Names {
     pub(crate) fn misses_dialect(self, name: &str) -> bool {
         self.0 == Dialect::Postroad && (name.starts_with("VirtualTopic/") || name.starts_with("ActiveMQ/"))
     }
+}
+
+/// The beginning of a topic or filter at which Mosquitto or ActiveMQ has a service, and this broker has none.
+#[inline]
+pub(crate) fn ineffective(name: &str) -> Option<Advice> {
+    const SERVICE: &str = "it is an ordinary topic here: ask the REST interface";
+    const FIGURE: &str = "this figure is not published: read the metrics";
+    const PREFIXES: [Advice; 9] = [
+        ("$CONTROL/", SERVICE),
+        ("$SYS/broker/log/", "the log is not published: read the broker's output"),
+        ("$SYS/broker/clients/expired", FIGURE),
+        ("$SYS/broker/messages/inflight", FIGURE),
+        ("$SYS/broker/load/sockets/", FIGURE),
+        ("$SYS/broker/load/publish/dropped/", FIGURE),
+        ("ActiveMQ/Advisory/", SERVICE),
+        ("ActiveMQ/Scheduler/", SERVICE),
+        ("ActiveMQ/Statistics/", SERVICE),
+    ];
+    if !name.starts_with(['$', 'A']) {
+        return None;
+    }
+    PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix)).copied()
 }
 
 fn is_reserved(name: &str) -> bool {

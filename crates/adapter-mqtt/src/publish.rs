@@ -195,8 +195,14 @@ impl Adapter {
     /// The broker's name for the topic of a client's message. Its response topic is translated, too.
     #[inline]
     pub(crate) fn stored_topic(&mut self, topic: String, properties: Option<&mut Properties>) -> String {
-        self.check_dialect(&topic);
+        self.check_topic(&topic);
         if let Some(properties) = properties {
+            if properties.message_expiry.is_some_and(|seconds| !(1..=u32::MAX / 1_000).contains(&seconds)) {
+                self.warn_of((
+                    "Message Expiry Interval",
+                    "write 1 second to 49 days; 0 counts as never, and more as 49 days",
+                ));
+            }
             properties.response_topic = properties.response_topic.take().map(|topic| self.names.topic(topic));
         }
         self.names.topic(topic)

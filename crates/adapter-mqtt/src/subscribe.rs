@@ -80,7 +80,10 @@ impl Adapter {
         for (at, Filter { filter, qos, no_local, retain_as_published, retain }) in
             subscribe.filters.into_iter().enumerate()
         {
-            self.check_dialect(&filter);
+            self.check_topic(&filter);
+            if no_local && is_elsewhere(&filter) {
+                self.warn_of(("No Local", "it holds only for topics: read and write different queues"));
+            }
             let filter = match self.names.filter(&filter) {
                 Ok(filter) => filter,
                 Err(refusal) => {

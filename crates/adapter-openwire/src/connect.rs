@@ -4,6 +4,7 @@ use crate::adapter::{Adapter, BESIDE_MESSAGE, MAX_ID, Progress, Reply};
 use crate::consume::NOT_KNOWN;
 use crate::fault::{Fault, required};
 use postroad_engine_api::{Client, Command, SignOn};
+use postroad_model::ineffective::{Advice, Warnings};
 use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{
@@ -51,6 +52,7 @@ pub(crate) struct Peer {
     /// Its user, once the engine knows the connection.
     pub(crate) user: Option<String>,
     pub(crate) checks_user_ids: bool,
+    pub(crate) warnings: Warnings,
     /// The brokers that may log in as its user.
     pub(crate) brokers: std::sync::Arc<[String]>,
     /// The largest frame that it takes, in bytes.
@@ -99,6 +101,13 @@ impl Beats {
 
     pub(crate) fn next(&self) -> Option<u64> {
         self.given_up_at().into_iter().chain(self.due_at()).min()
+    }
+}
+
+impl Peer {
+    /// Names an option without effect in the log, once.
+    pub(crate) fn warn_of(&mut self, advice: Advice) {
+        self.warnings.warn(&self.address, &self.client_id, advice);
     }
 }
 

@@ -10,6 +10,7 @@ use postroad_engine_api::{
     CloseMode, Command, ConsumerKey, ConsumerSource, ConsumerSpec, Leftover, LinkNo, Settlement,
     TemporaryNode, Watch,
 };
+use postroad_model::ineffective::of_source;
 use postroad_model::refusal::Code;
 use postroad_openwire::{ConsumerControl, ConsumerId, ConsumerInfo, Destination, RemoveSubscriptionInfo};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -175,6 +176,7 @@ impl Adapter {
             let text = "a durable subscription has one topic: make one for each, or write a wildcard";
             return Err(Fault::new(Code::NotSupported, text));
         }
+        self.check_options(info, &destinations)?;
         drop_covered(&mut destinations);
         let specs = destinations
             .iter()
@@ -211,6 +213,23 @@ impl Adapter {
         Ok(Progress::Asked)
     }
 
+    /// Refuses a prefetch with which the client would wait in vain, and warns of options and names without effect.
+    fn check_options(&mut self, info: &ConsumerInfo, destinations: &[Destination]) -> Result<(), Fault> {
+        if info.prefetch < 0 {
+            return Err(Fault::new(Code::NotSupported, "prefetchSize is negative: write 0 or more"));
+        }
+        if info.pending_limit > 0 {
+            self.peer.warn_of((
+                "maximumPendingMessageLimit",
+                "set [limits] max_pending, or give the messages a time to live",
+            ));
+        }
+        for advice in destinations.iter().filter_map(|it| of_source(&it.name, None)) {
+            self.peer.warn_of(advice);
+        }
+        Ok(())
+    }
+
     fn spec_of(&self, info: &ConsumerInfo, destination: &Destination) -> Result<ConsumerSpec, Fault> {
         if is_queue_pattern(destination) && info.browser {
             let text = "a browser has no wildcards: name the queues, with commas between them";
@@ -229,7 +248,7 @@ impl Adapter {
         };
         Ok(ConsumerSpec {
             selector: info.selector.clone(),
-            no_local: info.no_local && destination.is_topic,
+            no_local: info.no_local,
             skips_retained: !info.retroactive,
             browse: info.browser,
             durable: info.subscription.clone().filter(|_| destination.is_topic),

@@ -7,6 +7,7 @@ use crate::fault::{Class, Fault, required};
 use crate::message::{Stored, id_text};
 use crate::transaction::{Readiness, TxnKey};
 use postroad_engine_api::{Command, LinkNo, ProducerKey, ProducerTarget, Publication, SendNumber, TxnNo};
+use postroad_model::ineffective::of_target;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Code;
 use postroad_openwire::{Destination, Message, MessageKind, ProducerAck, ProducerId, ProducerInfo};
@@ -247,6 +248,9 @@ impl Adapter {
             self.sending.outlets.get(link).is_some_and(|outlet| outlet.destination == message.destination)
         };
         let outlet = producer.and_then(|producer| producer.outlet).filter(is_its_own);
+        if let Some(advice) = message.destination.as_ref().and_then(|to| of_target(&to.name, None)) {
+            self.peer.warn_of(advice);
+        }
         let txn = self.transactions.find(message.transaction.as_ref());
         receipt.is_in_transaction = matches!(txn, Ok(Some(_)));
         match txn.clone().and_then(|txn| Ok((txn, self.convert(kind, message, outlet.is_some())?))) {

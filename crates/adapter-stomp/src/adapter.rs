@@ -10,11 +10,12 @@ use bytes::{Bytes, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect};
 use postroad_model::dialect::Names;
+use postroad_model::ineffective::Warnings;
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::Refusal;
 use postroad_stomp::{DecodeError, Decoder, Frame, Version};
 use postroad_wire::{Budget, Outgoing, Output, Share};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Bytes of answers that a client may leave unread before nothing more is read from it.
@@ -66,13 +67,15 @@ pub struct Adapter {
     /// The user that the client's certificate names.
     pub(crate) certified: Option<Box<str>>,
     pub(crate) client: String,
+    /// The `request-id` of its CONNECT, until that is answered.
+    pub(crate) request_id: Option<String>,
     pub(crate) beats: Beats,
     pub(crate) user: String,
     /// The broker chose the client id.
     pub(crate) is_nameless: bool,
     pub(crate) names: Names,
-    /// Headers without effect that the log has named.
-    pub(crate) warned_of: BTreeSet<&'static str>,
+    pub(crate) warnings: Warnings,
+    pub(crate) checks_user_ids: bool,
     decoder: Decoder,
     /// No chunk of the output holds more than one frame.
     frames_apart: bool,
@@ -107,12 +110,14 @@ impl Adapter {
             stage: Stage::Fresh,
             request: None,
             certified: None,
+            request_id: None,
             client: String::new(),
             waiting: VecDeque::new(),
             user: String::new(),
             is_nameless: false,
             names: Names::default(),
-            warned_of: BTreeSet::new(),
+            warnings: Warnings::default(),
+            checks_user_ids: false,
             decoder: Decoder::default(),
             frames_apart: false,
             out: Vec::new(),
@@ -177,6 +182,11 @@ impl Adapter {
     /// Sets the names of the client's listener.
     pub fn use_names(&mut self, names: Names) {
         self.names = names;
+    }
+
+    /// Sets whether a message that names another sender than the login is refused.
+    pub const fn check_user_ids(&mut self, checks: bool) {
+        self.checks_user_ids = checks;
     }
 
     /// From now on each frame is one chunk of the output, or three: head, body and end. A WebSocket makes one message of each frame.

@@ -100,6 +100,7 @@ impl Adapter {
             self.warn_of(("heart-beat", "STOMP 1.0 has no heart-beats: write accept-version:1.2"));
         }
         self.check_values(frame);
+        self.request_id = frame.header("request-id").map(str::to_owned);
         let certified = self.certified.take();
         match frame.header("login").filter(|user| !user.is_empty()).or(certified.as_deref()) {
             Some(user) => {
@@ -136,10 +137,11 @@ impl Adapter {
         self.stage = Stage::Open;
         let beats = format!("{BEAT_MS},{BEAT_MS}");
         let answer = Frame::new("CONNECTED").with("server", "postroad").with("session", self.client.clone());
-        let answer = match self.version {
+        let mut answer = match self.version {
             Version::V10 => answer,
             version => answer.with("version", version.as_str()).with("heart-beat", beats),
         };
+        answer.headers.extend(self.request_id.take().map(|id| ("response-id".to_owned(), id)));
         self.send(&answer);
     }
 

@@ -7,6 +7,7 @@ use postroad_adapter::Destination;
 use postroad_engine_api::{Command, ProducerTarget, Resolved, TemporaryNode};
 use postroad_model::address::{Address, Kind};
 use postroad_model::dialect::MISSING;
+use postroad_model::ineffective::{of_source, of_target};
 use postroad_model::name::shorten;
 use postroad_stomp::Frame;
 use std::collections::BTreeMap;
@@ -82,7 +83,10 @@ impl Adapter {
     pub(crate) fn destination_of(&mut self, frame: &Frame) -> Result<Destination, Fault> {
         self.check_headers(frame)?;
         let found = self.destinations.find(frame, "destination")?;
-        if self.names.misses_dialect(&found.name) {
+        let find = if frame.command == "SEND" { of_target } else { of_source };
+        if let Some(advice) = find(&found.name, Some(kind_of(&found))) {
+            self.warn_of(advice);
+        } else if self.names.misses_dialect(&found.name) {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(%peer, %client, name = shorten(&found.name), "{MISSING}");
         }

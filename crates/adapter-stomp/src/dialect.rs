@@ -52,6 +52,7 @@ pub(crate) fn consumer(
     let mut spec = ConsumerSpec {
         selector: options.selector.clone().or_else(|| frame.header("selector").map(str::to_owned)),
         no_local: options.no_local || is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
+        skips_retained: options.skips_retained || is_cleared(frame, "activemq.retroactive"),
         browse: is_set(frame, "browser"),
         priority: number(frame, &["activemq.priority", "x-priority"])?.or(options.priority).unwrap_or(0),
         exclusive: options.exclusive || is_set(frame, "activemq.exclusive"),

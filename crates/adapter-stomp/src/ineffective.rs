@@ -2,10 +2,9 @@
 
 use crate::adapter::Adapter;
 use crate::fault::Fault;
+use crate::message::timestamp;
+use postroad_model::ineffective::{Advice, VIRTUAL_HOSTS};
 use postroad_stomp::Frame;
-
-/// A header's name, and the way to get its effect.
-type Advice = (&'static str, &'static str);
 
 /// ActiveMQ's own. Its dialect refuses them.
 const OF_ACTIVEMQ: [Advice; 2] = [
@@ -56,8 +55,8 @@ const fn truth(name: &'static str) -> (Advice, IsRead) {
 }
 
 const fn time_to_live(name: &'static str) -> (Advice, IsRead) {
-    ((name, "write milliseconds from 1; with 0 the message never expires"), |_, value| {
-        value.trim().parse() != Ok(0_u64)
+    ((name, "write 1 ms to 49 days, or write expires; 0 counts as never, and more as 49 days"), |_, value| {
+        value.trim().parse::<u32>().is_ok_and(|ms| ms > 0)
     })
 }
 
@@ -72,22 +71,29 @@ const fn routing_type(name: &'static str) -> (Advice, IsRead) {
 }
 
 /// Headers that work, and of which releases accept values without effect.
-const OF_VALUES: [(Advice, IsRead); 19] = [
+const OF_VALUES: [(Advice, IsRead); 21] = [
     truth("persistent"),
-    truth("browser"),
+    (("browser", "write true or false; only a queue can be browsed"), |frame, value| {
+        value.eq_ignore_ascii_case("false") || (value.eq_ignore_ascii_case("true") && !is_topic(frame))
+    }),
     truth("durable"),
     truth("shared"),
     truth("retain"),
     truth("no-local"),
     truth("activemq.noLocal"),
     truth("activemq.exclusive"),
+    truth("activemq.retroactive"),
     truth("auto-delete"),
     truth("exclusive"),
     truth("requeue"),
     routing_type("destination-type"),
     routing_type("subscription-type"),
     (("amq-msg-type", "write text or bytes"), |_, value| is_one_of(["text", "bytes"], value)),
-    (("JMSXGroupSeq", "write a whole number"), |_, value| value.parse::<i32>().is_ok()),
+    (("timestamp", "write milliseconds since 1970"), |_, value| timestamp(value).is_some()),
+    // Libraries write the name of the machine here, which can't be told from a virtual host without a slash.
+    (("host", VIRTUAL_HOSTS), |frame, value| {
+        frame.command == "SEND" || value == "/" || !value.starts_with('/')
+    }),
     (("expires", "write milliseconds since 1970, or 0 for never"), |_, value| !value.trim().starts_with('-')),
     time_to_live("expiration"),
     time_to_live("ttl"),
@@ -98,16 +104,19 @@ const OF_VALUES: [(Advice, IsRead); 19] = [
     }),
 ];
 
+fn is_topic(frame: &Frame) -> bool {
+    frame.header("destination").is_some_and(|to| to.starts_with("/topic/"))
+}
+
 /// Whether a value asks for something else than this broker does anyway.
 fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
-    let is_topic = || frame.header("destination").is_some_and(|to| to.starts_with("/topic/"));
     match name {
         _ if crate::arguments::has(frame, name, value) => false,
         "activemq.maximumPendingMessageLimit" => !matches!(value, "0" | "-1"),
         "transformation" => value != "jms-byte",
         "x-queue-type" => !matches!(value, "classic" | "quorum"),
         "x-stream-offset" => value != "next",
-        "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(),
+        "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(frame),
         "x-single-active-consumer" => !value.eq_ignore_ascii_case("false"),
         _ => true,
     }
@@ -140,10 +149,7 @@ impl Adapter {
     }
 
     /// Names a header without effect in the log, once.
-    pub(crate) fn warn_of(&mut self, (header, advice): Advice) {
-        if self.warned_of.insert(header) {
-            let (peer, client) = (&self.peer_address, &self.client);
-            tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");
-        }
+    pub(crate) fn warn_of(&mut self, advice: Advice) {
+        self.warnings.warn(&self.peer_address, &self.client, advice);
     }
 }

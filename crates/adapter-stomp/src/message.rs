@@ -67,6 +67,7 @@ pub(crate) fn draft(
         to,
         body: body_of(frame),
         content_type: text("content-type"),
+        content_encoding: text("content-encoding"),
         reply_to: destinations.reply_to(frame),
         correlation_id: frame.header("correlation-id").map(id_of),
         message_id: Some(frame.header("message-id").map_or(MessageId::Uuid(fallback_id), id_of)),
@@ -80,10 +81,18 @@ pub(crate) fn draft(
         delay: until.or(delay.filter(|delay| *delay != Delay::For(0))),
         group: text("JMSXGroupID").or_else(|| text("_AMQ_GROUP_ID")),
         group_sequence: frame.header("JMSXGroupSeq").and_then(|it| it.parse().ok()).map(i32::cast_unsigned),
-        created_at: Some(now),
+        created_at: frame.header("timestamp").and_then(timestamp).or(Some(now)),
         // It is a property, too, so that selectors find it under both names.
         subject: text("type"),
     })
+}
+
+/// The milliseconds since 1970 that a `timestamp` means. Programs for RabbitMQ write seconds.
+pub(crate) fn timestamp(text: &str) -> Option<i64> {
+    /// As milliseconds this is in 1973, and as seconds in 5138.
+    const LEAST_MS: i64 = 100_000_000_000;
+    let number = text.trim().parse().ok().filter(|number| *number >= 0)?;
+    Some(if number < LEAST_MS { number * 1_000 } else { number })
 }
 
 /// As ActiveMQ has it: a client that counts the bytes sends bytes, unless it says that they are text.
@@ -117,6 +126,7 @@ pub(crate) fn fill(frame: &mut Frame, delivery: &Delivery, draft: Draft) {
     for (name, value) in [
         ("content-length", is_counted.then(String::new)),
         ("content-type", draft.content_type),
+        ("content-encoding", draft.content_encoding.filter(|_| lacks("content-encoding"))),
         ("correlation-id", draft.correlation_id.map(id_text)),
         ("reply-to", reply_to),
         ("timestamp", timestamp),
@@ -127,6 +137,7 @@ pub(crate) fn fill(frame: &mut Frame, delivery: &Delivery, draft: Draft) {
         ("retain", yes(Draft::is_retained(&delivery.message))),
         ("JMSXGroupID", draft.group),
         ("JMSXGroupSeq", sequence),
+        ("JMSXUserID", delivery.message.user_name().filter(|_| lacks("JMSXUserID")).map(str::to_owned)),
         (BEGINS_GROUP, yes(delivery.annotations.begins_group)),
         ("type", subject),
         ("postroad-sender", delivery.annotations.sender.as_deref().map(str::to_owned)),

@@ -57,6 +57,7 @@ impl Sending {
 impl Adapter {
     pub(crate) fn on_send(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         let txn = self.sending.transaction_of(frame)?;
+        self.check_user_id(frame)?;
         let tag = self.sending.sent;
         let Some(producer) = self.sending.producer.filter(|_| tag < self.sending.granted) else {
             return Ok(Progress::Later);
@@ -89,6 +90,16 @@ impl Adapter {
         commands.extend(declaration);
         commands.push(Command::Publish { producer, tag, message, settled: false, txn });
         Ok(Progress::Asked(Answer::Delivery(Sending::LINK, tag)))
+    }
+
+    /// Refuses a message that names another sender than the login, if the listener says so (AU-17).
+    fn check_user_id(&self, frame: &Frame) -> Result<(), Fault> {
+        for name in ["user-id", "JMSXUserID"].into_iter().filter(|_| self.checks_user_ids) {
+            if let Some(other) = frame.header(name).filter(|it| !it.is_empty() && *it != self.user) {
+                return Err(Fault::value(name, other, "leave it out, or write the user of the login"));
+            }
+        }
+        Ok(())
     }
 
     /// Replaces a SEND to a composite destination by one SEND for each, all in one transaction (DIA-3).

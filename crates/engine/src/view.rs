@@ -26,9 +26,12 @@ impl Properties for View<'_> {
             "JMSType" => value(self.message.subject()),
             "JMSTimestamp" => value(self.message.creation_time()),
             "JMSXGroupID" => value(self.message.group_id()),
-            _ => self
-                .dead_letter(identifier)
-                .unwrap_or_else(|| value(self.message.application_property(identifier))),
+            _ => self.dead_letter(identifier).unwrap_or_else(|| {
+                match self.message.application_property(identifier) {
+                    None => self.field(identifier),
+                    found => value(found),
+                }
+            }),
         }
     }
 
@@ -51,6 +54,23 @@ impl View<'_> {
     /// Also a look at nothing costs something.
     fn bytes(&self) -> u64 {
         u64::from(self.message.selectable_bytes()) + 64
+    }
+
+    /// The field that ActiveMQ or Artemis means by an identifier. A property of that name goes first.
+    fn field(&self, identifier: &str) -> Value<'_> {
+        match identifier {
+            "JMSXGroupSeq" => {
+                self.message.group_sequence().map_or(Value::Null, |it| Value::Long(it.cast_signed().into()))
+            }
+            "JMSXUserID" => self.message.user_name().map_or(Value::Null, Value::Text),
+            "AMQPriority" => self.property("JMSPriority"),
+            "AMQTimestamp" => self.property("JMSTimestamp"),
+            "AMQUserID" => self.property("JMSMessageID"),
+            "AMQGroupID" => self.property("JMSXGroupID"),
+            "AMQDurable" => Value::Text(if self.event.durable { "DURABLE" } else { "NON_DURABLE" }),
+            "AMQExpiration" => value(Some(ValueRef::Uint(self.event.expires))),
+            _ => Value::Null,
+        }
     }
 
     /// A field of the dead-letter header, if that is meant and there is one.

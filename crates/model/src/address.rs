@@ -48,6 +48,19 @@ pub struct Options {
 /// The URI schemes of addresses (ADR-4).
 const SCHEMES: [&str; 4] = ["queue", "topic-object", "topic", "channel"];
 
+/// The keys of options. Those behind `report` are IBM MQ's, and have no meaning here (ADR-8).
+pub(crate) const OPTIONS: [&str; 9] = [
+    "priority",
+    "persistence",
+    "expiry",
+    "report",
+    "targetClient",
+    "CCSID",
+    "encoding",
+    "multicast",
+    "brokerVersion",
+];
+
 impl Address {
     /// Parses what a client wrote. `hint` is the kind that the protocol says (terminus capability, STOMP prefix);
     /// a URI scheme in the text wins over it (ADR-6).
@@ -137,8 +150,7 @@ fn parse_options(whole: &str, text: &str) -> Result<Options, Refusal> {
             }
             "expiry" => options.expiry_ms = optional(whole, key, value, |_: &u64| true)?,
             "report" => options.report = optional(whole, key, value, |_: &ReportOptions| true)?,
-            // MQ's own keys have no meaning here, but programs that carry them must go on (ADR-8).
-            "targetClient" | "CCSID" | "encoding" | "multicast" | "brokerVersion" => {}
+            _ if OPTIONS.contains(&key) => {}
             _ => return Err(bad(whole, &format!("the option '{}' is unknown", crate::name::shorten(key)))),
         }
     }

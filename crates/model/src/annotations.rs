@@ -3,6 +3,7 @@
 
 use crate::address::Kind;
 use crate::id::WallMs;
+use crate::ineffective::is_doubtful_annotation;
 use crate::message::bad_message;
 use crate::refusal::{Code, Refusal};
 use crate::report;
@@ -19,7 +20,7 @@ const CLIENTS_MAY_SET: [&str; 2] = [report::ANNOTATION, RETAIN];
 /// The publication stays, for whoever subscribes later (RP-2).
 const RETAIN: &str = "x-opt-postroad-retain";
 /// The kind of the destination, from JMS clients (ADR-6).
-const KIND: &str = "x-opt-jms-dest";
+pub(crate) const KIND: &str = "x-opt-jms-dest";
 /// Milliseconds since 1970 before which the message is not to be delivered; goes before [`DELAY`] (QU-8).
 const DELIVERY_TIME: &str = "x-opt-delivery-time";
 /// Milliseconds after its arrival before which the message is not to be delivered (QU-8).
@@ -75,6 +76,8 @@ pub(crate) struct Noted {
     pub(crate) retain: bool,
     /// One of them asks for reports.
     pub(crate) asks_for_reports: bool,
+    /// One of them may have no effect.
+    pub(crate) is_doubtful: bool,
 }
 
 /// Reads a message-annotations section that was checked; an empty one is none.
@@ -89,11 +92,15 @@ pub(crate) fn note(annotations: &[u8]) -> Result<Noted, Refusal> {
         let Some(key) = entry.key.as_str() else { continue };
         let value = || entry.value_ref().map_err(bad_message);
         match key {
-            KIND => noted.to_kind = kind(value()?),
+            KIND => {
+                noted.to_kind = kind(value()?);
+                noted.is_doubtful |= noted.to_kind.is_none();
+            }
             DELIVERY_TIME => until = milliseconds(key, value()?)?.map(Delay::Until),
             DELAY => noted.delay = milliseconds(key, value()?)?.map(Delay::For),
             RETAIN => noted.retain = value()? == ValueRef::Bool(true),
             report::ANNOTATION => noted.asks_for_reports = true,
+            _ if is_doubtful_annotation(key) => noted.is_doubtful = true,
             _ => noted.is_forged |= !is_allowed(key),
         }
     }
@@ -101,7 +108,7 @@ pub(crate) fn note(annotations: &[u8]) -> Result<Noted, Refusal> {
     Ok(noted)
 }
 
-const fn kind(value: ValueRef<'_>) -> Option<Kind> {
+pub(crate) const fn kind(value: ValueRef<'_>) -> Option<Kind> {
     match value {
         ValueRef::Int(0 | 2) | ValueRef::Uint(0 | 2) => Some(Kind::Queue),
         ValueRef::Int(1 | 3) | ValueRef::Uint(1 | 3) => Some(Kind::Topic),

@@ -101,6 +101,8 @@ pub struct ConsumerOptions {
     pub exclusive: bool,
     /// `consumer.noLocal`.
     pub no_local: bool,
+    /// `consumer.retroactive=false`.
+    pub skips_retained: bool,
     /// `consumer.priority`.
     pub priority: Option<i32>,
     /// `consumer.prefetchSize`.
@@ -136,6 +138,8 @@ impl Names {
         }
         let name = kind_and_name(text, None).1;
         self.is_reported = name.contains(',')
+            || text.starts_with("/queue/")
+            || text.starts_with("/topic/")
             || is_pattern(name)
             || name.ends_with(".#")
             || name.contains("?consumer.")
@@ -237,7 +241,7 @@ impl Names {
 }
 
 /// Takes the prefix off that names a kind.
-fn kind_and_name(text: &str, kind: Option<Kind>) -> (Option<Kind>, &str) {
+pub(crate) fn kind_and_name(text: &str, kind: Option<Kind>) -> (Option<Kind>, &str) {
     let prefixes = [
         ("queue://", Kind::Queue),
         ("topic://", Kind::Topic),
@@ -308,8 +312,8 @@ fn read_options(whole: &str, query: &str) -> Result<(ConsumerOptions, String), R
             "consumer.selector" => {
                 options.selector = Some(crate::address::unescape(&value.replace('+', " ")));
             }
-            // A new subscription always begins with the retained publications.
-            "consumer.dispatchAsync" | "consumer.retroactive" => _ = flag()?,
+            "consumer.retroactive" => options.skips_retained = !flag()?,
+            "consumer.dispatchAsync" => _ = flag()?,
             "consumer.maximumPendingMessageLimit" if matches!(value, "0" | "-1") => {}
             _ if key.starts_with("consumer.") => return Err(bad("is not supported: leave it out")),
             _ => others = format!("{others}{}{pair}", if others.is_empty() { '?' } else { '&' }),

@@ -10,6 +10,7 @@ pub mod definition;
 pub mod dialect;
 pub mod fields;
 pub mod id;
+pub mod ineffective;
 pub mod login;
 pub mod message;
 pub mod message_id;

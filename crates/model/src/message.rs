@@ -3,7 +3,8 @@
 
 use crate::address::Kind;
 use crate::annotations::{self, Delay, Noted};
-use crate::properties::{Asks, delay_of, has_retain_property, ineffective, of_artemis};
+use crate::ineffective;
+use crate::properties::{Asks, delay_of, has_retain_property, of_artemis};
 use crate::refusal::{Code, Refusal};
 use crate::report::ReportOptions;
 use bytes::{Bytes, BytesMut};
@@ -172,6 +173,12 @@ impl Message {
     #[must_use]
     pub fn user_id(&self) -> Option<&[u8]> {
         PropertiesRef::parse(self.properties.of(&self.bytes)).ok()?.user_id()
+    }
+
+    /// The same as `JMSXUserID`: if it is a text, and not empty.
+    #[must_use]
+    pub fn user_name(&self) -> Option<&str> {
+        str::from_utf8(self.user_id()?).ok().filter(|name| !name.is_empty())
     }
 
     /// `message-id`.
@@ -392,10 +399,12 @@ pub struct Incoming {
     pub is_unanswered: bool,
     /// Its sender has named no kind. The queue in `to` is a topic if only a topic has that name (ADR-6).
     pub may_mean_topic: bool,
-    /// Some of its properties are [`ineffective`].
+    /// Some parts of it are [`ineffective`].
     pub has_ineffective: bool,
 }
 
+/// The highest priority. A higher one counts as this (QU-7).
+pub const MAX_PRIORITY: u8 = 9;
 /// Bytes that a message may have besides its body. They are read where the message arrives, while others wait.
 const MAX_BESIDES_BODY: usize = 1 << 20;
 
@@ -484,9 +493,11 @@ impl Incoming {
         // A neighbour says beside the message which reports are still wanted.
         let asks_for_reports = (asks_for_reports || noted.asks_for_reports) && !trusted;
         let report = if asks_for_reports { ReportOptions::of(&message)? } else { ReportOptions::default() };
-        let is_doubtful = (is_doubtful || may_retain) && !trusted;
+        let is_doubtful = is_doubtful || noted.is_doubtful || may_retain || header.priority > MAX_PRIORITY;
         Ok(Self {
-            has_ineffective: is_doubtful && ineffective(&message).next().is_some(),
+            has_ineffective: is_doubtful
+                && !trusted
+                && ineffective::of_message(&message, header.priority).next().is_some(),
             message,
             durable: header.durable,
             priority: header.priority,

@@ -7,6 +7,7 @@ use std::sync::atomic::{self, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use crate::error::SyntaxError;
+use crate::lexer::{Lexer, Token};
 use crate::parser;
 use crate::tree::{Comparison, Condition, Literal, Name, Term, as_double, conjunction};
 use crate::value::{Properties, Value};
@@ -131,6 +132,20 @@ impl Selector {
     #[must_use]
     pub fn parts(&self) -> Vec<&str> {
         crate::parts::parts(self.source())
+    }
+
+    /// The identifiers that it names, in their order.
+    pub fn identifiers(&self) -> impl Iterator<Item = Box<str>> {
+        let mut lexer = Lexer::new(self.source());
+        std::iter::from_fn(move || {
+            loop {
+                match lexer.next().ok()?.0 {
+                    Token::Identifier(name) => return Some(name),
+                    Token::End => return None,
+                    _ => {}
+                }
+            }
+        })
     }
 
     /// About how many bytes of memory it takes: its compiled form is some ten times as long as its source, and each text in it may be

@@ -13,3 +13,15 @@ def rows(section, *verdicts):
     cells = [entry.replace("`", "") for cell, verdict in found if verdict in verdicts for entry in cell.split("`, `")]
     assert cells, section
     return cells
+
+
+def in_dialect(make, **options):
+    """A broker whose listeners of AMQP and STOMP have the dialect."""
+    broker = make(start=False, **options)
+    broker.config.write_text(re.sub(r'protocol = "(amqp|stomp)"', r'\g<0>\ndialect = "activemq"', broker.config.read_text()))
+    return broker.start()
+
+
+def warnings(broker, client, header):
+    """How often the log has warned of a header, for the clients whose ids begin so."""
+    return len(re.findall(f'has no effect here.*client="?{re.escape(client)}.*header="?{header}[" ]', broker.tail(1_000)))

@@ -16,8 +16,12 @@ class Program(stomp.ConnectionListener):
         self.messages, self.receipts, self.errors = queue.Queue(), queue.Queue(), queue.Queue()
         # A body without a content-length is text, as ActiveMQ has it.
         self.client = CLIENTS[version]([("127.0.0.1", broker.stomp_port)], auto_content_length=False, auto_decode=text)
+        self.client.transport.vhost = headers.get("host")
         self.client.set_listener("", self)
         self.client.connect(user, password, wait=True, headers=headers)
+
+    def on_connected(self, frame):
+        self.connected = frame.headers
 
     def on_message(self, frame):
         self.messages.put(frame)

@@ -71,7 +71,7 @@ impl Stored {
             let scheme = if to.is_topic { "topic" } else { "queue" };
             annotations.push((COMPOSITE, Value::String(format!("{scheme}://{}", to.name))));
         }
-        let priority = message.priority.clamp(0, 9).cast_unsigned();
+        let priority = message.priority.max(0).cast_unsigned();
         let mut header = Header { durable: message.persistent, priority, ..Header::default() };
         let mut properties = properties(shown, message, config)?;
         // The time to live counts from each delivery.

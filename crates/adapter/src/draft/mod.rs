@@ -31,6 +31,8 @@ pub struct Draft {
     pub body: Body,
     /// The kind of its body.
     pub content_type: Option<String>,
+    /// The compression of its body, such as `gzip`.
+    pub content_encoding: Option<String>,
     /// Where answers go.
     pub reply_to: Option<Destination>,
     /// By which the sender of a question knows the answer.

@@ -28,6 +28,7 @@ impl Draft {
                     Note::Number(_) => None,
                 }
             }),
+            content_encoding: properties.content_encoding.map(|name| name.as_str().to_owned()),
             expires_at: properties.absolute_expiry_time.map(|time| time.0),
             group: properties.group_id,
             group_sequence: properties.group_sequence,

@@ -129,6 +129,7 @@ impl Draft {
             reply_to: self.reply_to.map(|to| if to.name.contains("://") { address_of(to) } else { to.name }),
             correlation_id: self.correlation_id,
             content_type,
+            content_encoding: self.content_encoding.and_then(|name| Symbol::new(name.as_str()).ok()),
             absolute_expiry_time: self.expires_at.map(Timestamp),
             group_id: self.group,
             group_sequence: self.group_sequence,

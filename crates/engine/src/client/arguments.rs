@@ -17,7 +17,7 @@ pub(crate) fn declare(broker: &mut Broker, conn: ConnId, queue: &Address, wanted
     if broker.clients.open(conn).is_ok()
         && let Err(error) = make(broker, conn, queue, wanted)
         && let Some(conn) = broker.clients.conns.get_mut(&conn)
-        && conn.is_first_warning("queue arguments")
+        && conn.warnings.is_first("queue arguments")
     {
         let (client, queue) = (&conn.client.id, shorten(&queue.name));
         tracing::warn!(%client, queue, %error, "the queue arguments of a client have no effect");

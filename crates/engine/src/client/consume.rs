@@ -20,6 +20,7 @@ use crate::topic::{abroad, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{ObjectKey, StoreKey};
+use postroad_model::ineffective::{NO_LOCAL, of_identifier};
 use postroad_model::name::check_object_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{
@@ -126,6 +127,7 @@ impl Broker {
         if let (Place::Queue, Some(topic)) = (&place, &spec.virtual_topic) {
             topic::virtual_topic::fill(self, conn, store, topic)?;
         }
+        self.warn_of_ineffective(conn, &place, spec, selector.as_ref());
         let consumer = self.attach(conn, link, store, &place, spec, selector);
         let user = self.storage.state.knows_users().then(|| self.user_of(conn).into());
         if let Some(consumer) = self.clients.consumers.get_mut(consumer) {
@@ -135,6 +137,20 @@ impl Broker {
             self.storage.state.made_by(store, Maker::Consumer(consumer));
         }
         Ok((consumer, self.storage.state.resolved_for(store, address.as_ref())))
+    }
+
+    fn warn_of_ineffective(
+        &mut self,
+        conn: ConnId,
+        place: &Place,
+        spec: &ConsumerSpec,
+        selector: Option<&Selector>,
+    ) {
+        let Some(conn) = self.clients.conns.get_mut(&conn) else { return };
+        let gets_own = matches!(place, Place::Queue | Place::Browser) || spec.sharing.is_some();
+        let unseen =
+            selector.into_iter().flat_map(Selector::identifiers).filter_map(|name| of_identifier(&name));
+        conn.warn_of(unseen.chain((spec.no_local && gets_own).then_some(NO_LOCAL)));
     }
 
     /// Makes the durable subscription of a consumer that attaches later.

@@ -29,6 +29,7 @@ use crate::command::{BRIDGE_PROTOCOL, Client, ConnId, ConsumerKey, ProducerKey};
 use crate::store::temporary::Watchers;
 use postroad_model::definition::BRIDGE_CLIENT;
 use postroad_model::id::StoreKey;
+use postroad_model::ineffective::{Advice, Warnings};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
 use postroad_record::{Extra, SessionKey};
@@ -148,7 +149,7 @@ pub(crate) struct Conn {
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
     pub(crate) stops_when_full: bool,
     /// Its wishes without effect that the log has named.
-    warned_of: Vec<&'static str>,
+    warnings: Warnings,
     latest_topic: Option<Box<relay::LatestTopic>>,
 }
 
@@ -158,11 +159,12 @@ impl Conn {
         bridge_of(&self.client).is_some()
     }
 
-    /// Whether the log has yet to warn of this subject. From now on it has.
-    pub(crate) fn is_first_warning(&mut self, subject: &'static str) -> bool {
-        let is_first = !self.warned_of.contains(&subject);
-        self.warned_of.extend(is_first.then_some(subject));
-        is_first
+    /// Names each header without effect in the log, once (DIA-8).
+    #[cold]
+    pub(crate) fn warn_of(&mut self, all: impl Iterator<Item = Advice>) {
+        for advice in all {
+            self.warnings.warn(&self.client.address, &self.client.id, advice);
+        }
     }
 
     /// The broker has ended the link of a producer.
@@ -192,7 +194,7 @@ impl Conn {
             session: None,
             ended: Vec::new(),
             stops_when_full: false,
-            warned_of: Vec::new(),
+            warnings: Warnings::default(),
             latest_topic: None,
         }
     }

@@ -17,8 +17,8 @@ use crate::store::message_ids::MAX_KNOWN_ID;
 use postroad_model::address::Options;
 use postroad_model::annotations::Repeat;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
+use postroad_model::ineffective;
 use postroad_model::message::{DUPLICATE_ID, Incoming, Message};
-use postroad_model::properties::ineffective;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::transit::Transit;
@@ -166,8 +166,9 @@ impl Broker {
         }
         if message.has_ineffective
             && let Source::Client(conn) | Source::Transaction(conn) = source
+            && let Some(conn) = self.clients.conns.get_mut(&conn)
         {
-            self.warn_of_ineffective(conn, &message.message);
+            conn.warn_of(ineffective::of_message(&message.message, message.priority));
         }
         if let Some(id) = message.message_id.as_mut().filter(|id| id.starts_with(DUPLICATE_ID)) {
             complete_duplicate_id(id, &placed);
@@ -189,18 +190,6 @@ impl Broker {
         };
         self.find_room(admitted.store, source, &candidate)?;
         Ok(admitted)
-    }
-
-    /// Names each property without effect in the log, once for each connection (DIA-8).
-    #[cold]
-    fn warn_of_ineffective(&mut self, conn: ConnId, message: &Message) {
-        let Some(conn) = self.clients.conns.get_mut(&conn) else { return };
-        for (header, advice) in ineffective(message) {
-            if conn.is_first_warning(header) {
-                let (peer, client) = (&conn.client.address, &conn.client.id);
-                tracing::warn!(%peer, %client, header, advice, "a client writes a header that has no effect here");
-            }
-        }
     }
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.

@@ -8,7 +8,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::Options;
 use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
-use postroad_model::message::Incoming;
+use postroad_model::message::{Incoming, MAX_PRIORITY};
 use postroad_record::{Extra, Record, Removal, StoredEvent};
 use std::sync::Arc;
 
@@ -129,7 +129,7 @@ impl State {
         let expires = store.queue().map_or(asked, |q| q.settings.expires_at(self.now.wall, asked));
         Facts {
             durable: options.durable.unwrap_or(message.durable),
-            priority: options.priority.unwrap_or(message.priority).min(9),
+            priority: options.priority.unwrap_or(message.priority).min(MAX_PRIORITY),
             expires,
             stays_on_disk: false,
         }

@@ -10,8 +10,9 @@ use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties}
 use postroad_amqp_codec::{Encode, Map, Value as AmqpValue};
 use postroad_api::ask;
 use postroad_model::fields::Members;
+use postroad_model::ineffective::{self, Advice};
 use postroad_model::message::Incoming;
-use postroad_model::properties::{GROUPS, ineffective};
+use postroad_model::properties::{GROUP_SEQUENCE, GROUPS};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,7 +57,8 @@ pub(super) async fn send(
     }
     let address = sent.to.clone();
     let message = Bytes::from(encoded(sent, properties)?);
-    let unheeded: Vec<_> = ineffective(&Incoming::parse_owned(&message)?.message).collect();
+    let read = Incoming::parse_owned(&message)?;
+    let unheeded: Vec<_> = ineffective::of_message(&read.message, read.priority).collect();
     let user = caller.map(|Extension(caller)| caller.user);
     app.admin.ask(ask::send(address.clone(), message, user)).await?;
     let mut answer = json!({ "to": address });
@@ -68,7 +70,7 @@ pub(super) async fn send(
 }
 
 /// The warning of a property without effect. The log gets it once, since a program may send the property in each message (DIA-8).
-fn warn_of((header, advice): (&'static str, &'static str)) -> String {
+fn warn_of((header, advice): Advice) -> String {
     static LOGGED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     if LOGGED.lock().unwrap_or_else(PoisonError::into_inner).insert(header) {
         tracing::warn!(header, advice, "a message from REST has a property without effect");
@@ -78,6 +80,8 @@ fn warn_of((header, advice): (&'static str, &'static str)) -> String {
 
 fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {
     let group_id = GROUPS.iter().find_map(|name| said.get(*name)?.as_str()).map(str::to_owned);
+    let sequence = said.get(GROUP_SEQUENCE).and_then(|it| it.as_i64().or_else(|| it.as_str()?.parse().ok()));
+    let group_sequence = sequence.and_then(|it| i32::try_from(it).ok()).map(i32::cast_unsigned);
     let mut properties = Map::default();
     for (name, value) in said {
         let value = match value {
@@ -102,7 +106,7 @@ fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {
     let message_id = sent.message_id.map(MessageId::String);
     let message = Message {
         header: Some(header),
-        properties: Some(Properties { message_id, group_id, ..Properties::default() })
+        properties: Some(Properties { message_id, group_id, group_sequence, ..Properties::default() })
             .filter(|it| *it != Properties::default()),
         application_properties: (!properties.is_empty()).then_some(properties),
         body: Body::Value(AmqpValue::String(sent.body)),

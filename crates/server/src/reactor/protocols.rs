@@ -155,6 +155,7 @@ fn stomp_factory(settings: Arc<stomp::AdapterConfig>, dead_letters: Arc<str>) ->
     Box::new(move |client| {
         let mut adapter = stomp::Adapter::new(client.conn, Arc::clone(&settings), client.peer, client.now_ms);
         adapter.use_names(Names::new(client.dialect, &dead_letters));
+        adapter.check_user_ids(client.checks_user_id);
         if client.is_websocket {
             adapter.keep_frames_apart();
         }

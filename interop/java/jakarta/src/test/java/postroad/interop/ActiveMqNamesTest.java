@@ -26,6 +26,19 @@ import org.junit.jupiter.api.Test;
 /** Queue wildcards, advisories, patterns in rights, and repeated deliveries. */
 class ActiveMqNamesTest extends ActiveMqBase {
     @Test
+    void optionsAndNamesWithoutEffectAreRefusedOrInTheLog() throws Exception {
+        Session session = session(PULLS);
+        session.createConsumer(new ActiveMQQueue("OPTIONS?consumer.noLocal=true"));
+        session.createConsumer(new ActiveMQTopic("activemq.notifications?consumer.maximumPendingMessageLimit=5"));
+        send(session, new ActiveMQTopic("ActiveMQ.Scheduler.Management"), "first", "second");
+        for (String name : List.of("no-local", "activemq.notifications", "maximumPendingMessageLimit", "ActiveMQ.Scheduler")) {
+            Broker.eventually(1, () -> broker.logged(".*has no effect here.*" + name + ".*"));
+        }
+        ActiveMQQueue negative = new ActiveMQQueue("OPTIONS?consumer.prefetchSize=-1");
+        assertTrue(assertThrows(JMSException.class, () -> session.createConsumer(negative)).getMessage().contains("0 or more"));
+    }
+
+    @Test
     void aWildcardTakesFromQueuesThatComeAndGo() throws Exception {
         Session session = session(PULLS);
         assertNull(session.createConsumer(new ActiveMQQueue("NONE.>")).receiveNoWait());

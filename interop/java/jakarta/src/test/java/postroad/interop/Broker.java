@@ -273,4 +273,13 @@ final class Broker {
         String given = System.getenv("POSTROAD_BIN");
         return given != null ? given : Path.of("../../../target/debug/postroad").toAbsolutePath().toString();
     }
+
+    /** The number of lines in the log that match a regular expression. */
+    int logged(String pattern) {
+        try (var lines = Files.lines(folder.resolve("broker.log"))) {
+            return (int) lines.filter(line -> line.matches(pattern)).count();
+        } catch (IOException error) {
+            throw new IllegalStateException(error);
+        }
+    }
 }

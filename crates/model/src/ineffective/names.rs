@@ -1,0 +1,91 @@
+//! Addresses, and identifiers in selectors.
+
+use super::{Advice, CONVERT};
+use crate::address::{Kind, OPTIONS};
+use crate::dialect::kind_and_name;
+
+const MANAGEMENT: &str = "nothing answers there: ask the REST interface";
+const QUEUE: &str = "write queue://NAME";
+const EXCHANGE: &str = "there are no exchanges: write topic://NAME";
+const TEMPORARY: &str = "ask for a dynamic source or target";
+
+/// Names of ordinary queues and topics here. One that does not end with a letter is a prefix.
+const NAMES: [Advice; 17] = [
+    ("ActiveMQ.Scheduler.Management", "'postroad queue scheduled' lists and cancels scheduled messages"),
+    ("ActiveMQ.Statistics.", MANAGEMENT),
+    ("ActiveMQ.Agent", MANAGEMENT),
+    ("VirtualTopic.Mirror.", "no queue is mirrored: send to a topic, and let a subscription fill the queue"),
+    ("activemq.management", MANAGEMENT),
+    ("activemq.notifications", "nothing is published there: ask the REST interface"),
+    ("SYSTEM.ADMIN.COMMAND.QUEUE", MANAGEMENT),
+    ("/management", MANAGEMENT),
+    ("/queue", QUEUE),
+    ("/queues/", QUEUE),
+    ("/amq/queue/", QUEUE),
+    ("/exchange/", EXCHANGE),
+    ("/exchanges/", EXCHANGE),
+    ("temp-queue://", TEMPORARY),
+    ("temp-topic://", TEMPORARY),
+    ("share:", "write topic://NAME, with the capabilities shared and global"),
+    ("private:", "write topic://NAME"),
+];
+
+/// The part of a consumer's address that has no effect. `kind` is what its protocol says.
+#[must_use]
+pub fn of_source(text: &str, kind: Option<Kind>) -> Option<Advice> {
+    let (kind, name) = kind_and_name(text, kind);
+    let is_meant = |(known, _): &&Advice| {
+        name.as_bytes().first() == known.as_bytes().first()
+            && name
+                .strip_prefix(known)
+                .is_some_and(|rest| rest.is_empty() || known.ends_with(['.', '/', ':']))
+    };
+    NAMES.iter().find(is_meant).copied().or_else(|| {
+        options(name)?.find_map(|(key, value)| match key {
+            _ if matches!(kind, Some(Kind::Topic | Kind::Channel)) => {
+                let advice = "a topic has no options, so ? and the rest are part of its name: leave them out";
+                OPTIONS.into_iter().find(|known| *known == key).map(|known| (known, advice))
+            }
+            "CCSID" if value != "1208" => Some(("CCSID", CONVERT)),
+            "encoding" => Some(("encoding", CONVERT)),
+            _ => None,
+        })
+    })
+}
+
+/// The same for a producer's address.
+#[must_use]
+pub fn of_target(text: &str, kind: Option<Kind>) -> Option<Advice> {
+    of_source(text, kind).or_else(|| {
+        let is_exclusive =
+            options(text)?.any(|(key, value)| key == "exclusive" && value.eq_ignore_ascii_case("true"));
+        is_exclusive
+            .then_some(("exclusive", "write it at the consumers, or give the queue the setting exclusive"))
+    })
+}
+
+fn options(text: &str) -> Option<impl Iterator<Item = (&str, &str)>> {
+    Some(text.split_once('?')?.1.split('&').filter_map(|pair| pair.split_once('=')))
+}
+
+/// An identifier to which another broker gives a value, and which names an ordinary property here.
+#[must_use]
+pub fn of_identifier(name: &str) -> Option<Advice> {
+    const OWN: &str = "selectors don't see it: let the sender write a property";
+    const DEAD: &str = "selectors see the header of a dead letter as the properties postroad_dl_...";
+    const IDENTIFIERS: [Advice; 8] = [
+        ("AMQSize", OWN),
+        ("AMQAddress", OWN),
+        ("JMSXProducerTXID", OWN),
+        ("JMSXRcvTimestamp", OWN),
+        ("JMSXDeliveryCount", "selectors don't see it: give the queue max_delivery_attempts"),
+        ("_AMQ_ORIG_ADDRESS", DEAD),
+        ("_AMQ_ORIG_QUEUE", DEAD),
+        ("dlqDeliveryFailureCause", DEAD),
+    ];
+    // Artemis has an annotation under `m.` and its name.
+    IDENTIFIERS
+        .into_iter()
+        .find(|(known, _)| *known == name)
+        .or_else(|| name.starts_with("m.x-").then_some(("m.x-", OWN)))
+}
