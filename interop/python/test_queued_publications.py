@@ -40,6 +40,12 @@ class Program:
     def subscribe(self, more=b"", **fields):
         self.command(b"RegSub", b"MQPSQName %s %s" % (self.name, more), **fields)
 
+    def publish(self, *folders, **fields):
+        self.put(rfh2(b"<psc><Command>Publish</Command><Topic>%s</Topic></psc>" % self.name, *folders) + b"data", **fields)
+
+    def listen(self, **options):
+        return self.client.receiver(self.name.decode(), credit=20, capability="topic", **options)
+
     def body(self):
         return bytes(self.queue.receive().body)
 
@@ -75,6 +81,77 @@ def test_folders_reach_queued_subscribers_and_properties_all(program):
     message = selecting.receive()
     assert (bytes(message.body), message.properties) == (b"<a/>", {"region": "eu", "amount": 150})
     proves("QC-14")
+
+
+def test_nil_is_a_null(program):
+    reader = program.listen()
+    for declared in (b"", b' xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'):
+        program.publish(b"<usr%s><a>1</a><n xsi:nil='true'></n></usr>" % declared)
+        assert reader.receive().properties == {"a": "1", "n": None}
+    proves("QC-14")
+
+
+def test_jms_and_mcd_set_the_fields_of_the_publication(program):
+    reader = program.listen(selector="JMSType = 'T'")
+    jms = b"<jms><Cid>c</Cid><Rto>%s</Rto><Gid>g</Gid><Seq dt='i4'>2</Seq><Tms>5000</Tms></jms>"
+    for written, reply_to in ((b"queue:///R?targetClient=1", "R"), (b"queue://B/R", "R@B"), (b"topic://r/1", "topic://r/1")):
+        program.publish(b"<mcd><Msd>jms_text</Msd><Type>T</Type></mcd>", jms % written, reply_to=program.name.decode(), correlation_id="own")
+        assert b"<Completion>ok<" in program.body()
+        got = reader.receive().wire
+        assert (got.correlation_id, got.reply_to, got.group_id, got.group_sequence, got.creation_time) == ("c", reply_to, "g", 2, 5)
+        assert bytes(got.body) == b"data"
+    program.publish(b"<mcd><Type>T</Type></mcd>", jms % b"queue:///R", reply_to="R@B")
+    assert reader.receive().wire.reply_to == "R@B"
+    proves("QC-14")
+
+
+def test_dereg_all_keeps_to_its_stream(program, shared):
+    for stream in (b"S1", b"S2"):
+        shared.api.must("PUT", "streams", stream.decode(), body={})
+        program.subscribe(b"MQPSStreamName " + stream)
+    for named in (b"MQPSStreamName S2", b""):
+        program.put(rfh1(b"MQPSCommand DeregSub MQPSQName %s MQPSRegOpts DeregAll %s" % (program.name, named)))
+    for stream in (b"S2", b"S1"):
+        program.command(b"Publish", b"MQPSStreamName " + stream, stream)
+    assert program.body().endswith(b"S1")
+    eventually(lambda: "DeregAll has no effect" in shared.tail(1_000))
+    proves("QC-9")
+
+
+def test_what_has_no_effect_is_accepted_with_one_warning(broker):
+    program = Program(broker, "answers")
+
+    def ask(command, fields, *folders):
+        psc = f"<psc><Command>{command}</Command><Topic>{command}</Topic>{fields}</psc>"
+        program.put(rfh2(psc.encode(), *folders), reply_to="answers")
+        assert b"<Completion>ok<" in program.body()
+
+    cases = {
+        "QMgrName": ("RegSub", "<QMgrName>NOWHERE</QMgrName>"),
+        "CorrelAsId": ("RegSub", "<RegOpt>CorrelAsId</RegOpt>"),
+        "SubUserData": ("RegSub", "<SubUserData>a</SubUserData>"),
+        "a further option for persistence": ("RegSub", "<RegOpt>Pers</RegOpt><RegOpt>NonPers</RegOpt>"),
+        "RetainPub": ("RegSub", "<RegOpt>RetainPub</RegOpt>"),
+        "QName": ("Publish", "<QName>a</QName>"),
+        "a folder that is no XML": ("Publish", "", b"<usr><a></usr>"),
+        "a damaged folder": ("Publish", "", b"<usr>\xff</usr>"),
+        "a group in a folder": ("Publish", "", b"<usr><a><b>1</b></a></usr>"),
+        "an order to the broker in a header": ("Publish", "", b"<usr><AMQ_SCHEDULED_DELAY>9</AMQ_SCHEDULED_DELAY></usr>"),
+        "mcd.Msd": ("Publish", "", b"<mcd><Msd>jms_text</Msd></mcd>"),
+        "an element of jms or mcd": ("Publish", "", b"<mcd><Set>a</Set></mcd>"),
+        "jms.Rto": ("Publish", "", b"<jms><Rto>queue:///</Rto></jms>"),
+        "jms.Seq or jms.Tms": ("Publish", "", b"<jms><Seq>x</Seq></jms>"),
+        "jms.Exp, jms.Pri or jms.Dlv": ("Publish", "", b"<jms><Pri>7</Pri></jms>"),
+    }
+    for case in [*cases.values()] * 2:
+        ask(*case)
+    ask("RegSub", "<RegOpt>Local</RegOpt><RegOpt>NewPubsOnly</RegOpt>")
+    ask("Publish", "<SeqNum>1</SeqNum><UserId>last</UserId>")
+    eventually(lambda: "UserId has no effect" in broker.tail(1_000))
+    log = broker.tail(1_000)
+    assert {part: log.count(f"{part} has no effect") for part in cases} == dict.fromkeys(cases, 1)
+    assert log.count("has no effect") == len(cases) + 1
+    proves("QC-8", "QC-14")
 
 
 def test_binary_correlation_ids_tell_subscribers_apart(program):

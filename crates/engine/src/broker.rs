@@ -3,6 +3,7 @@
 use crate::client::Clients;
 use crate::message::Reads;
 use crate::storage::Storage;
+use crate::topic::mq::ineffective::Warned;
 
 /// Storage and clients.
 #[derive(Debug)]
@@ -13,4 +14,6 @@ pub(crate) struct Broker {
     pub(crate) clients: Clients,
     /// Messages that are being read back from the journal, and what waits for them.
     pub(crate) reads: Reads,
+    /// The warnings about queued commands that are in the log already.
+    pub(crate) warned: Warned,
 }

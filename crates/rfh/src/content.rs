@@ -49,6 +49,8 @@ pub struct Content {
 /// The value of a message property.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Property {
+    /// `xsi:nil="true"`
+    Null,
     /// A text, or a value of a type that is not listed here.
     Text(String),
     /// `boolean`
@@ -59,6 +61,30 @@ pub enum Property {
     Long(i64),
     /// `r4`, `r8`
     Double(f64),
+}
+
+/// An element of one of the folders that have a meaning for all subscribers.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Element {
+    /// `usr`, `jms` or `mcd`.
+    pub folder: &'static str,
+    /// Its name.
+    pub name: String,
+    /// Its value as it was written.
+    pub text: String,
+    /// Its value with its type; `None` for a group of elements.
+    pub value: Option<Property>,
+}
+
+impl Element {
+    fn of(folder: &'static str, node: roxmltree::Node<'_, '_>) -> Self {
+        let text = node.text().unwrap_or_default().to_owned();
+        let is_nil = node.attributes().any(|it| it.name() == "nil" && matches!(it.value(), "true" | "1"));
+        let value = if is_nil { Some(Property::Null) } else { typed(node.attribute("dt"), text.trim()) };
+        let value = value.unwrap_or_else(|| Property::Text(text.clone()));
+        let value = node.first_element_child().is_none().then_some(value);
+        Self { folder, name: node.tag_name().name().to_owned(), text, value }
+    }
 }
 
 impl Content {
@@ -89,31 +115,39 @@ impl Content {
         self.fields.push(("PubTime".to_owned(), text));
     }
 
-    /// The message properties: the elements of the folder `usr`, and a program's own names of version 1.
+    /// The elements of the folders `usr`, `jms` and `mcd`, and the fault of each that is no XML. A program's own names of
+    /// version 1 count as elements of `usr`.
     #[must_use]
-    pub fn properties(&self) -> Vec<(String, Property)> {
-        let own = self.fields.iter().filter(|(name, _)| is_own(name));
-        let mut all: Vec<_> =
-            own.map(|(name, value)| (name.clone(), Property::Text(value.clone()))).collect();
-        let folders = self.folders.iter().filter(|folder| crate::is_folder(folder, "usr"));
-        // A folder that is no XML still reaches queued subscribers as it is.
-        for document in folders.filter_map(|folder| roxmltree::Document::parse(folder).ok()) {
-            let elements = document.root_element().children().filter(roxmltree::Node::is_element);
-            all.extend(elements.filter(|element| element.first_element_child().is_none()).map(|element| {
-                let text = element.text().unwrap_or_default();
-                let value = typed(element.attribute("dt"), text.trim());
-                (
-                    element.tag_name().name().to_owned(),
-                    value.unwrap_or_else(|| Property::Text(text.to_owned())),
-                )
-            }));
+    pub fn elements(&self) -> Vec<Result<Element, String>> {
+        let mut all = Vec::new();
+        for (name, text) in self.fields.iter().filter(|(name, _)| is_own(name)).cloned() {
+            all.push(Ok(Element { folder: "usr", name, value: Some(Property::Text(text.clone())), text }));
+        }
+        for folder in ["usr", "jms", "mcd"] {
+            for text in self.folders.iter().filter(|text| crate::is_folder(text, folder)) {
+                // Folders use the prefix `xsi` without declaring it.
+                let text = format!("<folder xmlns:xsi='xsi'>{text}</folder>");
+                match roxmltree::Document::parse(&text) {
+                    Ok(document) => {
+                        let nodes =
+                            document.root_element().first_child().into_iter().flat_map(|it| it.children());
+                        all.extend(
+                            nodes
+                                .filter(roxmltree::Node::is_element)
+                                .map(|node| Ok(Element::of(folder, node))),
+                        );
+                    }
+                    Err(error) => all.push(Err(format!("{folder}: {error}"))),
+                }
+            }
         }
         all
     }
 }
 
 /// Whether the name of a field is none of IBM MQ's.
-pub(crate) fn is_own(name: &str) -> bool {
+#[must_use]
+pub fn is_own(name: &str) -> bool {
     NAMES.iter().all(|(_, known)| *known != name)
 }
 

@@ -13,7 +13,7 @@ mod read;
 mod tests;
 mod write;
 
-pub use content::{Content, Description, Property};
+pub use content::{Content, Description, Element, Property, is_own};
 pub use read::read;
 pub use write::{Failure, command, publication, response};
 

@@ -105,7 +105,8 @@ fn folders_around_the_command_are_content_and_a_damaged_one_behind_it_refuses_no
     let mut bytes = publication(Version::Two, "t", &content);
     assert_eq!(Content::of(read(&bytes).unwrap().unwrap()), content);
     assert_eq!(content.fields, [("PubTime".into(), "2023111422132012".into())]);
-    let values: Vec<_> = content.properties().into_iter().map(|(_, value)| value).collect();
+    let values: Vec<_> =
+        content.elements().into_iter().filter_map(|element| element.unwrap().value).collect();
     assert_eq!(values, [Property::Int(7), Property::Bool(true), Property::Text("x".into())]);
     *bytes.last_mut().unwrap() = 0xff;
     let command = read(&bytes).unwrap().unwrap();

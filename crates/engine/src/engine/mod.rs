@@ -22,6 +22,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::{Kind, unused};
 use crate::topic::mq::command;
+use crate::topic::mq::ineffective::Warned;
 use crate::transaction::Transactions;
 use crate::transaction::coordinator::Coordinator;
 use postroad_model::id::{BodyId, StoreKey};
@@ -55,7 +56,12 @@ impl Engine {
         let mut storage = Storage { state: State::new(settings), work: Work::new(seed) };
         storage.state.fanout.filters.reseed(u64::from_le_bytes([0, 1, 2, 3, 4, 5, 6, 7].map(|at| seed[at])));
         Self {
-            broker: Broker { storage, clients: Clients::default(), reads: Reads::default() },
+            broker: Broker {
+                storage,
+                clients: Clients::default(),
+                reads: Reads::default(),
+                warned: Warned::default(),
+            },
             transactions: Transactions::default(),
             rules: Rules::default(),
             retirements: VecDeque::new(),

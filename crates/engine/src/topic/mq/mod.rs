@@ -2,5 +2,6 @@
 
 pub(crate) mod command;
 pub(crate) mod header;
+pub(crate) mod ineffective;
 pub(crate) mod options;
 pub(crate) mod queued;

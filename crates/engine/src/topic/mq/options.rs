@@ -13,7 +13,7 @@ pub(crate) struct Options {
     pub(crate) by_correlation: bool,
     /// A new subscription does not begin with what is retained.
     pub(crate) new_only: bool,
-    /// All subscriptions of the subscriber are meant.
+    /// All subscriptions of the subscriber on the stream are meant.
     pub(crate) all: bool,
     /// The header of a retained publication says that it is one.
     pub(crate) marks_retained: bool,

@@ -25,7 +25,7 @@ use postroad_rfh::{Command, Failure, Version};
 /// Prefix of the names of subscriptions that queued programs made.
 const QUEUED: &str = "$queued/";
 /// Bytes of a correlation id that tells subscriptions apart.
-const MAX_CORRELATION: usize = 256;
+pub(super) const MAX_CORRELATION: usize = 256;
 /// Bytes of the address of a subscription's queue.
 const MAX_ADDRESS: usize = 1_024;
 /// A member below this level would lose `InformIfRet`, `Pers` and `NonPers` of a subscription.
@@ -76,30 +76,33 @@ pub(super) fn carry_out(broker: &mut Broker, asked: &Asked<'_>) -> Outcome {
         Ok(known) => known,
         Err(failure) => return Outcome::failed(failure),
     };
-    match asked.command.name.as_str() {
+    let outcome = match asked.command.name.as_str() {
         "Publish" => publish_queued(broker, asked, &stream, options),
         "RegSub" => each_subscription(broker, asked, &stream, options, register),
         "DeregSub" => deregister(broker, asked, &stream, options),
         "ReqUpdate" => each_subscription(broker, asked, &stream, options, request_update),
         "DeletePub" | "DelPub" => delete_publications(broker, asked, &stream),
         // Publishers need not be known.
-        "RegPub" | "DeregPub" => Outcome { some_done: true, ..Outcome::default() },
+        "RegPub" | "DeregPub" => return Outcome { some_done: true, ..Outcome::default() },
         name => {
             let text = "write Publish, DeletePub, RegSub, DeregSub or ReqUpdate".to_owned();
             Outcome::failed(Failure { reason: 2336, field: ("Command".into(), name.into()), text })
         }
+    };
+    if outcome.some_done {
+        broker.warned.check(asked, &broker.storage.state.settings.name);
     }
+    outcome
 }
 
 fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-    let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
-    let Ok(message) = header::publication_of(asked.message, asked.command, data) else {
+    let Ok(message) = header::publication_of(asked, &mut broker.warned) else {
         let text = "the message can't be read".to_owned();
         return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
     };
     let user = user_of(asked);
     if let Some(fault) = &asked.command.damage {
-        tracing::warn!(queue = asked.queue, user, %fault, "a publication has a damaged folder: subscribers get only those before it");
+        broker.warned.say(asked, "a damaged folder", "subscribers get only those before it", fault);
     }
     let report =
         broker.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
@@ -227,7 +230,12 @@ fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Optio
                 .is_some_and(|topics| topics.to == to && topics.correlation_id == id)
     };
     let objects = here.storage.state.objects.values().map(Box::as_ref).filter(fills);
-    let keys: Vec<ObjectKey> = objects.map(|object| object.key).collect();
+    let (ended, others): (Vec<_>, Vec<_>) = objects
+        .partition(|object| object.settings.topics.as_ref().is_some_and(|topics| topics.stream == stream));
+    if ended.is_empty() && !others.is_empty() {
+        here.warned.say(asked, "DeregAll", "the subscriptions are on another stream, so name that one", &to);
+    }
+    let keys: Vec<ObjectKey> = ended.iter().map(|object| object.key).collect();
     for key in keys {
         deliver::end_filling(here, key);
     }
@@ -370,14 +378,7 @@ fn registered(
 fn identity_of(asked: &Asked<'_>, options: Options) -> Result<String, Refusal> {
     match asked.message.correlation_id().filter(|_| options.by_correlation).map(command::id_of) {
         Some(MessageId::String(text)) if text.len() > MAX_CORRELATION => {}
-        Some(MessageId::Binary(bytes)) if bytes.len() > MAX_CORRELATION => {
-            let queue = queue_of(asked)?;
-            tracing::warn!(
-                queue,
-                "CorrelAsId has no effect: a binary correlation id may have {MAX_CORRELATION} bytes"
-            );
-            return Ok(String::new());
-        }
+        Some(MessageId::Binary(bytes)) if bytes.len() > MAX_CORRELATION => return Ok(String::new()),
         id => return Ok(id.map(id_text).unwrap_or_default()),
     }
     let text = format!("a correlation id that tells subscriptions apart has {MAX_CORRELATION} bytes at most");
