@@ -138,7 +138,7 @@ def test_what_has_no_effect_is_accepted_with_one_warning(broker):
         "a group in a folder": ("Publish", "", b"<usr><a><b>1</b></a></usr>"),
         "an order to the broker in a header": ("Publish", "", b"<usr><AMQ_SCHEDULED_DELAY>9</AMQ_SCHEDULED_DELAY></usr>"),
         "mcd.Msd": ("Publish", "", b"<mcd><Msd>jms_text</Msd></mcd>"),
-        "an element of jms or mcd": ("Publish", "", b"<mcd><Set>a</Set></mcd>"),
+        "an element outside usr": ("Publish", "", b"<mqext><Dly>5</Dly></mqext>"),
         "jms.Rto": ("Publish", "", b"<jms><Rto>queue:///</Rto></jms>"),
         "jms.Seq or jms.Tms": ("Publish", "", b"<jms><Seq>x</Seq></jms>"),
         "jms.Exp, jms.Pri or jms.Dlv": ("Publish", "", b"<jms><Pri>7</Pri></jms>"),
@@ -200,7 +200,7 @@ def test_report_options_choose_the_answers(program):
     proves("QC-11")
 
 
-@pytest.mark.parametrize("verdict", ["works", "refused"])
+@pytest.mark.parametrize("verdict", ["works", "warning", "refused"])
 def test_the_options_of_the_manual_are_taken_or_refused(shared, verdict):
     program = Program(shared, verdict)
     for number, row in enumerate(rows("IBM MQ: queued commands", verdict)):
@@ -208,5 +208,8 @@ def test_the_options_of_the_manual_are_taken_or_refused(shared, verdict):
         command, reason = {"PubOpt": ("Publish", "3084"), "DelOpt": ("DeletePub", "3087")}.get(name, ("RegSub", "3083"))
         folder = f"<psc><Command>{command}</Command><Topic>row/{number}</Topic><{name}>{value}</{name}></psc>"
         program.put(rfh2(folder.encode()), reply_to=verdict, correlation_id="own")
-        expected = "<Completion>ok<" if verdict == "works" else f"<Reason>{reason}<"
+        expected = "<Completion>ok<" if verdict != "refused" else f"<Reason>{reason}<"
         assert expected.encode() in program.body(), row
+        if verdict == "warning":
+            part = value if name == "RegOpt" else name
+            eventually(lambda part=part: f"{part} has no effect" in shared.tail(1_000))

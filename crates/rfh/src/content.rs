@@ -66,7 +66,7 @@ pub enum Property {
 /// An element of one of the folders that have a meaning for all subscribers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Element {
-    /// `usr`, `jms` or `mcd`.
+    /// The name of its folder.
     pub folder: &'static str,
     /// Its name.
     pub name: String,
@@ -115,7 +115,7 @@ impl Content {
         self.fields.push(("PubTime".to_owned(), text));
     }
 
-    /// The elements of the folders `usr`, `jms` and `mcd`, and the fault of each that is no XML. A program's own names of
+    /// The elements of IBM MQ's folders of properties, and the fault of each that is no XML. A program's own names of
     /// version 1 count as elements of `usr`.
     #[must_use]
     pub fn elements(&self) -> Vec<Result<Element, String>> {
@@ -123,7 +123,7 @@ impl Content {
         for (name, text) in self.fields.iter().filter(|(name, _)| is_own(name)).cloned() {
             all.push(Ok(Element { folder: "usr", name, value: Some(Property::Text(text.clone())), text }));
         }
-        for folder in ["usr", "jms", "mcd"] {
+        for folder in ["usr", "jms", "mcd", "mq_usr", "mqext", "mqps"] {
             for text in self.folders.iter().filter(|text| crate::is_folder(text, folder)) {
                 // Folders use the prefix `xsi` without declaring it.
                 let text = format!("<folder xmlns:xsi='xsi'>{text}</folder>");

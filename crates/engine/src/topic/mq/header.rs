@@ -9,6 +9,7 @@ use postroad_amqp_codec::message::{
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{DecodeError, Encode, Value};
 use postroad_model::address::{Address, Kind};
+use postroad_model::ineffective::Advice;
 use postroad_model::message::Message;
 use postroad_model::message_id::id_of;
 use postroad_rfh::{Content, Description, Element, Property, Version};
@@ -35,7 +36,7 @@ pub(super) fn publication_of(asked: &Asked<'_>, warned: &mut Warned) -> Result<M
                 }
             }
             Err(fault) => {
-                warned.say(asked, "a folder that is no XML", "only queued subscribers get it", fault)
+                warned.say(asked, "a folder that is no XML", "only queued subscribers get it", fault);
             }
         }
     }
@@ -70,9 +71,6 @@ struct Mapped {
     properties: BTreeMap<String, Value>,
 }
 
-/// A part of a header that has no effect, and what to do instead.
-type Advice = (&'static str, &'static str);
-
 impl Mapped {
     fn take(&mut self, Element { folder, name, text, value }: &Element) -> Result<(), Advice> {
         const NO_NUMBER: Advice = ("jms.Seq or jms.Tms", "write a whole number from 0 on");
@@ -94,7 +92,7 @@ impl Mapped {
             ("jms", "Gid") => self.fields.group_id = Some(text.clone()),
             ("jms", "Seq") => self.fields.group_sequence = Some(text.trim().parse().or(Err(NO_NUMBER))?),
             ("jms", "Tms") => {
-                self.fields.creation_time = Some(Timestamp(text.trim().parse().or(Err(NO_NUMBER))?))
+                self.fields.creation_time = Some(Timestamp(text.trim().parse().or(Err(NO_NUMBER))?));
             }
             ("mcd", "Type") => self.fields.subject = Some(text.clone()),
             ("jms", "Exp" | "Pri" | "Dlv") => {
@@ -112,12 +110,9 @@ impl Mapped {
                 ));
             }
             // The command names the topic, and all other kinds of data are bytes.
-            ("jms", "Dst") | ("mcd", "Msd") => {}
+            ("jms", "Dst") | ("mqps", "Top") | ("mcd", "Msd") => {}
             _ => {
-                return Err((
-                    "an element of jms or mcd",
-                    "only queued subscribers get it, so write it in usr",
-                ));
+                return Err(("an element outside usr", "only queued subscribers get it, so write it in usr"));
             }
         }
         Ok(())
