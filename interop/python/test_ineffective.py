@@ -65,8 +65,9 @@ def test_a_group_that_is_only_a_property_is_in_the_log(plain, name):
         plain.connect(client + name).sender("groups", capability="queue").send("x", properties={name: "g"}, **fields)
     eventually(lambda: [warnings(plain, client, name) for client in ("grouped", "loose")], [0, 1])
     receiver = plain.connect().receiver(name, credit=1, capability="queue")
-    assert "warnings" not in plain.api.must("POST", "messages", body={"to": name, "properties": {name: "g"}})
-    assert receiver.receive().wire.group_id == "g"
+    assert "warnings" not in plain.api.must("POST", "messages", body={"to": name, "properties": {name: "g", "JMSXGroupSeq": 2}})
+    message = receiver.receive().wire
+    assert (message.group_id, message.group_sequence) == ("g", 2)
 
 
 def test_properties_of_ibm_mq_reach_the_consumer_and_none_is_added(plain):
@@ -144,6 +145,9 @@ def test_a_setting_of_amqp_without_effect_is_in_the_log(shared, name):
 def test_an_ordinary_program_gets_no_warning(shared):
     client = shared.connect("ordinary")
     client.receiver("topic://why?me=1", durable=True, timeout_s=600, no_local=True, selector="a = 'AMQSize'")
+    client.receiver("topic://private:x")
+    program = Program(shared, **{"client-id": "ordinary-stomp"})
+    program.send("/queue/share:a", "x", browser="Firefox", shared="ann", persistent="true", **{"x-queue-type": "quorum"})
     client.receiver("ActiveMQ.Agents?exclusive=true")
     sender = client.sender("usual?CCSID=1208&targetClient=1&priority=3")
     sender.send("x", annotations={"x-opt-jms-dest": 0, "x-delay": None})
@@ -224,6 +228,23 @@ def test_headers_of_connect_and_a_browser_of_a_topic(plain):
     program.subscribe("/topic/browsed", browser="true")
     assert program.connected.get("response-id") == "r1"
     eventually(lambda: [warnings(plain, "caller", name) for name in ("host", "browser")], [1, 1])
+
+
+def test_first_use_of_a_special_name_is_in_the_log(plain):
+    for name in ("SYSTEM.DEAD.LETTER.QUEUE", "jms.topic.news"):
+        Program(plain).subscribe(name)
+        eventually(lambda name=name: bool(re.search(f"special at another broker.*{name}", plain.tail(1_000))))
+
+
+def test_a_subscriber_to_the_figures_of_ibm_mq_is_in_the_log(plain):
+    plain.connect("figures").receiver("topic://$SYS/MQ/INFO/#")
+    eventually(lambda: warnings(plain, "figures", ANY), 1)
+
+
+def test_a_report_option_of_ibm_mq_works_over_stomp(plain):
+    program = Program(plain)
+    program.send("/queue/reported", "x", JMS_IBM_Report_COA="256", **{"reply-to": "/temp-queue/r", "message-id": "m1"})
+    assert program.receive().headers["correlation-id"] == "m1"
 
 
 def device(broker, client_id):

@@ -93,28 +93,45 @@ def test_nil_is_a_null(program):
 
 def test_jms_and_mcd_set_the_fields_of_the_publication(program):
     reader = program.listen(selector="JMSType = 'T'")
+    mcd = b"<mcd><Msd>jms_text</Msd><Type>T</Type></mcd>"
     jms = b"<jms><Cid>c</Cid><Rto>%s</Rto><Gid>g</Gid><Seq dt='i4'>2</Seq><Tms>5000</Tms></jms>"
     for written, reply_to in ((b"queue:///R?targetClient=1", "R"), (b"queue://B/R", "R@B"), (b"topic://r/1", "topic://r/1")):
-        program.publish(b"<mcd><Msd>jms_text</Msd><Type>T</Type></mcd>", jms % written, reply_to=program.name.decode(), correlation_id="own")
+        program.publish(mcd, jms % written, reply_to=program.name.decode(), correlation_id="own")
         assert b"<Completion>ok<" in program.body()
         got = reader.receive().wire
         assert (got.correlation_id, got.reply_to, got.group_id, got.group_sequence, got.creation_time) == ("c", reply_to, "g", 2, 5)
         assert bytes(got.body) == b"data"
-    program.publish(b"<mcd><Type>T</Type></mcd>", jms % b"queue:///R", reply_to="R@B")
-    assert reader.receive().wire.reply_to == "R@B"
+    program.publish(mcd, b"<jms><Cid>ID:414d5120</Cid></jms>", correlation_id=b"AMQ ")
+    assert reader.receive().wire.correlation_id == b"AMQ "
     proves("QC-14")
+
+
+def test_a_reply_to_in_the_folder_leads_back_over_a_link(make_network):
+    net = make_network(["AB"])
+    reader = Program(net["A"], "far").listen()
+    sender = net["B"].connect().sender(f"{CONTROL}@A")
+    body = rfh2(b"<psc><Command>Publish</Command><Topic>far</Topic></psc>", b"<jms><Rto>queue:///R</Rto><Dlv>2</Dlv></jms>")
+    for own, expected in (("ACK", "R@B"), (None, None)):
+        sender.send(body, inferred=True, durable=True, reply_to=own)
+        assert reader.receive().wire.reply_to == expected
+    eventually(lambda: re.findall(r"jms\.\w+(?= has no effect)", net["A"].tail(1_000)), ["jms.Rto"])
 
 
 def test_dereg_all_keeps_to_its_stream(program, shared):
     for stream in (b"S1", b"S2"):
         shared.api.must("PUT", "streams", stream.decode(), body={})
         program.subscribe(b"MQPSStreamName " + stream)
-    for named in (b"MQPSStreamName S2", b""):
-        program.put(rfh1(b"MQPSCommand DeregSub MQPSQName %s MQPSRegOpts DeregAll %s" % (program.name, named)))
+    all_of = b"MQPSCommand DeregSub MQPSQName %s MQPSRegOpts DeregAll" % program.name
+    program.put(rfh1(all_of + b" MQPSStreamName S2"))
     for stream in (b"S2", b"S1"):
         program.command(b"Publish", b"MQPSStreamName " + stream, stream)
     assert program.body().endswith(b"S1")
-    eventually(lambda: "DeregAll has no effect" in shared.tail(1_000))
+    program.put(rfh1(all_of))
+    program.command(b"Publish", b"MQPSStreamName S1", b"late")
+    program.subscribe()
+    program.command(b"Publish", data=b"last")
+    assert program.body().endswith(b"last")
+    eventually(lambda: "DeregAll names no stream" in shared.tail(1_000))
     proves("QC-9")
 
 

@@ -79,6 +79,8 @@ def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secu
     sender.send("x")
     with pytest.raises(Refused, match="user-id"):
         sender.send("x", user_id=b"admin")
+    with pytest.raises(Refused, match="user-id"):
+        sender.send("x", user_id=b"shop", properties={"JMSXUserID": "admin"})
     for header in ("user-id", "JMSXUserID"):
         program = Program(broker, user="shop", password="shop")
         program.send("/queue/q", "x", **{header: "shop"})

@@ -7,6 +7,27 @@ use postroad_amqp_codec::performative::{Attach, Open};
 use postroad_amqp_codec::terminus::Source;
 use postroad_model::ineffective::{Advice, VIRTUAL_HOSTS};
 
+/// The form of an address that only another broker knows. Here all of it is the name of a queue or a topic.
+pub(crate) fn of_form(address: &str) -> Option<Advice> {
+    const QUEUE: &str = "write queue://NAME";
+    const EXCHANGE: &str = "there are no exchanges: write topic://NAME";
+    const TEMPORARY: &str = "ask for a dynamic source or target";
+    const WHOLE: [Advice; 2] =
+        [("/management", "nothing answers there: ask the REST interface"), ("/queue", QUEUE)];
+    const PREFIXES: [Advice; 8] = [
+        ("/queues/", QUEUE),
+        ("/amq/queue/", QUEUE),
+        ("/exchange/", EXCHANGE),
+        ("/exchanges/", EXCHANGE),
+        ("temp-queue://", TEMPORARY),
+        ("temp-topic://", TEMPORARY),
+        ("share:", "write topic://NAME, with the capabilities shared and global"),
+        ("private:", "write topic://NAME"),
+    ];
+    let whole = WHOLE.iter().find(|(known, _)| address == *known);
+    whole.or_else(|| PREFIXES.iter().find(|(known, _)| address.starts_with(known))).copied()
+}
+
 impl Adapter {
     /// Names a setting without effect in the log, once.
     pub(crate) fn warn_of(&mut self, advice: Advice) {

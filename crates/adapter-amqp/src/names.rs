@@ -1,6 +1,7 @@
 //! Addresses in the dialect of the client's listener (DIA-1).
 
 use crate::adapter::Adapter;
+use crate::ineffective::of_form;
 use postroad_amqp_codec::performative::Open;
 use postroad_engine_api::{ConsumerSource, ConsumerSpec};
 use postroad_model::address::{Address, Kind};
@@ -61,7 +62,7 @@ impl Adapter {
     /// Warns once if `find` knows an address as another broker's, or if it has a meaning only in ActiveMQ's dialect.
     pub(crate) fn check_address(&mut self, address: Option<&str>, find: impl FnOnce(&str) -> Option<Advice>) {
         let Some(address) = address else { return };
-        if let Some(advice) = find(address) {
+        if let Some(advice) = of_form(address).or_else(|| find(address)) {
             self.warn_of(advice);
         } else if self.names.misses_dialect(address) {
             let (peer, client) = self.who();

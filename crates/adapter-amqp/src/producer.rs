@@ -296,7 +296,8 @@ impl Adapter {
     /// Refuses a message which says that another user has made it. Some clients write an empty `user-id` for none.
     fn check_user_id(&self, message: &Incoming) -> Result<(), Refusal> {
         let is_other = |id: &[u8]| !id.is_empty() && id != self.user.as_bytes();
-        if !self.checks_user_ids || !message.message.user_id().is_some_and(is_other) {
+        let property = || message.message.application_property("JMSXUserID")?.as_str().map(str::as_bytes);
+        if !self.checks_user_ids || !message.message.user_id().into_iter().chain(property()).any(is_other) {
             return Ok(());
         }
         let text = format!(

@@ -64,13 +64,15 @@ impl Names {
 pub(crate) fn ineffective(name: &str) -> Option<Advice> {
     const SERVICE: &str = "it is an ordinary topic here: ask the REST interface";
     const FIGURE: &str = "this figure is not published: read the metrics";
-    const PREFIXES: [Advice; 9] = [
+    const PREFIXES: [Advice; 11] = [
         ("$CONTROL/", SERVICE),
         ("$SYS/broker/log/", "the log is not published: read the broker's output"),
         ("$SYS/broker/clients/expired", FIGURE),
         ("$SYS/broker/messages/inflight", FIGURE),
         ("$SYS/broker/load/sockets/", FIGURE),
         ("$SYS/broker/load/publish/dropped/", FIGURE),
+        ("$SYS/broker/shared_subscriptions/", FIGURE),
+        ("$SYS/MQ/", FIGURE),
         ("ActiveMQ/Advisory/", SERVICE),
         ("ActiveMQ/Scheduler/", SERVICE),
         ("ActiveMQ/Statistics/", SERVICE),

@@ -120,6 +120,13 @@ fn size_of_message(message: &Message) -> usize {
 }
 
 impl Adapter {
+    /// Warns of a destination at which only another broker has a service.
+    fn check_target(&mut self, to: Option<&Destination>) {
+        if let Some(advice) = to.and_then(|to| of_target(&to.name, None)) {
+            self.peer.warn_of(advice);
+        }
+    }
+
     pub(crate) fn open_relay(&mut self, commands: &mut Vec<Command>) -> Result<(), Fault> {
         let link = self.next_link()?;
         self.sending.relay = link;
@@ -143,6 +150,7 @@ impl Adapter {
                 format_args!("the connection has {MAX_PRODUCERS} producers: close some"),
             ));
         }
+        self.check_target(info.destination.as_ref());
         let parts = info.destination.as_ref().map(parts).transpose()?.unwrap_or_default();
         let mut addresses =
             parts.iter().map(|part| self.config.address_of(part)).collect::<Result<Vec<_>, _>>()?;
@@ -248,8 +256,8 @@ impl Adapter {
             self.sending.outlets.get(link).is_some_and(|outlet| outlet.destination == message.destination)
         };
         let outlet = producer.and_then(|producer| producer.outlet).filter(is_its_own);
-        if let Some(advice) = message.destination.as_ref().and_then(|to| of_target(&to.name, None)) {
-            self.peer.warn_of(advice);
+        if outlet.is_none() {
+            self.check_target(message.destination.as_ref());
         }
         let txn = self.transactions.find(message.transaction.as_ref());
         receipt.is_in_transaction = matches!(txn, Ok(Some(_)));

@@ -41,10 +41,12 @@ pub(crate) fn number<T: FromStr>(frame: &Frame, names: &[&'static str]) -> Resul
     let Some((name, text)) = names.iter().find_map(|&name| Some((name, frame.header(name)?))) else {
         return Ok(None);
     };
-    text.trim()
-        .parse()
-        .map(Some)
-        .map_err(|_| Fault::value(name, text, "write a whole number within its range"))
+    let advice = if name == "priority" {
+        "write a whole number from 0 to 9"
+    } else {
+        "write a whole number within its range"
+    };
+    text.trim().parse().map(Some).map_err(|_| Fault::value(name, text, advice))
 }
 
 /// Whether a header says `true`. Programs in Python write `True`.

@@ -1,7 +1,7 @@
 //! Headers of other brokers that have no effect here. None is passed over in silence (STOMP-13).
 
 use crate::adapter::Adapter;
-use crate::fault::Fault;
+use crate::fault::{Fault, is_set};
 use crate::message::timestamp;
 use postroad_model::ineffective::{Advice, VIRTUAL_HOSTS};
 use postroad_stomp::Frame;
@@ -12,6 +12,26 @@ const OF_ACTIVEMQ: [Advice; 2] = [
     ("activemq.maximumPendingMessageLimit", "leave it out, and give the messages a time to live"),
 ];
 
+/// The options of a subscription that are known behind `activemq.`. The last three are hints for tuning.
+const OPTIONS: [&str; 10] = [
+    "subscriptionName",
+    "exclusive",
+    "noLocal",
+    "priority",
+    "retroactive",
+    "prefetchSize",
+    "maximumPendingMessageLimit",
+    "dispatchAsync",
+    "optimizedAcknowledge",
+    "noRangeAcks",
+];
+const OTHER_OPTION: Advice = (
+    "activemq.*",
+    "the option is unknown: check the spelling of activemq.subscriptionName, and write selector and browser without the prefix",
+);
+/// Options of other frames. In a SEND they are properties of the application.
+const NOT_OF_SEND: [&str; 6] = ["browser", "shared", "no-local", "requeue", "host", "heart-beat"];
+
 const DEAD_LETTERS: &str =
     "for /queue/NAME, write an empty x-dead-letter-exchange, and a queue as x-dead-letter-routing-key";
 const CAPACITY: &str =
@@ -20,7 +40,7 @@ const UNUSED: &str = "a queue that first use made ends after [auto_create] delet
 const STREAMS: &str = "a channel keeps events, and a named object reads them from a position";
 
 /// Those of RabbitMQ. ActiveMQ passes over them, and libraries send them to every broker, so no dialect refuses them.
-const OF_OTHERS: [Advice; 16] = [
+const OF_OTHERS: [Advice; 17] = [
     ("x-dead-letter-exchange", DEAD_LETTERS),
     ("x-dead-letter-routing-key", DEAD_LETTERS),
     ("x-max-length", CAPACITY),
@@ -33,7 +53,14 @@ const OF_OTHERS: [Advice; 16] = [
         "exclusive",
         "write /temp-queue/NAME for a private queue, or activemq.exclusive:true to be its only consumer",
     ),
-    ("x-queue-type", STREAMS),
+    (
+        "x-queue-type",
+        "for quorum, write persistent:true in each SEND; for stream, use a channel and a named object",
+    ),
+    (
+        "x-consumer-timeout",
+        "a consumer holds a message until it leaves: write heart-beat to end one that is gone",
+    ),
     ("x-max-age", STREAMS),
     ("x-stream-offset", STREAMS),
     ("x-stream-filter", "write a selector"),
@@ -91,9 +118,7 @@ const OF_VALUES: [(Advice, IsRead); 21] = [
     (("amq-msg-type", "write text or bytes"), |_, value| is_one_of(["text", "bytes"], value)),
     (("timestamp", "write milliseconds since 1970"), |_, value| timestamp(value).is_some()),
     // Libraries write the name of the machine here, which can't be told from a virtual host without a slash.
-    (("host", VIRTUAL_HOSTS), |frame, value| {
-        frame.command == "SEND" || value == "/" || !value.starts_with('/')
-    }),
+    (("host", VIRTUAL_HOSTS), |_, value| value == "/" || !value.starts_with('/')),
     (("expires", "write milliseconds since 1970, or 0 for never"), |_, value| !value.trim().starts_with('-')),
     time_to_live("expiration"),
     time_to_live("ttl"),
@@ -114,7 +139,7 @@ fn asks_for_more(frame: &Frame, name: &str, value: &str) -> bool {
         _ if crate::arguments::has(frame, name, value) => false,
         "activemq.maximumPendingMessageLimit" => !matches!(value, "0" | "-1"),
         "transformation" => value != "jms-byte",
-        "x-queue-type" => !matches!(value, "classic" | "quorum"),
+        "x-queue-type" => value != "classic" && !(value == "quorum" && is_set(frame, "persistent")),
         "x-stream-offset" => value != "next",
         "auto-delete" | "exclusive" => value.eq_ignore_ascii_case("true") && !is_topic(frame),
         "x-single-active-consumer" => !value.eq_ignore_ascii_case("false"),
@@ -141,7 +166,15 @@ impl Adapter {
     /// Warns of values without effect in any frame, once for each header.
     pub(crate) fn check_values(&mut self, frame: &Frame) {
         for (name, value) in &frame.headers {
-            let found = OF_VALUES.iter().find(|((known, _), _)| known == name);
+            if name
+                .strip_prefix("activemq.")
+                .is_some_and(|it| frame.command != "SEND" && !OPTIONS.contains(&it))
+            {
+                self.warn_of(OTHER_OPTION);
+            }
+            let found = OF_VALUES.iter().find(|((known, _), _)| {
+                known == name && !(frame.command == "SEND" && NOT_OF_SEND.contains(known))
+            });
             if let Some((row, _)) = found.filter(|(_, is_read)| !is_read(frame, value)) {
                 self.warn_of(*row);
             }

@@ -91,7 +91,9 @@ pub(crate) fn draft(
 pub(crate) fn timestamp(text: &str) -> Option<i64> {
     /// As milliseconds this is in 1973, and as seconds in 5138.
     const LEAST_MS: i64 = 100_000_000_000;
-    let number = text.trim().parse().ok().filter(|number| *number >= 0)?;
+    /// In 2286. A larger number has another unit, or is the digits of a date.
+    const MOST_MS: i64 = 10_000_000_000_000;
+    let number = text.trim().parse().ok().filter(|number| (0..MOST_MS).contains(number))?;
     Some(if number < LEAST_MS { number * 1_000 } else { number })
 }
 

@@ -151,7 +151,15 @@ fn parse_options(whole: &str, text: &str) -> Result<Options, Refusal> {
             "expiry" => options.expiry_ms = optional(whole, key, value, |_: &u64| true)?,
             "report" => options.report = optional(whole, key, value, |_: &ReportOptions| true)?,
             _ if OPTIONS.contains(&key) => {}
-            _ => return Err(bad(whole, &format!("the option '{}' is unknown", crate::name::shorten(key)))),
+            _ => {
+                return Err(bad(
+                    whole,
+                    &format!(
+                        "the option '{}' is unknown: leave it out, and define the queue with its settings",
+                        crate::name::shorten(key)
+                    ),
+                ));
+            }
         }
     }
     Ok(options)

@@ -21,6 +21,8 @@ const CLIENTS_MAY_SET: [&str; 2] = [report::ANNOTATION, RETAIN];
 const RETAIN: &str = "x-opt-postroad-retain";
 /// The kind of the destination, from JMS clients (ADR-6).
 pub(crate) const KIND: &str = "x-opt-jms-dest";
+/// The same for the reply-to: 0 for a queue, 1 for a topic.
+pub const REPLY_KIND: &str = "x-opt-jms-reply-to";
 /// Milliseconds since 1970 before which the message is not to be delivered; goes before [`DELAY`] (QU-8).
 const DELIVERY_TIME: &str = "x-opt-delivery-time";
 /// Milliseconds after its arrival before which the message is not to be delivered (QU-8).

@@ -218,6 +218,7 @@ impl ReportOptions {
                 None | Some(ValueRef::Null) => continue,
                 Some(ValueRef::Int(bits)) => u32::try_from(bits).ok(),
                 Some(ValueRef::Uint(bits)) => u32::try_from(bits).ok(),
+                Some(ValueRef::Text(bits)) => bits.parse().ok(),
                 Some(_) => None,
             };
             match bits.filter(|bits| bits & !mask == 0) {

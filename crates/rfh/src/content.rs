@@ -79,7 +79,9 @@ pub struct Element {
 impl Element {
     fn of(folder: &'static str, node: roxmltree::Node<'_, '_>) -> Self {
         let text = node.text().unwrap_or_default().to_owned();
-        let is_nil = node.attributes().any(|it| it.name() == "nil" && matches!(it.value(), "true" | "1"));
+        let is_nil = node
+            .attributes()
+            .any(|it| it.name() == "nil" && it.namespace().is_some() && matches!(it.value(), "true" | "1"));
         let value = if is_nil { Some(Property::Null) } else { typed(node.attribute("dt"), text.trim()) };
         let value = value.unwrap_or_else(|| Property::Text(text.clone()));
         let value = node.first_element_child().is_none().then_some(value);

@@ -118,6 +118,14 @@ impl<'s> Lexer<'s> {
                 "leave hyphenated_props: out, and put names with hyphens in double quotes, as in \"a-b\"";
             return Err(SyntaxError::new(column, advice));
         }
+        if ["XPATH", "XQUERY"].iter().any(|it| it.eq_ignore_ascii_case(word))
+            && self.rest.trim_start().starts_with('\'')
+        {
+            return Err(SyntaxError::new(
+                column,
+                "selectors don't read the body: leave this out, and let the sender write a property",
+            ));
+        }
         let mut behind = self.rest.chars();
         if behind.next() == Some('.') && behind.next().is_some_and(is_start) {
             let dotted = self.rest.find(|c| c != '.' && !is_part(c)).unwrap_or(self.rest.len());

@@ -144,6 +144,15 @@ impl Storage {
                 "a queue was created by first use, and a channel has the same name. Clients that do not say which now reach the queue"
             );
         }
+        if kind == Kind::Queue
+            && ["SYSTEM.", "jms.topic."].iter().any(|it| name.starts_with(it))
+            && !is_command_queue(name)
+        {
+            tracing::warn!(
+                queue = name,
+                "first use has made an ordinary queue with a name that is special at another broker: name this broker's dead-letter queue, a template or a topic, or define the queue"
+            );
+        }
         let mut definition = match kind {
             Kind::Queue => StoreDefinition::Queue(QueueSettings {
                 stream: is_command_queue(name),

@@ -174,8 +174,11 @@ pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<Strin
     if let Some(AuthoritySettings { topic, own, .. }) =
         configure::plain(state, name).filter(|_| noun == Noun::Authority)
     {
+        if *own && topic.ends_with(".>") {
+            return vec!["the entry has no effect: 'own' holds only for levels between slashes. Make one entry for each user".to_owned()];
+        }
         let is_known = topic.is_empty()
-            || topic.strip_suffix(".>").is_some_and(|stem| !own && !stem.contains(['*', '>']))
+            || topic.strip_suffix(".>").is_some_and(|stem| !stem.contains(['*', '>']))
             || settings::string_of_object(state, topic).is_some()
             || state.channels.contains_key(topic.as_str());
         let text = format!(

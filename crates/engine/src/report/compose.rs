@@ -8,6 +8,7 @@ use postroad_amqp_codec::message::{
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{DecodeError, Encode, Reader, Value};
 use postroad_model::address::{Address, Kind};
+use postroad_model::annotations::REPLY_KIND;
 use postroad_model::id::{StoreUid, WallMs};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -16,10 +17,9 @@ use postroad_record::Feedback;
 
 /// Bytes of a message that its report returns if its sender asked for the beginning.
 const BEGINNING: usize = 100;
-/// Annotations that JMS clients read: the kind of a message, and the kinds of its destination and of its reply-to.
+/// Annotations that JMS clients read: the kind of a message, and that of its destination.
 const JMS_TYPE: &str = "x-opt-jms-msg-type";
 const JMS_DESTINATION: &str = "x-opt-jms-dest";
-const JMS_REPLY_TO: &str = "x-opt-jms-reply-to";
 /// Values of [`JMS_TYPE`]: a message without a body, and one of bytes.
 const JMS_EMPTY: i8 = 0;
 const JMS_BYTES: i8 = 3;
@@ -49,7 +49,7 @@ pub(crate) fn address(message: &Message) -> Result<Address, Refusal> {
             format!("the address for reports has {} bytes, the limit is {MAX_REPLY_TO}", reply_to.len());
         return Err(Refusal::new(Code::BadAddress, "reply-to", text));
     }
-    let kind = match message.annotations().and_then(|section| find_in_map(section, JMS_REPLY_TO)) {
+    let kind = match message.annotations().and_then(|section| find_in_map(section, REPLY_KIND)) {
         Some(ValueRef::Int(0 | 2) | ValueRef::Uint(0 | 2)) => Some(Kind::Queue),
         Some(ValueRef::Int(1 | 3) | ValueRef::Uint(1 | 3)) => Some(Kind::Topic),
         _ => None,

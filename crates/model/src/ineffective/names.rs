@@ -5,12 +5,9 @@ use crate::address::{Kind, OPTIONS};
 use crate::dialect::kind_and_name;
 
 const MANAGEMENT: &str = "nothing answers there: ask the REST interface";
-const QUEUE: &str = "write queue://NAME";
-const EXCHANGE: &str = "there are no exchanges: write topic://NAME";
-const TEMPORARY: &str = "ask for a dynamic source or target";
 
 /// Names of ordinary queues and topics here. One that does not end with a letter is a prefix.
-const NAMES: [Advice; 17] = [
+const NAMES: [Advice; 8] = [
     ("ActiveMQ.Scheduler.Management", "'postroad queue scheduled' lists and cancels scheduled messages"),
     ("ActiveMQ.Statistics.", MANAGEMENT),
     ("ActiveMQ.Agent", MANAGEMENT),
@@ -18,16 +15,7 @@ const NAMES: [Advice; 17] = [
     ("activemq.management", MANAGEMENT),
     ("activemq.notifications", "nothing is published there: ask the REST interface"),
     ("SYSTEM.ADMIN.COMMAND.QUEUE", MANAGEMENT),
-    ("/management", MANAGEMENT),
-    ("/queue", QUEUE),
-    ("/queues/", QUEUE),
-    ("/amq/queue/", QUEUE),
-    ("/exchange/", EXCHANGE),
-    ("/exchanges/", EXCHANGE),
-    ("temp-queue://", TEMPORARY),
-    ("temp-topic://", TEMPORARY),
-    ("share:", "write topic://NAME, with the capabilities shared and global"),
-    ("private:", "write topic://NAME"),
+    ("$SYS/MQ/", "nothing is published there: read the metrics"),
 ];
 
 /// The part of a consumer's address that has no effect. `kind` is what its protocol says.
@@ -36,9 +24,7 @@ pub fn of_source(text: &str, kind: Option<Kind>) -> Option<Advice> {
     let (kind, name) = kind_and_name(text, kind);
     let is_meant = |(known, _): &&Advice| {
         name.as_bytes().first() == known.as_bytes().first()
-            && name
-                .strip_prefix(known)
-                .is_some_and(|rest| rest.is_empty() || known.ends_with(['.', '/', ':']))
+            && name.strip_prefix(known).is_some_and(|rest| rest.is_empty() || known.ends_with(['.', '/']))
     };
     NAMES.iter().find(is_meant).copied().or_else(|| {
         options(name)?.find_map(|(key, value)| match key {
@@ -72,9 +58,15 @@ fn options(text: &str) -> Option<impl Iterator<Item = (&str, &str)>> {
 #[must_use]
 pub fn of_identifier(name: &str) -> Option<Advice> {
     const OWN: &str = "selectors don't see it: let the sender write a property";
+    const ABSENT: &str = "only a sender sets it; JMSTimestamp has the time of the send";
     const DEAD: &str = "selectors see the header of a dead letter as the properties postroad_dl_...";
-    const IDENTIFIERS: [Advice; 8] = [
+    const IDENTIFIERS: [Advice; 13] = [
         ("AMQSize", OWN),
+        ("JMSXAppID", ABSENT),
+        ("JMS_IBM_PutApplType", ABSENT),
+        ("JMS_IBM_PutDate", ABSENT),
+        ("JMS_IBM_PutTime", ABSENT),
+        ("JMSXConsumerTXID", OWN),
         ("AMQAddress", OWN),
         ("JMSXProducerTXID", OWN),
         ("JMSXRcvTimestamp", OWN),
@@ -88,4 +80,8 @@ pub fn of_identifier(name: &str) -> Option<Advice> {
         .into_iter()
         .find(|(known, _)| *known == name)
         .or_else(|| name.starts_with("m.x-").then_some(("m.x-", OWN)))
+        .or_else(|| {
+            name.starts_with("Root.")
+                .then_some(("Root.", "write JMSPriority and the like, or the name of the property"))
+        })
 }

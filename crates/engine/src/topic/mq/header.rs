@@ -4,21 +4,21 @@ use crate::topic::mq::ineffective::Warned;
 use crate::topic::mq::queued::Asked;
 use bytes::BytesMut;
 use postroad_amqp_codec::message::{
-    Properties, ValueRef, find_in_map, write_application_properties, write_message_annotations,
+    MessageId, Properties, ValueRef, find_in_map, write_application_properties, write_message_annotations,
 };
 use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{DecodeError, Encode, Value};
 use postroad_model::address::{Address, Kind};
+use postroad_model::annotations::REPLY_KIND;
 use postroad_model::ineffective::Advice;
 use postroad_model::message::Message;
 use postroad_model::message_id::id_of;
+use postroad_record::StoredEvent;
 use postroad_rfh::{Content, Description, Element, Property, Version};
 use std::collections::BTreeMap;
 
 /// The annotation. Its value is the header of a publication without a topic.
 const HEADER: &str = "x-opt-mq-header";
-/// The annotation in which JMS clients read the kind of the reply-to: 0 for a queue, 1 for a topic.
-const REPLY_KIND: &str = "x-opt-jms-reply-to";
 /// Beginnings of the names of properties that would give orders to a broker.
 const ORDERS: [&str; 6] = ["JMS_IBM_", "AMQ_", "_AMQ_", "ActiveMQ.", "postroad_", "retain_publication"];
 
@@ -31,7 +31,7 @@ pub(super) fn publication_of(asked: &Asked<'_>, warned: &mut Warned) -> Result<M
     for element in content.elements() {
         match element {
             Ok(element) => {
-                if let Err((part, advice)) = mapped.take(&element) {
+                if let Err((part, advice)) = mapped.take(&element, asked.event) {
                     warned.say(asked, part, advice, format_args!("{}.{}", element.folder, element.name));
                 }
             }
@@ -72,8 +72,12 @@ struct Mapped {
 }
 
 impl Mapped {
-    fn take(&mut self, Element { folder, name, text, value }: &Element) -> Result<(), Advice> {
-        const NO_NUMBER: Advice = ("jms.Seq or jms.Tms", "write a whole number from 0 on");
+    fn take(
+        &mut self,
+        Element { folder, name, text, value }: &Element,
+        event: &StoredEvent,
+    ) -> Result<(), Advice> {
+        const NO_NUMBER: Advice = ("jms.Seq or jms.Tms", "write a whole number");
         let value =
             value.as_ref().ok_or(("a group in a folder", "write its elements directly in the folder"))?;
         match (*folder, name.as_str()) {
@@ -87,14 +91,24 @@ impl Mapped {
                 self.properties.insert(name.clone(), value_of(value.clone()));
             }
             _ if text.is_empty() => {}
+            // That is how JMS spells the bytes which the message has already.
+            ("jms", "Cid")
+                if text.starts_with("ID:")
+                    && matches!(self.fields.correlation_id, Some(MessageId::Binary(_))) => {}
             ("jms", "Cid") => self.fields.correlation_id = Some(id_of(text)),
-            ("jms", "Rto") => self.reply_to(text)?,
+            ("jms", "Rto") => self.reply_to(text, event)?,
             ("jms", "Gid") => self.fields.group_id = Some(text.clone()),
-            ("jms", "Seq") => self.fields.group_sequence = Some(text.trim().parse().or(Err(NO_NUMBER))?),
+            ("jms", "Seq") => {
+                self.fields.group_sequence =
+                    Some(text.trim().parse::<i32>().or(Err(NO_NUMBER))?.cast_unsigned())
+            }
             ("jms", "Tms") => {
                 self.fields.creation_time = Some(Timestamp(text.trim().parse().or(Err(NO_NUMBER))?));
             }
             ("mcd", "Type") => self.fields.subject = Some(text.clone()),
+            ("jms", "Dlv") if (text.trim() == "2") == event.durable => {}
+            ("jms", "Pri") if text.trim().parse() == Ok(event.priority) => {}
+            ("jms", "Exp") if (text.trim() == "0") == (event.expires == 0) => {}
             ("jms", "Exp" | "Pri" | "Dlv") => {
                 return Err((
                     "jms.Exp, jms.Pri or jms.Dlv",
@@ -118,19 +132,20 @@ impl Mapped {
         Ok(())
     }
 
-    fn reply_to(&mut self, text: &str) -> Result<(), Advice> {
-        let to = Address::parse(text.trim(), None)
-            .or(Err(("jms.Rto", "write queue://BROKER/QUEUE or topic://TOPIC")))?;
-        let is_topic = to.kind.is_some_and(|kind| kind != Kind::Queue);
-        let own = self.fields.reply_to.as_deref().and_then(|own| Address::parse(own, None).ok());
-        // A link has added the publisher's broker to the reply-to of the message, and not to the folder.
-        if is_topic
-            || to.broker.is_some()
-            || own.is_none_or(|own| own.name != to.name || own.broker.is_none())
-        {
-            let to = Address { kind: to.kind.filter(|_| is_topic), ..to };
-            (self.fields.reply_to, self.reply_kind) = (Some(to.to_string()), Some(i8::from(is_topic)));
+    /// A queue without a broker is at the publisher's. A link has added that to the reply-to of the message, and not to the folder.
+    fn reply_to(&mut self, text: &str, event: &StoredEvent) -> Result<(), Advice> {
+        const UNUSABLE: Advice = ("jms.Rto", "write queue://BROKER/QUEUE or topic://TOPIC, without options");
+        let mut to = Address::parse(text.trim(), None).or(Err(UNUSABLE))?;
+        to.kind = to.kind.filter(|kind| *kind != Kind::Queue);
+        if to.kind.is_none() && to.broker.is_none() {
+            to.broker =
+                self.fields.reply_to.as_deref().and_then(|own| Address::parse(own, None).ok()?.broker);
+            let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
+            if to.broker.is_none() && transit.is_some_and(|transit| !transit.path.is_empty()) {
+                return Err(UNUSABLE);
+            }
         }
+        (self.fields.reply_to, self.reply_kind) = (Some(to.to_string()), Some(to.kind.is_some().into()));
         Ok(())
     }
 }

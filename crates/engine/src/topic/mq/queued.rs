@@ -230,10 +230,12 @@ fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Optio
                 .is_some_and(|topics| topics.to == to && topics.correlation_id == id)
     };
     let objects = here.storage.state.objects.values().map(Box::as_ref).filter(fills);
-    let (ended, others): (Vec<_>, Vec<_>) = objects
+    let (mut ended, others): (Vec<_>, Vec<_>) = objects
         .partition(|object| object.settings.topics.as_ref().is_some_and(|topics| topics.stream == stream));
-    if ended.is_empty() && !others.is_empty() {
-        here.warned.say(asked, "DeregAll", "the subscriptions are on another stream, so name that one", &to);
+    // Programs of releases rely on this, and nothing else ends the subscriptions of a deleted stream.
+    if asked.queue == CONTROL_QUEUE && asked.command.first("StreamName").is_none() && !others.is_empty() {
+        tracing::warn!(queue = to, "DeregAll names no stream, and so ends the subscriptions of all streams");
+        ended.extend(others);
     }
     let keys: Vec<ObjectKey> = ended.iter().map(|object| object.key).collect();
     for key in keys {
