@@ -90,15 +90,19 @@ def stomp_timestamp(to, t):
     return abs(int(delivered(to, t)["timestamp"]) / 1_000 - time.time()) < 3_600
 
 
-@probe(["b"])
+@probe(["b"], artemis=[])
 def stomp_own_timestamp(to, t):
     queue, old = f"/queue/{t}", {"timestamp": "1700000000000"}
     return heard(to, queue, [(queue, {}), (queue, old)], (queue, {"k": "y"}), selector="JMSTimestamp = 1700000000000 OR k = 'y'")
 
 
-@probe("9")
+@probe("9", artemis="3")
 def stomp_high_priority(to, t):
-    return delivered(to, t, priority="99")["priority"]
+    program = to.stomp()
+    program.subscribe(f"/queue/{t}")
+    for priority in ("99", "3"):
+        program.send(f"/queue/{t}", "x", priority=priority)
+    return program.receive().headers["priority"]
 
 
 @probe("/queue/answers")

@@ -5,8 +5,8 @@ import re
 import pytest
 
 from harness.broker import ROOT
+from harness.headers import in_dialect
 from program_probes import PROBES, run
-from test_dialect import in_dialect
 
 
 @pytest.fixture(scope="module")

@@ -100,7 +100,7 @@ impl Mapped {
             ("jms", "Gid") => self.fields.group_id = Some(text.clone()),
             ("jms", "Seq") => {
                 self.fields.group_sequence =
-                    Some(text.trim().parse::<i32>().or(Err(NO_NUMBER))?.cast_unsigned())
+                    Some(text.trim().parse::<i32>().or(Err(NO_NUMBER))?.cast_unsigned());
             }
             ("jms", "Tms") => {
                 self.fields.creation_time = Some(Timestamp(text.trim().parse().or(Err(NO_NUMBER))?));
