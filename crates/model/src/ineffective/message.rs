@@ -62,9 +62,14 @@ const ANNOTATIONS: [Advice; 7] = [
 /// Whether [`of_message`] may name this property, apart from those that retain.
 #[inline]
 pub(crate) fn is_doubtful_property(key: &[u8]) -> bool {
-    let others = GROUPS.iter().chain(&DELIVERY_TIMES).chain(&[GROUP_SEQUENCE, MQTT_QOS]);
     ["JMS", "_AMQ_", "AMQ_", "ActiveMQ.", "x-", "scheduled"].iter().any(|it| key.starts_with(it.as_bytes()))
-        && PROPERTIES.iter().map(|(name, _)| name).chain(others).any(|name| name.as_bytes() == key)
+        && is_listed(key)
+}
+
+#[cold]
+fn is_listed(key: &[u8]) -> bool {
+    let others = GROUPS.iter().chain(&DELIVERY_TIMES).chain(&[GROUP_SEQUENCE, MQTT_QOS]);
+    PROPERTIES.iter().map(|(name, _)| name).chain(others).any(|name| name.as_bytes() == key)
 }
 
 /// Whether an annotation has no effect with any value.
