@@ -42,9 +42,15 @@ pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
         std::fs::copy(workspace.root().join(file), sources.join(file)).map_err(|e| format!("{file}: {e}"))?;
     }
     let list = workspace.root().join("interop/python/releases").join(LAST).join("corrected.txt");
-    let corrected =
-        read_list(&list)?.iter().map(|line| corrected(line, &sources)).collect::<Result<_, _>>()?;
-    let released = today.with_tests_of(&sources, corrected);
+    let mut of_python = Vec::new();
+    for line in read_list(&list)? {
+        if line.starts_with("console/") {
+            leave_out(&line, &sources)?;
+        } else {
+            of_python.push(corrected(&line, &sources)?);
+        }
+    }
+    let released = today.with_tests_of(&sources, of_python);
     SUITES.iter().try_for_each(|suite| released.run(suite, report))
 }
 
@@ -64,6 +70,20 @@ fn sources(workspace: &Workspace) -> Result<PathBuf, String> {
     run::must(Command::new("tar").arg("--extract").arg("--file").arg(&archive).current_dir(&partial))?;
     std::fs::rename(&partial, &folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     Ok(folder)
+}
+
+/// Takes the test of the console that a line of `corrected.txt` names out of its file: Node 20 has no option that leaves one out.
+fn leave_out(line: &str, sources: &Path) -> Result<(), String> {
+    let Some((file, title)) = line.split_once(": ").and_then(|(test, _reason)| test.split_once("::")) else {
+        return Err(format!("corrected.txt: write `console/FILE::TITLE: the reason`, not `{line}`"));
+    };
+    let (path, left_out) = (sources.join("interop").join(file), format!("void ('{title}'"));
+    let code = std::fs::read_to_string(&path).map_err(|e| format!("corrected.txt: {file}: {e}"))?;
+    let code = code.replace(&format!("test('{title}'"), &left_out);
+    if code.matches(&left_out).count() != 1 {
+        return Err(format!("corrected.txt: `{title}` must be the title of exactly one test of {file}"));
+    }
+    std::fs::write(&path, code).map_err(|e| format!("{file}: {e}"))
 }
 
 /// The test that a line of `corrected.txt` names, as pytest calls it. pytest leaves out every test whose name begins so.
