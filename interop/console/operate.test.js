@@ -212,6 +212,30 @@ test(
   },
 );
 
+test('a refresh moves no element, so the field in use keeps the focus', options, async (t) => {
+  const site = await startAlone(t, '[[queue]]\nname = "jobs"\n');
+  await page.goto(site.url);
+  await go('Queues, channels');
+  await page.getByRole('link', { name: 'jobs', exact: true }).click();
+  await see('The last 24 hours');
+  await page.evaluate(() => {
+    globalThis.moved = [];
+    const note = ({ removedNodes }) => globalThis.moved.push(...[...removedNodes].filter((node) => node.isConnected));
+    const observer = new MutationObserver((changes) => changes.forEach(note));
+    observer.observe(document.querySelector('main'), { childList: true, subtree: true });
+  });
+  await press('Pause');
+  await press('Settings');
+  await fill('Capacity', '7');
+  await site.rest('POST', '/messages', { to: 'jobs', body: 'job' });
+  await see('1 message waits.');
+  await page.keyboard.type('5');
+  await press('Save');
+  await see('Saved.');
+  assert.equal((await site.rest('GET', '/queues/jobs')).capacity, 75);
+  assert.deepEqual(await page.evaluate(() => globalThis.moved.map((node) => node.nodeName)), []);
+});
+
 test('the last of many queues is found, opened and joined', options, async (t) => {
   const queues = Array.from({ length: MANY }, (_, i) => `[[queue]]\nname = "q${String(i).padStart(4, '0')}"\n`);
   const last = `q${String(MANY - 1).padStart(4, '0')}`;

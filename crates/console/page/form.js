@@ -83,7 +83,7 @@ function Input({ name, setting, text, write, editor }) {
     html`<option value=${word ?? ''} selected=${(word ?? '') === text}>${word ?? `default${usual && `: ${usual}`}`}</option>`;
   const control = choices
     ? html`<select onChange=${typing(write)}>${[null, ...choices.filter(Boolean)].map(option)}</select>`
-    : html`<input class="text" spellcheck="false" value=${text} placeholder=${usual} onInput=${typing(write)}/>`;
+    : html`<input class="text" spellcheck=${false} value=${text} placeholder=${usual} onInput=${typing(write)}/>`;
   return html`<div><${Field} label=${labelled(name)}>${control}</${Field}>${help}</div>`;
 }
 

@@ -38,7 +38,7 @@ function NewJoin({ draft, change, brokers, onDone }) {
   return html`<form class="panel" onSubmit=${create}><header><h2>New join</h2></header>
     <div class="sheet"><p class="said">${draft.to ? html`What arrives in <b>${line(from.name)}</b> at ${from.at} also goes to <b>${line(to.name)}</b> at ${to.at}.` : 'Draw it from the port of a channel to a store, or choose both here.'}</p>
       <div class="pair tops"><${StoreChoice} label="From the channel" kind="channel" value=${draft.from} brokers=${brokers} onChange=${set('from')}/><${StoreChoice} label="To" value=${draft.to} brokers=${brokers} onChange=${set('to')}/></div>
-      <${Field} label="Only events where"><textarea rows="2" spellcheck="false" placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
+      <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
       ${data && draft.filter.trim() && html`<p class="state dim"><${Mark} state=${data.matching ? 'done' : 'warn'}/>${count(data.matching)} of the last ${plural(data.tried, 'event')} match.</p>`}
       <div class="pair"><${Field} label="Begin with"><select value=${draft.start} onChange=${e => set('start')(e.target.value)}><option value="new">from now on</option><option value="all">all that is kept</option></select></${Field}>
         <${Field} label="Further hops at most"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
@@ -57,7 +57,7 @@ function OneJoin({ join, onDone, onClose }) {
   return html`<form class="panel" onSubmit=${save}><header><h2>Join ${line(join.name)}</h2><span class="grow"></span><button type="button" class="btn" onClick=${onClose}>Close</button></header>
     <div class="sheet"><p class="said">What arrives in <b>${line(join.source)}</b> at ${at} also goes to <b>${line(join.destination)}</b>${join.archive ? ', every arrival' : ''}.</p>
       <p class="what"><${Mark} state=${join.state === 'running' ? 'info' : 'bad'}/><span>${join.state === 'running' ? `It runs: ${count(join.rate)} a second.` : `It is ${join.state}${join.reason && `: ${join.reason}`}. ${plural(join.lag_events, 'event')} behind.`}</span></p>
-      <${Field} label="Only events where"><textarea rows="2" spellcheck="false" value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
+      <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
       <${Field} label="Further hops at most"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
     <dl class="lined"><dt>Forwarded</dt><dd>${count(join.forwarded_total)}</dd><dt>Filtered out</dt><dd>${count(join.filtered_total)}</dd><dt>There already</dt><dd>${count(join.duplicate_total)}</dd></dl>
     ${manage && html`<div class="sheet lined">${action.said}<div class="buttons"><button class="btn main" disabled=${action.busy}>Save</button>
