@@ -1,7 +1,7 @@
 name: advisories
 on:
   schedule: [{ cron: "17 5 * * 1" }]
-  pull_request: { paths: ["Cargo.lock"] }
+  pull_request: { paths: ["Cargo.lock", "deny.toml"] }
   workflow_dispatch:
 permissions: { contents: read }
 
@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95 && cargo install cargo-deny --locked
-      - run: cargo deny check advisories
+      - run: rustup default 1.95 && cargo install cargo-deny --version 0.19.0 --locked
+      - run: cargo deny --workspace check advisories

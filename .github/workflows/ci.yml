@@ -12,7 +12,7 @@ jobs:
     # Debian, for its Chromium. Tests of the documentation and of the package make namespaces of their own.
     container: { image: "rust:1.95-trixie", options: --privileged }
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - run: git config --global --add safe.directory "$PWD" && rustup component add clippy rustfmt
       - run: .ci/run

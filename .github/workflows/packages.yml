@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - run: rustup default 1.95 && cargo install mdbook --locked
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nginx prometheus

@@ -257,6 +257,12 @@ impl Sent {
 mod tests {
     use super::*;
 
+    /// `raft` parses protobuf only in proposals. deny.toml exempts RUSTSEC-2024-0437 because no peer can send one.
+    #[test]
+    fn no_packet_carries_a_proposal() {
+        assert!(!KINDS.contains(&MessageType::MsgPropose));
+    }
+
     /// Members of two releases work together: these bytes stay, and only more facts may follow them.
     #[test]
     fn a_packet_without_facts_is_of_level_0() {
