@@ -1,12 +1,11 @@
 """Bridges over AMQP 1.0, with a second Postroad broker as the server. Artemis and RabbitMQ are in `../bridges`."""
 
 import json
-import signal
 import socket
 
 import pytest
 
-from harness import Cluster, Line, Refused, eventually
+from harness import Cluster, Line, Refused, eventually, freeze
 from harness.bridges import accepting, await_bridge, await_words, define, gather, shown
 from harness.ports import free_ports
 
@@ -208,7 +207,7 @@ def test_a_server_that_is_silent_or_of_another_kind_is_named(near, far):
         assert shown(near, "b0")["waiting"] == 1
         near.api.must("PATCH", "bridges", "b0", body={"address": [f"amqp://127.0.0.1:{far.http_port}", far.url]})
     assert take(far, "out", 1) == ["waits"]
-    far.process.send_signal(signal.SIGSTOP)
+    freeze(far.process)
     eventually(lambda: shown(near, "b0")["state"] != "running", True, 60)
 
 

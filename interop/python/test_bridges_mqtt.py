@@ -1,11 +1,10 @@
 """Bridges over MQTT 3.1.1 and 5, with Mosquitto as the server."""
 
-import signal
 import subprocess
 
 import pytest
 
-from harness import Line, eventually
+from harness import Line, eventually, freeze
 from harness.bridges import PATIENCE_S, Mosquitto, await_bridge, await_words, define, gather, shown
 from harness.mqtt import Device
 
@@ -86,7 +85,7 @@ def test_nothing_is_lost_when_each_end_is_killed(broker, make_mosquitto, protoco
     far.await_subscription("down")
     # Mosquitto ends with messages that it has not confirmed, and a backlog grows while it is away.
     far.save()
-    far.process.send_signal(signal.SIGSTOP)
+    freeze(far.process)
     sender = device(broker.mqtt_port)
     publish_all(sender, "up", bodies[:30])
     eventually(lambda: shown(broker)["given"] > 0)

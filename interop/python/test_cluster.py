@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from harness import Refused, eventually, proves
+from harness import Refused, eventually, freeze, proves
 
 
 @pytest.fixture
@@ -231,7 +231,7 @@ def test_a_leader_that_stands_still_is_passed_over(c):
     held = one.connect().receiver("q")
     assert held.take(1)[0].body == 1
     old = c.leader()
-    old.process.send_signal(signal.SIGSTOP)
+    freeze(old.process)
     try:
         # Its clients at other members are not left hanging.
         eventually(lambda: held.client.pump(0.05) or True, True)

@@ -9,7 +9,7 @@ import socket
 
 import pytest
 
-from harness import Cluster, Refused, eventually, proves
+from harness import Cluster, Refused, eventually, freeze, proves
 from harness.cluster import FAILOVER_S
 
 ADMIN = {"user": "admin", "password": "the password of admin"}
@@ -105,7 +105,7 @@ def test_clients_of_a_follower_keep_their_address_and_leave_a_leader_that_stands
         web.sendall(b"GET /stomp HTTP/1.1\r\nHost: localhost\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
                     b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: v12.stomp\r\n\r\n")
         assert b" 101 " in web.recv(4096)
-        leader.process.send_signal(signal.SIGSTOP)
+        freeze(leader.process)
         assert web.recv(4096) == b""
 
 

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from harness import Line, Refused, eventually, proves
+from harness import Line, Refused, eventually, freeze, proves
 
 
 @pytest.fixture
@@ -90,7 +90,7 @@ def test_an_address_is_traced_to_the_broker_that_has_the_queue(line):
     code, stations = trace("TYPO@C")
     assert (code, stations[-1]["error"]["reason"]) == (1, "QUEUE_NOT_FOUND")
     # A broker that says nothing holds nobody up for long.
-    c.process.send_signal(signal.SIGSTOP)
+    freeze(c.process)
     try:
         _, stations = trace("PAY@C")
     finally:

@@ -4,12 +4,11 @@ Exact figures need neighbours that take messages and pass none on: their own nei
 """
 
 import re
-import signal
 import threading
 
 import pytest
 
-from harness import Refused, eventually, proves
+from harness import Refused, eventually, freeze, proves
 
 # A --- B --- C
 # |     |     |
@@ -453,7 +452,7 @@ def test_an_operator_decides_about_messages_in_doubt(make_broker, decision, left
     eventually(lambda: a.api.must("GET", "network", "routes", "jobs")["items"][0]["state"], "open")
     refused = a.cli("link", "resolve", "B", decision)
     assert refused.returncode == 1 and "is connected" in refused.stderr
-    b.process.send_signal(signal.SIGSTOP)
+    freeze(b.process)
     send(a.connect().sender("jobs"), [1, 2, 3])
     eventually(lambda: a.api.must("GET", "links", "B")["given"], 3)
     b.kill()
@@ -530,3 +529,9 @@ def test_consumers_that_come_and_go_by_the_hundred_disturb_nobody(mesh, consumed
     def wanted():
         return [d["name"] for d in mesh["B"].api.must("GET", "network", "demand")["items"] if d["name"] in queues]
     eventually(wanted, [])
+
+
+def test_the_mesh_demo_takes_the_shortest_routes(make_broker):
+    demo = make_broker(start=False).cli("demo", "mesh")
+    assert demo.returncode == 0, demo.stdout + demo.stderr
+    assert re.search(r"E reads nothing +10 +30 +20 +10 +30 +20 +10 +0\n", demo.stdout)

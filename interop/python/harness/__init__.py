@@ -7,6 +7,6 @@ from harness.line import Line
 from harness.message import Described, Message, symbol, ulong
 from harness.spec import proves
 from harness.transactions import Coordinator
-from harness.waiting import eventually
+from harness.waiting import eventually, freeze
 
-__all__ = ["Broker", "Client", "Cluster", "Coordinator", "Described", "Line", "Message", "Refused", "eventually", "proves", "symbol", "ulong"]
+__all__ = ["Broker", "Client", "Cluster", "Coordinator", "Described", "Line", "Message", "Refused", "eventually", "freeze", "proves", "symbol", "ulong"]

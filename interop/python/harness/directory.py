@@ -3,12 +3,11 @@
 import base64
 import pathlib
 import shutil
-import signal
 import socket
 import subprocess
 
 from harness.ports import free_ports
-from harness.waiting import eventually
+from harness.waiting import eventually, freeze
 
 SLAPD = shutil.which("slapd") or "/usr/sbin/slapd"
 PEOPLE, GROUPS = "ou=people,dc=example", "ou=groups,dc=example"
@@ -96,7 +95,7 @@ class Directory:
 
     def hang(self):
         """It takes connections, and answers nothing."""
-        self.process.send_signal(signal.SIGSTOP)
+        freeze(self.process)
 
     def end(self):
         if self.process is not None:

@@ -5,7 +5,7 @@ import signal
 
 from harness.broker import Broker
 from harness.line import Line
-from harness.waiting import eventually
+from harness.waiting import eventually, freeze
 
 # Brokers that a test has stopped for a moment must not count as dead.
 PATIENT = {"dead": '"60s"', "backoff": '{ first = "50ms", max = "200ms" }'}
@@ -150,7 +150,7 @@ class Network:
     def asleep(self, *names):
         """Let some brokers do nothing for a moment: their neighbours take messages, and can't pass them on."""
         for name in names:
-            self[name].process.send_signal(signal.SIGSTOP)
+            freeze(self[name].process)
         try:
             yield
         finally:

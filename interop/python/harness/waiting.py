@@ -1,5 +1,7 @@
 """Waiting for what happens on its own time, without fixed sleeps."""
 
+import os
+import signal
 import time
 
 # Only a test that fails waits so long. A busy machine must not make it fail.
@@ -24,3 +26,9 @@ def eventually(look, expected=True, within=PATIENCE_S):
             raise AssertionError(f"expected {expected!r} within {within} s, last saw {seen!r}")
         time.sleep(pause)
         pause = min(pause * 1.5, 0.1)
+
+
+def freeze(process):
+    """Stop a child process until SIGCONT. The signal takes effect later: on a busy machine its threads run on for a while."""
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)

@@ -2,7 +2,7 @@
 
 use super::network::{Network, link_from, link_to, number_of, numbered};
 use super::say;
-use postroad_api::{LinkState, LinkView};
+use postroad_api::LinkView;
 use postroad_client::{Credit, Receiver, ReceiverOptions, Sender, SenderOptions};
 use postroad_config::Definition;
 use postroad_model::definition::LinkSettings;
@@ -29,9 +29,14 @@ const PREFETCH: u32 = 10;
 /// Messages of each part of the demonstration.
 const MESSAGES: u64 = 100;
 /// How long any part may take.
-const PATIENCE: Duration = Duration::from_secs(8);
+const PATIENCE: Duration = Duration::from_secs(60);
 /// How often the figures are looked at.
 const LOOK: Duration = Duration::from_millis(100);
+/// The neighbours of B that lead to the consumer, with and without the link B-E.
+const ALL_ROUTES: &[&str] = &["A", "C", "E"];
+const DETOURS: &[&str] = &["A", "C"];
+/// The brokers that hold messages behind each link shown, when every route is full.
+const HOLDERS: Crossed = [1, 3, 2, 1, 3, 2, 1];
 
 const INTRODUCTION: &str = "  A --- B --- C     Six brokers. A producer sends to the queue 'orders' at B, and the only consumer is at E.
   |     |     |     Each link lets the next broker hold 10 messages of a queue.
@@ -95,20 +100,14 @@ impl<'a> Mesh<'a> {
     }
 
     async fn show(&self) -> Result<(), Box<dyn Error>> {
-        for name in BROKERS {
-            self.until(name, |links| links.iter().all(|link| link.state == LinkState::Running)).await?;
-        }
-        let [direct, ..] = self.part("one message at a time", self.one_at_a_time(1)).await?;
-        let full = self.part("E reads nothing", self.send(MESSAGES + 1)).await?;
+        let [direct, ..] = self.part("one message at a time", self.one_at_a_time(1, ALL_ROUTES)).await?;
+        let full = self.part("E reads nothing", self.fill_routes(MESSAGES + 1)).await?;
         self.part("E reads everything", self.receive(MESSAGES)).await?;
         self.line.set(Line::Cut);
-        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state != LinkState::Running))
-            .await?;
-        let cut = self.part("B-E is cut", self.one_at_a_time(2 * MESSAGES + 1)).await?;
+        let cut = self.part("B-E is cut", self.one_at_a_time(2 * MESSAGES + 1, DETOURS)).await?;
         self.line.set(Line::Up);
-        self.until("B", |links| leads_to(links, "E").is_some_and(|link| link.state == LinkState::Running))
-            .await?;
-        let [healed, ..] = self.part("B-E is mended", self.one_at_a_time(3 * MESSAGES + 1)).await?;
+        let [healed, ..] =
+            self.part("B-E is mended", self.one_at_a_time(3 * MESSAGES + 1, ALL_ROUTES)).await?;
         self.judge(direct, full, cut, healed)
     }
 
@@ -121,14 +120,13 @@ impl<'a> Mesh<'a> {
         }
         let [over_e, over_a, .., over_c, _, _] = full;
         let [none, by_a, .., by_c, _, _] = cut;
-        // The first ones may leave before the mended link is open for the queue.
-        let mostly = MESSAGES * 9 / 10;
+        // Equal routes take turns, and one may still be owed a turn from the part before.
         let right = direct == MESSAGES
             && over_e == u64::from(PREFETCH)
             && over_a.abs_diff(over_c) <= 1
             && none == 0
-            && by_a.abs_diff(by_c) <= 1
-            && healed >= mostly;
+            && by_a.abs_diff(by_c) <= 2
+            && healed == MESSAGES;
         if !right {
             return Err("messages took other ways than the shortest ones that had room".into());
         }
@@ -150,7 +148,10 @@ impl<'a> Mesh<'a> {
         let row =
             |crossed: Crossed| row(name, since(crossed), self.received.borrow().len() - received_before);
         let is_live = std::io::stdout().is_terminal();
-        let mut work = pin!(timeout(PATIENCE, work));
+        let mut work = pin!(timeout(PATIENCE, async {
+            work.await?;
+            self.await_confirmations().await
+        }));
         let mut look = interval(LOOK);
         loop {
             tokio::select! {
@@ -164,32 +165,30 @@ impl<'a> Mesh<'a> {
                 }
             }
         }
-        // Messages may still be on their way to where they wait.
-        let mut crossed = self.crossed().await?;
-        loop {
-            sleep(3 * LOOK).await;
-            let now = self.crossed().await?;
-            if now == crossed {
-                break;
-            }
-            crossed = now;
-        }
+        let crossed = self.crossed().await?;
         say(&row(crossed))?;
         Ok(since(crossed))
     }
 
     /// Sends messages, each when the one before has been received.
-    async fn one_at_a_time(&self, first: u64) -> Result<(), Box<dyn Error>> {
+    async fn one_at_a_time(&self, first: u64, routes: &[&str]) -> Result<(), Box<dyn Error>> {
         for number in first..first + MESSAGES {
+            self.await_routes(routes).await?;
             self.sender.send(&numbered(number)).await?;
             self.receive(1).await?;
         }
         Ok(())
     }
 
-    async fn send(&self, first: u64) -> Result<(), Box<dyn Error>> {
+    /// Sends more messages than the routes hold, and waits until they are full.
+    async fn fill_routes(&self, first: u64) -> Result<(), Box<dyn Error>> {
+        let before: u64 = self.crossed().await?.iter().sum();
         for number in first..first + MESSAGES {
             self.sender.send(&numbered(number)).await?;
+        }
+        let full = before + HOLDERS.iter().sum::<u64>() * u64::from(PREFETCH);
+        while self.crossed().await?.iter().sum::<u64>() < full {
+            sleep(LOOK).await;
         }
         Ok(())
     }
@@ -204,15 +203,25 @@ impl<'a> Mesh<'a> {
         Ok(())
     }
 
-    /// Waits until the links of a broker are as they should be.
-    async fn until(&self, broker: &str, are: impl Fn(&[LinkView]) -> bool) -> Result<(), Box<dyn Error>> {
-        let look = async {
-            while !are(&self.network.links(broker).await?) {
+    /// Waits until exactly these routes of B have credit. A link runs before its route opens, and a message would take a detour meanwhile.
+    async fn await_routes(&self, expected: &[&str]) -> Result<(), Box<dyn Error>> {
+        loop {
+            let routes = self.network.routes("B", "orders").await?;
+            if routes.iter().all(|route| (route.window > 0) == expected.contains(&route.link.as_str())) {
+                return Ok(());
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    /// Waits until no link has an unconfirmed message: a link counts only confirmed ones.
+    async fn await_confirmations(&self) -> Result<(), Box<dyn Error>> {
+        for name in BROKERS {
+            while self.network.links(name).await?.iter().any(|link| link.given > 0) {
                 sleep(LOOK).await;
             }
-            Ok(())
-        };
-        timeout(PATIENCE, look).await.map_err(|_| format!("the links of {broker} do not change"))?
+        }
+        Ok(())
     }
 
     /// Messages that have crossed each link so far, as the brokers count them.

@@ -2,7 +2,7 @@
 
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{Body, Header, Message};
-use postroad_api::{LinkView, ask};
+use postroad_api::{LinkView, RouteView, ask};
 use postroad_client::{Client, ConnectOptions, Delivery};
 use postroad_config::{Config, Definition, Listener, Protocol};
 use postroad_model::definition::{Backoff, Initiate, LinkSettings, Noun};
@@ -76,6 +76,11 @@ impl Network {
         let links =
             self.broker(name)?.broker.admin().ask(ask::list_definitions(Noun::Link, None, 1_000)).await?;
         Ok(links.into_iter().filter_map(|item| item.link).map(|link| *link).collect())
+    }
+
+    /// The routes of a queue at a broker.
+    pub(super) async fn routes(&self, name: &str, queue: &str) -> Result<Vec<RouteView>, Box<dyn Error>> {
+        Ok(self.broker(name)?.broker.admin().ask(ask::routes(queue.to_owned(), Vec::new())).await?)
     }
 
     /// Stops all brokers and removes their data.
