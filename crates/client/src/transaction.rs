@@ -66,7 +66,19 @@ impl Coordinator {
     /// [`Error::Transaction`] when the broker has rolled it back, with the reason; or why the connection is gone, and then
     /// nobody knows which it is.
     pub async fn commit(&self, transaction: Transaction) -> Result<(), Error> {
-        match self.order(&Discharge { txn_id: transaction.id, fail: Some(false) }).await? {
+        self.end(transaction, false).await
+    }
+
+    /// Forgets a transaction: messages are not sent, deliveries go back.
+    ///
+    /// # Errors
+    /// As [`commit`](Self::commit).
+    pub async fn roll_back(&self, transaction: Transaction) -> Result<(), Error> {
+        self.end(transaction, true).await
+    }
+
+    async fn end(&self, transaction: Transaction, fail: bool) -> Result<(), Error> {
+        match self.order(&Discharge { txn_id: transaction.id, fail: Some(fail) }).await? {
             Outcome::Accepted => Ok(()),
             other => Err(refusal(other)),
         }

@@ -105,6 +105,14 @@ impl AdminHandle {
         typed(name, read, answer(self.send(request).await?).await?)
     }
 
+    /// As [`AdminHandle::ask`], with the untyped response.
+    ///
+    /// # Errors
+    /// As [`AdminHandle::ask`].
+    pub async fn request(&self, request: Request) -> Result<Response, AdminError> {
+        answer(self.send(request).await?).await
+    }
+
     /// Begins a change of a definition, once nobody else is at one. Without this, a change of one setting that read the
     /// others before somebody else changed them would write them back.
     pub(crate) async fn change(&self) -> Change<'_> {
