@@ -3,6 +3,7 @@
 use crate::staging::Staging;
 use postroad_amqp::{AcceptSasl, Config};
 use postroad_amqp_codec::{Fields, Symbol};
+use postroad_model::compatibility::Compatibility;
 use postroad_wire::Budget;
 use std::sync::Arc;
 
@@ -46,6 +47,8 @@ pub struct AdapterConfig {
     /// Whether everybody who may come in may connect as a neighbour broker; else only those that
     /// [`crate::Login::Accepted`] names.
     pub anyone_may_link: bool,
+    /// The release whose behaviour the broker has.
+    pub compatibility: Compatibility,
 }
 
 /// Annotations that a delivered copy of a dead letter has besides its header (DLQ-6).
@@ -91,6 +94,7 @@ impl Default for AdapterConfig {
             loose_links: Budget::new(LOOSE_LINKS),
             dead_letters: DeadLetterView::default(),
             anyone_may_link: true,
+            compatibility: Compatibility::default(),
         }
     }
 }

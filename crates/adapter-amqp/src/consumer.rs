@@ -126,7 +126,7 @@ impl Adapter {
         self.check_address(source.address.as_deref(), |from| {
             of_source(from, source::kind_of(&source.capabilities))
         });
-        match source::read(attach, source, &self.names) {
+        match source::read(attach, source, &self.names, self.config.compatibility) {
             Ok(mut wanted) => {
                 self.check_source(attach, source, &wanted);
                 let (spec, parts) = (Box::new(wanted.spec.clone()), std::mem::take(&mut wanted.parts));

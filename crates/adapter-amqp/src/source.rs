@@ -13,6 +13,7 @@ use postroad_engine_api::{
     CloseMode, ConsumerSource, ConsumerSpec, Expiry, IfOther, Resolved, Settlement, Sharing,
 };
 use postroad_model::address::Kind;
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::dialect::{Names, Source as Part};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ExpiryPolicy, NamedObjectSettings, ObjectType, Start};
@@ -104,7 +105,12 @@ pub(crate) fn subscription_name(link: &str) -> &str {
 }
 
 /// Reads the attach of a receiving client.
-pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wanted, AmqpError> {
+pub(crate) fn read(
+    attach: &Attach,
+    source: &Source,
+    names: &Names,
+    compatibility: Compatibility,
+) -> Result<Wanted, AmqpError> {
     let (named, parts) = place(source, names)?;
     let filters = Filters::read(source.filter.as_ref())?;
     if named.selector.is_some() && filters.selector.is_some() {
@@ -119,7 +125,11 @@ pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wa
     };
     let is_queue = matches!(&named.source, ConsumerSource::Address(it) if it.kind == Some(Kind::Queue));
     // Releases accept one that is no number, so that only gets a warning.
-    let of_rabbitmq = priority(attach.properties.as_ref(), RABBITMQ_PRIORITY).unwrap_or(None);
+    let of_rabbitmq = if compatibility.has(Behaviour::AmqpLinkOptions) {
+        priority(attach.properties.as_ref(), RABBITMQ_PRIORITY).unwrap_or(None)
+    } else {
+        None
+    };
     let spec = ConsumerSpec {
         selector: named.selector.or(filters.selector),
         no_local: named.no_local || filters.no_local,

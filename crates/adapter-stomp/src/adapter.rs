@@ -9,6 +9,7 @@ use crate::subscribe::Subscriptions;
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect};
+use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::Names;
 use postroad_model::ineffective::Warnings;
 use postroad_model::login::{Farewell, Login, LoginRequest};
@@ -40,6 +41,8 @@ pub struct AdapterConfig {
     pub seed: u64,
     /// Gives the milliseconds since 1970, for the creation time of messages.
     pub wall_clock: fn() -> i64,
+    /// The release whose behaviour the broker has.
+    pub compatibility: Compatibility,
 }
 
 /// How far a frame was carried out.

@@ -7,6 +7,7 @@ use postroad_adapter::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_amqp_codec::message::MessageId;
 use postroad_engine_api::Delivery;
 use postroad_model::annotations::Delay;
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::message::UNTYPED;
 use postroad_stomp::Frame;
 
@@ -47,7 +48,10 @@ pub(crate) fn draft(
     destinations: &Destinations,
     fallback_id: [u8; 16],
     now: i64,
+    compatibility: Compatibility,
 ) -> Result<Draft, Fault> {
+    let maps_headers = compatibility.has(Behaviour::StompHeaders);
+    let mapped = |name| if maps_headers { frame.header(name) } else { None };
     let text = |name| frame.header(name).map(str::to_owned);
     let until = number(frame, &["AMQ_SCHEDULED_TIME"])?.map(Delay::Until);
     let delay = number(frame, &["AMQ_SCHEDULED_DELAY"])?.map(Delay::For);
@@ -61,13 +65,13 @@ pub(crate) fn draft(
     let foreign = text("reply-to").filter(|_| destinations.find(frame, "reply-to").is_err());
     let notes = [
         foreign.map(|name| (REPLY_TO, Note::Binary(name.into()))),
-        (!properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
+        (maps_headers && !properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
     ];
     Ok(Draft {
         to,
-        body: body_of(frame),
+        body: body_of(frame, maps_headers),
         content_type: text("content-type"),
-        content_encoding: text("content-encoding"),
+        content_encoding: mapped("content-encoding").map(str::to_owned),
         reply_to: destinations.reply_to(frame),
         correlation_id: frame.header("correlation-id").map(id_of),
         message_id: Some(frame.header("message-id").map_or(MessageId::Uuid(fallback_id), id_of)),
@@ -79,9 +83,9 @@ pub(crate) fn draft(
         priority: number(frame, &["priority"])?,
         expires_at: number(frame, &["expires"])?,
         delay: until.or(delay.filter(|delay| *delay != Delay::For(0))),
-        group: text("JMSXGroupID").or_else(|| text("_AMQ_GROUP_ID")),
-        group_sequence: frame.header("JMSXGroupSeq").and_then(|it| it.parse().ok()).map(i32::cast_unsigned),
-        created_at: frame.header("timestamp").and_then(timestamp).or(Some(now)),
+        group: text("JMSXGroupID").or_else(|| mapped("_AMQ_GROUP_ID").map(str::to_owned)),
+        group_sequence: mapped("JMSXGroupSeq").and_then(|it| it.parse().ok()).map(i32::cast_unsigned),
+        created_at: mapped("timestamp").and_then(timestamp).or(Some(now)),
         // It is a property, too, so that selectors find it under both names.
         subject: text("type"),
     })
@@ -98,9 +102,10 @@ pub(crate) fn timestamp(text: &str) -> Option<i64> {
 }
 
 /// As ActiveMQ has it: a client that counts the bytes sends bytes, unless it says that they are text.
-fn body_of(frame: &Frame) -> Body {
+fn body_of(frame: &Frame, ignores_case: bool) -> Body {
     let is_text = match frame.header("amq-msg-type") {
-        Some(kind) => kind.eq_ignore_ascii_case("text"),
+        Some(kind) if ignores_case => kind.eq_ignore_ascii_case("text"),
+        Some(kind) => kind == "text",
         None => {
             frame.header("content-length").is_none()
                 || frame.header("content-type").is_some_and(|kind| kind.starts_with("text/"))

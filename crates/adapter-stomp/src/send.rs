@@ -81,7 +81,8 @@ impl Adapter {
         };
         let declaration =
             arguments::declaration(self.conn, frame, || Address::parse(&to.name, Some(kind_of(&to))).ok());
-        let draft = draft(frame, to, &self.destinations, id, (self.config.wall_clock)())?;
+        let draft =
+            draft(frame, to, &self.destinations, id, (self.config.wall_clock)(), self.config.compatibility)?;
         let mut message = Box::new(draft.into_scheduled()?);
         message.may_mean_topic = !frame.header("destination").is_some_and(has_kind);
         message.is_unanswered = frame.header("receipt").is_none();

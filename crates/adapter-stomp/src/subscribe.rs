@@ -232,7 +232,13 @@ impl Adapter {
         (source, options): (&Source, &ConsumerOptions),
     ) -> Result<(Subscription, ConsumerSpec), Fault> {
         let written = required(frame, "destination")?;
-        let mut spec = dialect::consumer(frame, (source, options), &self.user, self.is_nameless)?;
+        let mut spec = dialect::consumer(
+            frame,
+            (source, options),
+            &self.user,
+            self.is_nameless,
+            self.config.compatibility,
+        )?;
         if is_part && (spec.browse || spec.durable.is_some() || spec.sharing.is_some()) {
             let advice = "a browser and a subscription with a name have one destination: subscribe to each";
             return Err(Fault::value("destination", written, advice));

@@ -37,6 +37,7 @@ fn adapter(conn: u64) -> Adapter {
         unfinished,
         seed: 1,
         wall_clock: || 0,
+        compatibility: Default::default(),
     };
     Adapter::new(ConnId(conn), Arc::new(config), "test".into(), NOW.mono)
 }

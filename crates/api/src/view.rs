@@ -500,6 +500,9 @@ pub struct LinkView {
     pub reason: String,
     /// A warning for its operator, else empty. It stays until the link is started or altered.
     pub warning: String,
+    /// The reason why the filters of its two ends let no queue and no topic cross; absent if some may.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub blocked: String,
     /// The broker at the other end, or the last one that was.
     pub neighbour: Option<NeighbourView>,
     /// `at least once (ActiveMQ)` for a link to such a broker. Empty for others, which carry each message exactly once.
@@ -784,6 +787,8 @@ pub struct StatusView {
     pub name: String,
     /// Its id.
     pub broker_id: String,
+    /// The value of `[broker] compatibility` in effect, such as `0.3`.
+    pub compatibility: String,
     /// Connections.
     pub connections: usize,
     /// Channels defined.

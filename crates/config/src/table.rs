@@ -82,7 +82,7 @@ impl<'t> Table<'t> {
         self.places.of(key)
     }
 
-    fn get(&mut self, key: &'static str) -> Option<&'t Spanned<DeValue<'t>>> {
+    pub(crate) fn get(&mut self, key: &'static str) -> Option<&'t Spanned<DeValue<'t>>> {
         self.known.push(key);
         let value = self.entries.get(key)?;
         self.places.keys.insert(key, value.span().into());

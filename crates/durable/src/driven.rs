@@ -2,9 +2,10 @@
 //! hash tables get other seeds again and again, and whose output is taken in other pieces. Both must give the same, byte for byte. Without a twin this is
 //! the engine and nothing else.
 
+use postroad_engine::ReplayError;
 use postroad_engine::{Command, Engine, Now, Output, Step};
 use postroad_model::settings::BrokerSettings;
-use postroad_record::{DecodeError, Format, FramePlace};
+use postroad_record::{Format, FramePlace};
 use std::collections::BTreeSet;
 
 /// The engine, with a twin if one is wanted.
@@ -40,7 +41,7 @@ impl Driven {
     }
 
     /// As [`Engine::replay`].
-    pub(crate) fn replay(&mut self, payload: &[u8], place: FramePlace) -> Result<(), DecodeError> {
+    pub(crate) fn replay(&mut self, payload: &[u8], place: FramePlace) -> Result<(), ReplayError> {
         self.replay_as(Format::Current, payload, place)
     }
 
@@ -50,7 +51,7 @@ impl Driven {
         format: Format,
         payload: &[u8],
         place: FramePlace,
-    ) -> Result<(), DecodeError> {
+    ) -> Result<(), ReplayError> {
         if let Some(twin) = &mut self.twin {
             twin.engine.replay_as(format, payload, place)?;
         }

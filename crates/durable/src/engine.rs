@@ -35,6 +35,9 @@ pub enum DurableError {
     /// A leader wrote an entry that this version can't read.
     #[error("entry {0} of the cluster's log can't be read by this version")]
     Entry(u64),
+    /// A step in an entry of the cluster's log can't be applied.
+    #[error("entry {0} of the cluster's log can't be read by this version: {1}")]
+    Step(u64, postroad_engine::ReplayError),
     /// The cluster writes records that this version can't read.
     #[error(transparent)]
     Level(#[from] TooOld),

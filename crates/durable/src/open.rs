@@ -85,6 +85,9 @@ pub enum OpenError {
     /// The same for an entry of a cluster's log.
     #[error("entry {0} of the cluster's log can't be read by this version")]
     Entry(u64),
+    /// A step in an entry of the cluster's log can't be applied.
+    #[error("entry {0} of the cluster's log can't be read by this version: {1}")]
+    Step(u64, postroad_engine::ReplayError),
     /// The records are sound, and refer to something that they do not have.
     #[error("{0}. This is a fault of Postroad: please report it, and restore a backup meanwhile")]
     Inconsistent(#[from] BrokenReference),
@@ -200,7 +203,7 @@ pub fn read(disk: Arc<dyn Disk>, setup: Setup, see: impl FnMut(Frame<'_>)) -> Re
 pub fn look(disk: Arc<dyn Disk>, setup: &Setup) -> Result<Engine, OpenError> {
     let Replayed { mut engine, found, .. } = replay(disk, setup, |_| ())?;
     for (step, place) in found.finish().map(|resumed| resumed.steps).unwrap_or_default() {
-        engine.replay(&step.payload, place).map_err(|_| OpenError::Entry(step.index))?;
+        engine.replay(&step.payload, place).map_err(|error| OpenError::Step(step.index, error))?;
         TooOld::check(setup.level, engine.engine().level())?;
     }
     Ok(engine.into_engine())

@@ -2,6 +2,7 @@
 
 use crate::account::{Account, Entry, Fate, shown};
 use postroad_model::address::{Address, Kind};
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::AuthoritySettings;
 use postroad_model::fields::{Settings, show};
 use postroad_model::refusal::Refusal;
@@ -197,7 +198,8 @@ impl Document {
     }
 
     /// The text, with everything above it that needs a person.
-    pub(crate) fn text(&self, source: &str, account: &Account) -> String {
+    pub(crate) fn text(mut self, source: &str, account: &Account) -> String {
+        self.table(Head::Broker).set("compatibility", Compatibility::NEWEST.as_str());
         let mut text =
             format!("# Imported from {source}. Check it with 'postroad check' before you use it.\n");
         let open = open(account);

@@ -316,13 +316,6 @@ impl Message {
         matches!(flags, Some(ValueRef::Uint(flags)) if flags & REPEATED == 0)
     }
 
-    /// Whether it asks to stay for later subscribers (RP-2).
-    #[must_use]
-    pub fn asks_to_be_retained(&self) -> bool {
-        annotations::note(self.annotations().unwrap_or_default()).is_ok_and(|noted| noted.retain)
-            || has_retain_property(self)
-    }
-
     /// `creation-time`.
     #[must_use]
     pub fn creation_time(&self) -> Option<ValueRef<'_>> {
@@ -389,6 +382,8 @@ pub struct Incoming {
     pub message_id: Option<String>,
     /// Annotations or properties: when it is to be delivered at the earliest (QU-8).
     pub delay: Option<Delay>,
+    /// `delay` comes from a property that is inert at compatibility 0.2.
+    pub has_vendor_delay: bool,
     /// It is delivered again and again (OW-18). Only a protocol adapter sets this.
     pub repeat: Option<Box<annotations::Repeat>>,
     /// Annotations or properties: it is to be kept for those who subscribe later (RP-2).
@@ -486,6 +481,7 @@ impl Incoming {
         let delay = if has_delay && !trusted { delay.or(delay_of(&message)?) } else { delay };
         let (duplicate_id, time) =
             if is_of_artemis && !trusted { of_artemis(&message) } else { (None, None) };
+        let has_vendor_delay = delay.is_none() && time.is_some();
         let delay = delay.or(time);
         let expiry = properties.as_ref().and_then(PropertiesRef::absolute_expiry_time);
         let message_id = properties.as_ref().and_then(PropertiesRef::message_id);
@@ -507,6 +503,7 @@ impl Incoming {
             to_kind,
             message_id: duplicate_id.or_else(|| message_id.map(id_key)),
             delay,
+            has_vendor_delay,
             repeat: None,
             retain,
             report,

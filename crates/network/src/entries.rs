@@ -255,6 +255,11 @@ impl Entries {
             .flat_map(|(&id, broker)| broker.links.iter().map(move |(name, link)| (id, name, &**link)))
     }
 
+    /// The links of one broker.
+    pub(crate) fn links_of(&self, id: BrokerId) -> impl Iterator<Item = &LinkState> {
+        self.brokers.get(&id).into_iter().flat_map(|broker| broker.links.values().map(AsRef::as_ref))
+    }
+
     /// Prepares for the whole state of a broker, up to version `newest`. Old entries stay until it is complete.
     pub(crate) fn begin_anew(&mut self, id: BrokerId, incarnation: u64, newest: u64) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };

@@ -360,4 +360,9 @@ impl Network {
     pub fn links(&self) -> impl Iterator<Item = (BrokerId, &Name, &LinkState)> {
         self.wide.entries.links()
     }
+
+    /// The links that one broker announces.
+    pub fn links_of(&self, broker: BrokerId) -> impl Iterator<Item = &LinkState> {
+        self.wide.entries.links_of(broker)
+    }
 }

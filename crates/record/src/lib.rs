@@ -52,7 +52,7 @@ use serde::{Deserialize, Serialize};
 pub const FORMAT: u8 = 4;
 
 /// The highest level of records that this program reads and writes: see [`Record::level`].
-pub const LEVEL: u8 = 2;
+pub const LEVEL: u8 = 3;
 
 /// An inclusive range of event ids.
 pub type IdRange = (EventId, EventId);
@@ -831,6 +831,8 @@ pub enum Record {
         /// False if it has ended.
         exists: bool,
     },
+    /// The data comes from release 0.1 or 0.2, so its default compatibility is 0.2.
+    UpgradedFrom0_2,
 }
 
 impl Record {
@@ -859,6 +861,7 @@ impl Record {
             | Self::RetainedRemoved { .. }
             | Self::Session { change: SessionChange::Stamped { .. }, .. }
             | Self::SendsTaken { .. } => 2,
+            Self::UpgradedFrom0_2 => 3,
             _ => 0,
         }
     }

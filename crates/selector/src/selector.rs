@@ -134,17 +134,25 @@ impl Selector {
         crate::parts::parts(self.source())
     }
 
+    /// Whether it uses the prefix `convert_string_expressions:`, at any depth.
+    #[must_use]
+    pub fn converts_strings(&self) -> bool {
+        self.tokens().any(|token| token == Token::Convert)
+    }
+
     /// The identifiers that it names, in their order.
     pub fn identifiers(&self) -> impl Iterator<Item = Box<str>> {
+        self.tokens().filter_map(|token| match token {
+            Token::Identifier(name) => Some(name),
+            _ => None,
+        })
+    }
+
+    fn tokens(&self) -> impl Iterator<Item = Token> {
         let mut lexer = Lexer::new(self.source());
-        std::iter::from_fn(move || {
-            loop {
-                match lexer.next().ok()?.0 {
-                    Token::Identifier(name) => return Some(name),
-                    Token::End => return None,
-                    _ => {}
-                }
-            }
+        std::iter::from_fn(move || match lexer.next().ok()?.0 {
+            Token::End => None,
+            token => Some(token),
         })
     }
 

@@ -32,6 +32,7 @@ pub use crate::auth::login::{Caller, LoginError, Logins, Users, Via};
 pub use crate::startup::broker::Broker;
 pub use crate::startup::offline::{check_data, leave_cluster, separate};
 pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
+pub use crate::startup::upgrade::{PendingChange, UpgradeReport, check_upgrade};
 pub use cluster::MemberError;
 pub use salvage::{SalvageError, salvage};
 

@@ -26,6 +26,9 @@ protocols: [amqp]
 # "[::]" where pods have IPv6.
 listenAddress: 0.0.0.0
 
+# [broker] compatibility. Set "0.4" for a new installation. Empty: the data directory decides, so that an upgrade changes no behaviour.
+compatibility: ""
+
 # Further keys of the table [broker].
 brokerConfig: ""
 

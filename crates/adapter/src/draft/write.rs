@@ -97,6 +97,7 @@ impl Draft {
             report: ReportOptions::default(),
             is_unanswered: false,
             may_mean_topic: false,
+            has_vendor_delay: false,
             has_ineffective: false,
         };
         debug_assert_eq!(general, Some(Ok(incoming.clone())));
@@ -150,7 +151,13 @@ impl Draft {
         }
         .encode(&mut out);
         let incoming = parse(&out.freeze())?;
-        Ok(Incoming { to: Some(address_of(to)), delay: self.delay.or(incoming.delay), ..incoming })
+        let has_vendor_delay = incoming.has_vendor_delay && self.delay.is_none();
+        Ok(Incoming {
+            to: Some(address_of(to)),
+            delay: self.delay.or(incoming.delay),
+            has_vendor_delay,
+            ..incoming
+        })
     }
 
     fn write_annotations(&self, out: &mut BytesMut) {

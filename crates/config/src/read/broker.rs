@@ -10,6 +10,7 @@ use crate::table::{Places, Table};
 use crate::telemetry::{LogSettings, TraceSettings};
 use crate::value::quote;
 use postroad_model::address::Address;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::names_people;
 use postroad_model::name;
 use postroad_model::refusal::Code;
@@ -54,6 +55,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
         }
         broker.default_xmitq = queue.value;
     }
+    broker.compatibility = compatibility(&mut table);
     set(&mut broker.routing, table.word("routing"));
     set(&mut broker.use_advertised, table.boolean("use_advertised"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
@@ -72,6 +74,21 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     set(&mut broker.max_levels, table.integer("max_levels", 1..=1_024));
     table.unsupported(BROKER_LATER);
     table.finish();
+}
+
+/// Reads `compatibility`. A version without quotes is a likely mistake, so its error also lists the allowed values.
+fn compatibility(table: &mut Table<'_>) -> Option<Compatibility> {
+    const KEY: &str = "compatibility";
+    let written = table.get(KEY)?;
+    let text = written.get_ref().as_str();
+    let found = Compatibility::ALL.into_iter().find(|value| text == Some(value.as_str()));
+    if found.is_none() {
+        let why =
+            text.map_or_else(|| "must be a string".to_owned(), |text| format!("can't be {}", quote(text)));
+        let allowed = Compatibility::ALL.map(|value| format!("\"{value}\"")).join(", ");
+        table.bad_value(KEY, table.place(KEY), &why, &format!("write one of: {allowed}"));
+    }
+    found
 }
 
 /// Reads `[auto_create]` (RES-L13): off unless `enabled`; then everything unless patterns say less.

@@ -67,7 +67,7 @@ impl Follower {
     fn apply(&mut self, entry: &Entry) -> Result<(), DurableError> {
         let index = entry.at.index;
         while let Some((step, place)) = self.log.group.next_of(index) {
-            self.engine.replay(&step, place).map_err(|_| DurableError::Entry(index))?;
+            self.engine.replay(&step, place).map_err(|error| DurableError::Step(index, error))?;
             TooOld::check(self.replica.group.level(), self.engine.engine().level())?;
         }
         if self.engine.engine().miscount().is_some() {

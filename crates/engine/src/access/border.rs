@@ -10,9 +10,10 @@ use crate::link::routing::demand;
 use crate::state::State;
 use crate::topic::settings;
 use postroad_access::{On, way_of_queue};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{
-    Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules, SUBSCRIPTION_QUEUE,
-    topics_of_queue,
+    Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, Right, Rule, Rules,
+    SUBSCRIPTION_QUEUE, topics_of_queue,
 };
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -36,7 +37,25 @@ impl State {
         Border {
             receive: rules(Right::Receive),
             send: rules(Right::Send),
-            filters: Rules::from(&link.limits),
+            filters: self.inbound_filters(link),
+        }
+    }
+
+    /// The rules by which a link's filters accept destinations from its peer.
+    pub(crate) fn inbound_filters(&self, link: &Link) -> Rules {
+        if self.compatibility.has(Behaviour::InboundInclude) {
+            Rules::from(&link.limits)
+        } else {
+            Rules::from(&LinkLimits { exclude: link.limits.exclude.clone(), ..LinkLimits::default() })
+        }
+    }
+
+    /// Whether a link's filters accept a destination from its peer.
+    fn accepts(&self, link: &Link, kind: DestinationKind, name: &str) -> bool {
+        if self.compatibility.has(Behaviour::InboundInclude) {
+            link.limits.admits_all() || link.limits.crossing(kind, name) != Crossing::Never
+        } else {
+            !link.limits.excludes(kind, name)
         }
     }
 
@@ -149,7 +168,7 @@ impl State {
         let lets_in = |link: &Link| {
             let may_send =
                 |party| self.verdict_for(party, Right::Send, &Subject::Queue(queue.to_owned())).allowed;
-            crosses(link, DestinationKind::Queue, queue) && self.party(link).is_none_or(may_send)
+            self.accepts(link, DestinationKind::Queue, queue) && self.party(link).is_none_or(may_send)
         };
         self.links.all_are_limited && !self.links.table.values().any(lets_in)
     }
@@ -157,12 +176,12 @@ impl State {
     /// Whether `include` and `exclude` let a destination come from the neighbour on this connection. The neighbour does not know which
     /// of several links has which filters, so one of them is enough.
     pub(crate) fn filters_let_in(&self, conn: ConnId, kind: DestinationKind, name: &str) -> bool {
-        let Some(link) = self.links.of_conn(conn).filter(|link| !crosses(link, kind, name)) else {
+        let Some(link) = self.links.of_conn(conn).filter(|link| !self.accepts(link, kind, name)) else {
             return true;
         };
         let mut others =
             self.links.table.values().filter(|other| other.neighbour_name() == link.neighbour_name());
-        others.any(|other| other.conn.is_some() && crosses(other, kind, name))
+        others.any(|other| other.conn.is_some() && self.accepts(other, kind, name))
     }
 
     /// Refuses a flow on demand that `include` and `exclude` don't let in.
@@ -187,10 +206,6 @@ impl State {
         self.party(link)
             .is_none_or(|party| self.queue_rules(party, Right::Receive).iter().all(|rule| rule.passes))
     }
-}
-
-fn crosses(link: &Link, kind: DestinationKind, name: &str) -> bool {
-    link.limits.admits_all() || link.limits.crossing(kind, name) != Crossing::Never
 }
 
 /// The rules of one kind without those at the end that pass anyway. None if they are too many for the table.

@@ -5,6 +5,7 @@ use crate::channel::page_counts::PageCounts;
 use crate::channel::reader::{ReaderKey, Who};
 use crate::scheduler::Task;
 use crate::state::State;
+use crate::state::selectors::stored_selector;
 use crate::storage::Storage;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::settings::NamedObjectSettings;
@@ -35,7 +36,7 @@ impl Storage {
             object.bound = None;
         }
         let selector = object.settings.selector.as_deref().or(object.bound.as_deref());
-        let filter = selector.and_then(|text| Selector::parse(text).ok());
+        let filter = stored_selector(selector);
         let (earlier, is_paused) = (earlier_selectors(&object.settings), !object.settings.enabled);
         let after = ObjectName::of(object);
         self.state.object_names.insert(after, key);
@@ -100,6 +101,6 @@ impl State {
 
 /// Selectors that an object had before, each with the last event to which it applies.
 pub(crate) fn earlier_selectors(settings: &NamedObjectSettings) -> Vec<(EventId, Option<Selector>)> {
-    let parsed = |text: &Option<String>| text.as_deref().and_then(|text| Selector::parse(text).ok());
+    let parsed = |text: &Option<String>| stored_selector(text.as_deref());
     settings.earlier.iter().map(|(up_to, text)| (*up_to, parsed(text))).collect()
 }

@@ -81,7 +81,7 @@ impl Broker {
     ) -> Result<(ConsumerKey, Resolved), Refusal> {
         // One that was refused may have sent this before it knew.
         self.clients.open(conn)?;
-        let selector = parse_selector(spec.selector.as_deref())?;
+        let selector = self.selector_of(spec)?;
         self.check_budget(conn, selector.as_ref())?;
         if let (Some(selector), Some(conn)) = (&selector, self.clients.conns.get(&conn)) {
             selector.count_in(&[&self.storage.state.selectors, &conn.selectors]);
@@ -153,10 +153,21 @@ impl Broker {
         conn.warn_of(unseen.chain((spec.no_local && gets_own).then_some(NO_LOCAL)));
     }
 
+    /// The selector of a consumer. That of a durable subscription or a named object is stored.
+    fn selector_of(&self, spec: &ConsumerSpec) -> Result<Option<Selector>, Refusal> {
+        let names_object =
+            matches!(&spec.source, ConsumerSource::Address(address) if address.object.is_some());
+        if spec.durable.is_some() || names_object {
+            self.storage.state.storable_selector(spec.selector.as_deref())
+        } else {
+            parse_selector(spec.selector.as_deref())
+        }
+    }
+
     /// Makes the durable subscription of a consumer that attaches later.
     pub(crate) fn make_subscription(&mut self, conn: ConnId, spec: &ConsumerSpec) -> Result<(), Refusal> {
         let ConsumerSource::Address(address) = &spec.source else { return Ok(()) };
-        let selector = parse_selector(spec.selector.as_deref())?;
+        let selector = self.selector_of(spec)?;
         match self.source_at(conn, address, spec)? {
             (_, _, Some(filter)) => {
                 topic::subscribe::subscription_to(self, conn, &filter, spec, selector.as_ref()).map(drop)

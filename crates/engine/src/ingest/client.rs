@@ -16,6 +16,7 @@ use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
 use postroad_model::address::Options;
 use postroad_model::annotations::Repeat;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::ineffective;
 use postroad_model::message::{DUPLICATE_ID, Incoming, Message};
@@ -169,6 +170,9 @@ impl Broker {
             && let Some(conn) = self.clients.conns.get_mut(&conn)
         {
             conn.warn_of(ineffective::of_message(&message.message, message.priority));
+        }
+        if !self.storage.state.compatibility.has(Behaviour::VendorProperties) {
+            message.ignore_vendor_properties();
         }
         if let Some(id) = message.message_id.as_mut().filter(|id| id.starts_with(DUPLICATE_ID)) {
             complete_duplicate_id(id, &placed);

@@ -11,6 +11,7 @@ use crate::link::{flow, routing};
 use crate::manage;
 use crate::scheduler::Task;
 use crate::state::State;
+use crate::state::selectors::stored_selector;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::kept::{kept_for, kept_queue};
@@ -348,7 +349,7 @@ impl Storage {
         if has_new_filter {
             let at = self.state.join_position(key);
             self.state.leave_tail(reader);
-            let new = settings.filter.as_deref().and_then(|text| Selector::parse(text).ok());
+            let new = stored_selector(settings.filter.as_deref());
             if let Some(state) = self.state.readers.get_mut(reader) {
                 let old = std::mem::replace(&mut state.filter, new);
                 if let Position::Tail = state.position {

@@ -3,7 +3,6 @@
 
 use crate::admin::{BridgeFlowView, BridgeView, Response};
 use crate::broker::Broker;
-use crate::client::consume::parse_selector;
 use crate::client::{Conn, bridge_of};
 use crate::command::{BRIDGE_PROTOCOL, BridgeRequest, Client, ConnId, ConsumerSource, ConsumerSpec};
 use crate::effect::{Effect, Step};
@@ -34,7 +33,10 @@ pub(super) fn define(
     settings: BridgeSettings,
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
-    settings.send.iter().try_for_each(|rule| parse_selector(rule.selector.as_deref()).map(drop))?;
+    settings
+        .send
+        .iter()
+        .try_for_each(|rule| broker.storage.state.storable_selector(rule.selector.as_deref()).map(drop))?;
     let before = configure::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
     let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(&settings));
     let created = definitions::define(&mut broker.storage, name, settings.wrap(), made_by)?;

@@ -2,7 +2,6 @@
 
 use crate::admin::{Backlog, Drained, Response};
 use crate::broker::Broker;
-use crate::client::consume::parse_selector;
 use crate::client::place::Placed;
 use crate::ingest::client::Sent;
 use crate::ingest::event::Facts;
@@ -79,7 +78,11 @@ fn prepare(broker: &mut Broker, backlog: &Backlog) -> Result<StoreKey, Refusal> 
         Backlog::Subscription { client, name, topic, selector, no_local } => {
             check_object_name(name)?;
             settings::topics_to_subscribe(&broker.storage.state, topic)?;
-            let selector = parse_selector(selector.as_deref())?.map(|selector| selector.source().to_owned());
+            let selector = broker
+                .storage
+                .state
+                .storable_selector(selector.as_deref())?
+                .map(|selector| selector.source().to_owned());
             // Its first consumer gives it a user.
             let wanted = NamedObjectSettings {
                 selector,

@@ -4,7 +4,6 @@ use crate::admin::{JoinCounters, JoinView, Response};
 use crate::broker::Broker;
 use crate::channel::named_object::made_by_text;
 use crate::channel::reader::Position;
-use crate::client::consume::parse_selector;
 use crate::join::Join;
 use crate::link::flow;
 use crate::link::routing::interest::INTEREST_JOIN;
@@ -101,7 +100,7 @@ pub(super) fn new_join(
     let written = normalise_ends(&storage.state, &mut settings);
     let source = join_source(&storage.state, &settings)?;
     check_destination(&storage.state, &settings, &written, source)?;
-    let filter = parse_selector(settings.filter.as_deref())?;
+    let filter = storage.state.storable_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     if let Some(key) = same_join(&storage.state, &settings, name.as_deref()) {
         return join_again(&storage.state, key, name.as_deref(), &settings).map(NewJoin::Known);
@@ -152,7 +151,7 @@ pub(super) fn alter_join(
     }
     settings.start = held.start;
     check_role(&storage.state, name, join.source, &settings)?;
-    let filter = parse_selector(settings.filter.as_deref())?;
+    let filter = storage.state.storable_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     record_altered(storage, key, settings);
     join_response(&storage.state, key, false)

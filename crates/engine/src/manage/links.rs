@@ -8,6 +8,7 @@ use crate::link::peer::connect;
 use crate::link::peer::connect::Link;
 use crate::link::roster;
 use crate::link::routing::detour;
+use crate::manage::blocked;
 use crate::manage::{configure, definitions};
 use crate::scheduler::Task;
 use crate::state::State;
@@ -205,6 +206,7 @@ pub(super) fn link_view(here: &State, link: &Link) -> LinkView {
         since: link.since,
         reason: link.reason.clone(),
         warning: link.warnings.values().map(String::as_str).collect::<Vec<_>>().join("; "),
+        blocked: blocked::why_link_is_blocked(here, link).unwrap_or_default(),
         delivery: if link.is_foreign() { crate::admin::AT_LEAST_ONCE.to_owned() } else { String::new() },
         neighbour: link.neighbour.as_ref().map(|neighbour| NeighbourView {
             name: neighbour.hello.name.clone(),
@@ -255,7 +257,7 @@ pub(super) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
     served.iter().find_map(|queue| sender::check_transmission(state, queue).err())
 }
 
-/// The features that a neighbour lacks, if it is of release 115e5c04 or older.
+/// The features that a neighbour lacks, if it is of release 0.2 or older.
 fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
     const FEATURES: [&str; 8] = [
         "receipts for publications",

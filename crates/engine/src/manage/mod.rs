@@ -1,5 +1,6 @@
 //! Operators' requests: define, show, purge, browse, delete.
 
+mod blocked;
 pub(crate) mod bridges;
 mod browse;
 pub(crate) mod configure;
@@ -52,6 +53,7 @@ impl Engine {
         StatusView {
             name: self.state().settings.name.clone(),
             broker_id: uuid::Uuid::from_bytes(self.state().broker_id).to_string(),
+            compatibility: self.compatibility().to_string(),
             connections: self.broker.clients.conns.len(),
             channels: self.state().channels.len(),
             queues: self.state().queues.len(),

@@ -5,7 +5,6 @@ use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fill::backlog_settings;
 use crate::channel::named_object::Object;
-use crate::client::consume::parse_selector;
 use crate::command::ConsumerKey;
 use crate::manage::{configure, objects};
 use crate::scheduler::Task;
@@ -76,7 +75,7 @@ pub(super) fn alter_object(
     let Some(object) = state.objects.get(&key) else { return Ok(()) };
     let (name, held, low) = (object.name.clone(), (*object.settings).clone(), object.low);
     settings.check(&name)?;
-    parse_selector(settings.selector.as_deref())?;
+    broker.storage.state.storable_selector(settings.selector.as_deref())?;
     let mut wanted = NamedObjectSettings {
         start_event_id: held.start_event_id,
         topics: held.topics.clone(),

@@ -5,7 +5,6 @@ use crate::admin::{Change, Response, Selection, StoreKind, changed};
 use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fanout::TOPICS;
-use crate::client::consume::parse_selector;
 use crate::manage::{configure, stores};
 use crate::state::State;
 use crate::storage::Storage;
@@ -96,7 +95,7 @@ pub(super) fn purge_object(
     selection: Selection,
 ) -> Result<Option<Response>, Refusal> {
     let object = object_key(&broker.storage.state, channel, owner, name)?;
-    parse_selector(selection.filter.as_deref())?;
+    broker.storage.state.storable_selector(selection.filter.as_deref())?;
     let (from, to) = selection_range(&selection, name)?;
     if let Some(queue) = broker.storage.state.backlog(object) {
         let (store, to, durable) = (queue.key, to.min(queue.last_id()), !queue.in_memory);
@@ -136,7 +135,7 @@ pub(super) fn make_native(
     }
     check_object_name(name)?;
     settings.check(name)?;
-    parse_selector(settings.selector.as_deref())?;
+    storage.state.storable_selector(settings.selector.as_deref())?;
     if let Some(key) = storage.state.find_object(store, &Owner::Native, name) {
         return check_same(&storage.state, key, name, &settings).map(|()| (key, false));
     }

@@ -10,7 +10,7 @@ use crate::link::peer::connect::Link;
 use crate::link::routing::no_route::WAY_QUEUE;
 use crate::link::routing::stays::Stays;
 use crate::link::routing::{demand, detour, stays};
-use crate::manage::{network, retire, unreached};
+use crate::manage::{blocked, network, retire, unreached};
 use crate::queue::Queue;
 use crate::state::State;
 use crate::store::Store;
@@ -194,6 +194,7 @@ fn list_resting(broker: &mut Broker) -> Response {
         (messages > 0).then(|| RestingView { queue: name.to_string(), messages, reason })
     }));
     items.extend(state.queues.values().filter_map(|key| waiting_view(state, *key)));
+    items.extend(blocked::blocked_links(state));
     let away = unreached::away(state);
     items.extend(queues.into_iter().flat_map(|key| unreached::views(broker, key, &away, &mut looks)));
     Response::Resting { items }

@@ -2,7 +2,6 @@
 
 use crate::admin::{Response, Selection, StoreKind, StoreView};
 use crate::broker::Broker;
-use crate::client::consume::parse_selector;
 use crate::link::flow;
 use crate::link::routing::demand;
 use crate::manage;
@@ -207,7 +206,7 @@ pub(super) fn purge_store(
     selection: Selection,
 ) -> Result<Option<Response>, Refusal> {
     let key = store_key(&broker.storage.state, kind, name)?;
-    parse_selector(selection.filter.as_deref())?;
+    broker.storage.state.storable_selector(selection.filter.as_deref())?;
     let store = &broker.storage.state.stores[key];
     let (from, to) = selection_range(&selection, &store.name)?;
     let filter = selection.filter.filter(|text| !text.trim().is_empty());

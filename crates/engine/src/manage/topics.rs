@@ -3,7 +3,6 @@
 
 use crate::admin::StoreKind;
 use crate::broker::Broker;
-use crate::client::consume::parse_selector;
 use crate::link::apply::Defined;
 use crate::manage::{configure, definitions, stores};
 use crate::scheduler::Task;
@@ -38,7 +37,7 @@ pub(super) fn define(
         Definition::Bridge(settings) => super::bridges::define(broker, name, *settings, made_by),
         Definition::Stream(settings) => make_stream(broker, name, settings, made_by),
         Definition::Subscription(settings) => {
-            parse_selector(settings.selector.as_deref())?;
+            broker.storage.state.storable_selector(settings.selector.as_deref())?;
             let definition = Definition::Subscription(settings.clone());
             definition.check(name)?;
             deliver::check_no_topic(&broker.storage.state, &settings.to)?;

@@ -4,6 +4,7 @@ use crate::admin::RestingView;
 use crate::broker::Broker;
 use crate::link::peer::connect::Link;
 use crate::link::routing::advertised;
+use crate::manage::blocked;
 use crate::state::State;
 use crate::store::dead_letter::has_expired_before;
 use crate::store::event_log::{Entry, Hold};
@@ -62,6 +63,11 @@ fn why_untaken(state: &State, key: StoreKey, away: &BTreeSet<String>) -> Option<
         .collect();
     if !unreached.is_empty() {
         return Some(format!("no way leads to these brokers with consumers: {}", listed(&unreached)));
+    }
+    if !state.is_dead_letter_queue(key)
+        && let Some(reason) = blocked::why_queue_is_blocked(state, name)
+    {
+        return Some(reason);
     }
     // The table forgets a broker that is away, and never hears of a consumer that comes behind a cut.
     let may_cross =

@@ -11,6 +11,7 @@ use crate::join::Join;
 use crate::link::routing;
 use crate::scheduler::Task;
 use crate::state::State;
+use crate::state::selectors::{UnreadableSelector, check_record, stored_selector};
 use crate::storage::Storage;
 use crate::store::{Kind, Store};
 use crate::topic::abroad;
@@ -22,16 +23,26 @@ use postroad_record::{
     BodyPlace, BodyRef, DecodeError, Format, FramePlace, IdRange, Item, MadeBy, Owner, Place, Record,
     StoreDefinition, StoredBody,
 };
-use postroad_selector::Selector;
 use std::sync::Arc;
+
+/// A step of the journal that this version can't apply.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplayError {
+    /// The payload is no list of records.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    /// A record holds a selector that does not parse.
+    #[error(transparent)]
+    Selector(#[from] UnreadableSelector),
+}
 
 impl Engine {
     /// Reads a step of the journal, or a piece of a [`Engine::snapshot`], back: `payload` is that of the frame at `frame`.
     /// Messages stay there. Call [`Engine::recovered`] after the last one.
     ///
     /// # Errors
-    /// If the payload is no list of records; those before the bad one have been applied.
-    pub fn replay(&mut self, payload: &[u8], frame: FramePlace) -> Result<(), DecodeError> {
+    /// If a record or its selector can't be read; those before the bad one have been applied.
+    pub fn replay(&mut self, payload: &[u8], frame: FramePlace) -> Result<(), ReplayError> {
         self.replay_as(Format::Current, payload, frame)
     }
 
@@ -44,17 +55,23 @@ impl Engine {
         format: Format,
         payload: &[u8],
         frame: FramePlace,
-    ) -> Result<(), DecodeError> {
+    ) -> Result<(), ReplayError> {
         self.storage().work.replaying = true;
         self.broker.storage.state.bodies.replaying = true;
+        let mut checked = Ok(());
         format.read_step(payload, &mut |item| match item {
+            _ if checked.is_err() => {}
             Item::Body(BodyRef { id, annotations, bytes }, at) => {
                 let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
                 let place = BodyPlace { frame, at };
                 self.broker.storage.state.bodies.restore(&StoredBody { id, length, annotations, place });
             }
-            Item::Record(record) => self.storage().apply(record, true),
+            Item::Record(record) => match check_record(&record) {
+                Ok(()) => self.storage().apply(record, true),
+                Err(error) => checked = Err(error),
+            },
         })?;
+        checked?;
         self.broker.storage.state.bodies.cool();
         self.broker.storage.state.stores.rest_latest();
         self.storage().watch_indexes();
@@ -163,7 +180,10 @@ impl Storage {
             Record::Prepared { xid, branch } => prepared::apply_prepared(&mut self.state, xid, *branch),
             Record::Resolved { xid, decision } => prepared::apply_resolved(&mut self.state, xid, decision),
             Record::Said { noun, name, text } => self.state.apply_said(noun, name, text),
-            Record::Swept { .. } | Record::Level { .. } | Record::Counted { .. } => self.apply_member(record),
+            Record::Swept { .. }
+            | Record::Level { .. }
+            | Record::UpgradedFrom0_2
+            | Record::Counted { .. } => self.apply_member(record),
             Record::Session { session, change } => {
                 session::apply::apply_session(self, session, change, durable);
             }
@@ -224,6 +244,7 @@ impl Storage {
     fn apply_member(&mut self, record: Record) {
         match record {
             Record::Level { level } => self.state.level = self.state.level.max(level),
+            Record::UpgradedFrom0_2 => self.state.is_upgraded_from_0_2 = true,
             Record::Swept { below, but } if self.work.replaying => self.state.bodies.sweep_below(below, &but),
             Record::Counted { stores } if self.work.replaying => self.state.apply_counted(&stores),
             _ => {}
@@ -306,7 +327,7 @@ impl Storage {
     fn apply_object(&mut self, record: Record) {
         match record {
             Record::ObjectCreated { object, store, owner, name, settings, low, made_by } => {
-                let filter = settings.selector.as_deref().and_then(|text| Selector::parse(text).ok());
+                let filter = stored_selector(settings.selector.as_deref());
                 if let (Some(filter), Owner::Client(_) | Owner::Global) = (&filter, &owner) {
                     filter.count_in(&[&self.state.selectors]);
                 }
@@ -363,7 +384,7 @@ impl Storage {
                     let at = Position::Behind(cursor.saturating_add(1));
                     let mut reader = Reader::new(source, Who::Join(join), at);
                     reader.begin = cursor.saturating_add(1);
-                    reader.filter = settings.filter.as_deref().and_then(|text| Selector::parse(text).ok());
+                    reader.filter = stored_selector(settings.filter.as_deref());
                     reader
                 });
                 self.insert_join(Join::new(join, name, source, settings, cursor, made_by, reader));
@@ -446,7 +467,7 @@ impl Storage {
         let Some(reader) = self.state.objects.get(&key).map(|object| object.reader) else { return };
         self.state.leave_tail(reader);
         if let Some(reader) = self.state.readers.get_mut(reader) {
-            reader.filter = Selector::parse(&selector).ok();
+            reader.filter = stored_selector(Some(&selector));
             reader.position = Position::Behind(match reader.position {
                 Position::Behind(at) => at.max(from),
                 Position::Tail => from,

@@ -41,8 +41,10 @@ impl Engine {
 
     /// The same for data that is to have at least this level.
     pub fn bootstrap_at(&mut self, started: WallMs, level: u8) {
+        let configured = self.state().settings.compatibility;
+        self.storage().state.compatibility = configured.unwrap_or_else(|| self.default_compatibility());
         if level > self.level() {
-            self.storage().record(Record::Level { level }, true);
+            self.storage().record_level(level);
         }
         if self.state().broker_id == [0; 16] {
             let id = self.storage().work.new_uid().0;

@@ -32,7 +32,7 @@ impl Engine {
     /// Every program that reads this journal knows the records of this level, so they are written from now on. A level never falls.
     pub fn raise_level(&mut self, level: u8) {
         if level > self.level() {
-            self.storage().record(Record::Level { level }, true);
+            self.storage().record_level(level);
             self.storage().work.commit();
         }
     }

@@ -3,10 +3,12 @@
 
 pub(crate) mod apply;
 pub(crate) mod apply_events;
+mod compatibility;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod references;
 pub(crate) mod salvage;
+pub(crate) mod selectors;
 pub(crate) mod snapshot;
 
 use crate::access::Access;
@@ -33,6 +35,7 @@ use crate::store::stores::{Peek, Stores};
 use crate::store::unused::Unused;
 use crate::topic::Topics;
 use crate::transaction::prepared::Prepared;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
@@ -117,6 +120,10 @@ pub(crate) struct State {
     pub(crate) crashed: bool,
     /// Records up to this level may be written.
     pub(crate) level: u8,
+    /// The journal has the record `UpgradedFrom0_2`.
+    is_upgraded_from_0_2: bool,
+    /// The value of `[broker] compatibility` in effect.
+    pub(crate) compatibility: Compatibility,
     /// The first difference from the counts of a cluster's leader.
     pub(crate) miscount: Option<members::Miscount>,
     /// Until this monotonic time a cluster takes this single broker for its member.
@@ -172,6 +179,8 @@ impl State {
             is_half_applied: false,
             crashed: false,
             level: 0,
+            is_upgraded_from_0_2: false,
+            compatibility: Compatibility::default(),
             miscount: None,
             claimed_until: 0,
         }

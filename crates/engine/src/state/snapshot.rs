@@ -82,6 +82,9 @@ impl State {
         if self.level > 0 {
             visit(Record::Level { level: self.level });
         }
+        if self.is_upgraded_from_0_2 {
+            visit(Record::UpgradedFrom0_2);
+        }
         if self.broker_id != [0; 16] {
             visit(Record::BrokerCreated { id: self.broker_id });
         }

@@ -7,6 +7,7 @@ use crate::hooks;
 use crate::message::bodies::Sight;
 use crate::scheduler::Task;
 use crate::state::State;
+use crate::state::selectors::stored_selector;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
@@ -79,7 +80,7 @@ impl Job {
             Work::Delete { .. } | Work::Keep { .. } | Work::KeepReader { .. } => (0, None),
         };
         // The selector was parsed before the job began.
-        let filter = filter.and_then(|text| Selector::parse(text).ok());
+        let filter = stored_selector(filter);
         Self {
             key,
             work,

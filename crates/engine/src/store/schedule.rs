@@ -19,7 +19,7 @@ use crate::store::{Store, repeat};
 use postroad_model::annotations::Repeat;
 use postroad_model::definition::{Definition, Right};
 use postroad_model::id::{BodyId, StoreKey, WallMs};
-use postroad_model::message::{Incoming, Message};
+use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, Feedback, IdRange, Record, StoredEvent, Unscheduling};
 use std::collections::{BTreeMap, BTreeSet};
@@ -249,7 +249,9 @@ impl Broker {
     /// Retains a publication that has become due, if it asks for that (RP-2).
     fn retain_due(&mut self, key: StoreKey, body: BodyId, facts: &Facts, extra: Option<&Extra>) {
         let (state, store) = (&self.storage.state, &self.storage.state.stores[key]);
-        if store.is_queue() || !state.bodies.get(body).is_some_and(Message::asks_to_be_retained) {
+        if store.is_queue()
+            || !state.bodies.get(body).is_some_and(|message| message.asks_to_be_retained(state.compatibility))
+        {
             return;
         }
         let topic = Arc::clone(extra.and_then(|extra| extra.topic.as_ref()).unwrap_or(&store.name));

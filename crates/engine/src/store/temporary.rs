@@ -10,6 +10,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 pub(crate) use postroad_engine_api::Maker;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
@@ -163,6 +164,9 @@ impl Broker {
 
     /// The temporary destination that a link has made stays until its connection ends.
     pub(crate) fn keep_temporary(&mut self, link: Maker) {
+        if !self.storage.state.compatibility.has(Behaviour::AmqpLinkOptions) {
+            return;
+        }
         let store = match link {
             Maker::Producer(key) => self.clients.producers.get(key).and_then(Producer::store),
             Maker::Consumer(key) => self.clients.consumers.get(key).map(|consumer| consumer.store),

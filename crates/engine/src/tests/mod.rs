@@ -53,6 +53,7 @@ mod selectors;
 mod sessions;
 mod shared;
 mod steps;
+mod stored_selectors;
 mod temporaries;
 mod timers;
 mod topics;

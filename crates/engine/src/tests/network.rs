@@ -386,6 +386,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         report: ReportOptions::default(),
         is_unanswered: false,
         may_mean_topic: false,
+        has_vendor_delay: false,
         has_ineffective: false,
     };
     Arriving { tag, number, stored, message, carried, foreign: None }

@@ -55,6 +55,17 @@ impl DestinationPattern {
         Self { kind: DestinationKind::Topic, pattern: pattern.to_owned() }
     }
 
+    /// Applies [`covers`] or [`may_meet`] to two patterns. Queue patterns have the syntax of dotted topics.
+    fn compare(&self, other: &Self, relation: fn(&str, &str) -> bool) -> bool {
+        match (self.kind, other.kind) {
+            (DestinationKind::Topic, DestinationKind::Topic) => relation(&self.pattern, &other.pattern),
+            (DestinationKind::Queue, DestinationKind::Queue) => {
+                relation(&format!("{DOTTED}{}", self.pattern), &format!("{DOTTED}{}", other.pattern))
+            }
+            _ => false,
+        }
+    }
+
     /// Whether it matches. Wildcards match no name that begins with `$`: those are the broker's own.
     #[must_use]
     pub fn matches(&self, kind: DestinationKind, name: &str) -> bool {
@@ -120,6 +131,31 @@ impl LinkLimits {
         } else {
             Crossing::Never
         }
+    }
+
+    /// Whether `exclude` stops a destination. It stops the queue of a subscription if it may match one of its topics.
+    #[must_use]
+    pub fn excludes(&self, kind: DestinationKind, name: &str) -> bool {
+        self.exclude.iter().any(|entry| match (kind, topics_of_queue(name)) {
+            (DestinationKind::Topic, _) => entry.matches(kind, without_stream(name)),
+            (DestinationKind::Queue, None) => entry.matches(kind, name),
+            (DestinationKind::Queue, Some(filter)) => {
+                entry.kind == DestinationKind::Topic && may_meet(&entry.pattern, without_stream(filter))
+            }
+        })
+    }
+
+    /// Whether any queue or topic may both leave over this link and pass the `inbound` rules of the other end. In doubt one may.
+    #[must_use]
+    pub fn may_send_through(&self, inbound: &Rules) -> bool {
+        let everything = [DestinationPattern::queue(">"), DestinationPattern::topic("#")];
+        let included = if self.include.is_empty() { &everything[..] } else { &self.include };
+        included.iter().chain(&self.r#static).any(|sent| {
+            let decides =
+                |rule: &&Rule| rule.pattern.compare(sent, if rule.passes { may_meet } else { covers });
+            !self.exclude.iter().any(|excluded| excluded.compare(sent, covers))
+                && inbound.0.iter().find(decides).is_none_or(|rule| rule.passes)
+        })
     }
 
     /// Whether all publications cross that a filter matches. In doubt they don't.

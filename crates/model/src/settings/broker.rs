@@ -1,6 +1,7 @@
 //! Settings of the broker as a whole.
 
 use super::{ChannelSettings, DeadLetterRule, NamedObjectSettings, QueueSettings, UserLimits};
+use crate::compatibility::Compatibility;
 use crate::name::topic_pattern_matches;
 use serde::{Deserialize, Serialize};
 
@@ -107,6 +108,8 @@ pub struct InterestRule {
 pub struct BrokerSettings {
     /// The broker's own name, unique in its network.
     pub name: String,
+    /// The release whose behaviour the broker has; `None`: the data directory decides.
+    pub compatibility: Option<Compatibility>,
     /// The queue for dead letters (DLQ-1).
     pub dead_letter_queue: String,
     /// Rules for dead letters, tried in this order.
@@ -209,6 +212,7 @@ impl Default for BrokerSettings {
     fn default() -> Self {
         Self {
             name: String::from("postroad"),
+            compatibility: None,
             dead_letter_queue: String::from("DLQ"),
             dead_letter_rules: Vec::new(),
             default_xmitq: String::new(),

@@ -1,4 +1,4 @@
-//! `postroad backup`, `restore` and `upgrade check`: the data of a broker, saved while it runs, and put back.
+//! `postroad backup` and `restore`: the data of a broker, saved while it runs, and put back.
 //!
 //! A backup is a folder of its own below the one that is named: the journal's segments, its control file, and `backup.json`, which
 //! says what they are. A backup shares a full segment with the one before by a hard link, if both have the same digest.
@@ -9,7 +9,7 @@ use super::print::{self, bytes};
 use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand};
+use clap::Args;
 use postroad_api::Digest;
 use postroad_journal::{FileDisk, verify};
 use postroad_model::name::check_broker_name;
@@ -69,29 +69,6 @@ pub(crate) struct RestoreCommand {
     data_dir: PathBuf,
     #[command(flatten)]
     form: print::Form,
-}
-
-/// Upgrades: whether this version can go on with the data of another one
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  postroad upgrade check /backup/hamburg
-  postroad upgrade check /var/lib/postroad")]
-pub(crate) struct UpgradeCommand {
-    #[command(flatten)]
-    form: print::Form,
-    #[command(subcommand)]
-    verb: UpgradeVerb,
-}
-
-#[derive(Debug, Subcommand)]
-enum UpgradeVerb {
-    /// Read the data of a stopped broker, or a backup, as a start would, and change nothing
-    Check {
-        /// A data folder, a backup, or a folder of backups: then the newest one is read
-        #[arg(value_name = "DIR")]
-        folder: PathBuf,
-    },
 }
 
 /// The description in a backup's folder.
@@ -461,32 +438,18 @@ impl RestoreCommand {
     }
 }
 
-impl UpgradeCommand {
-    /// Does it.
-    pub(crate) fn run(self) -> Outcome {
-        let UpgradeVerb::Check { folder } = self.verb;
-        let folder = if FileDisk::holds_journal(&folder).unwrap_or_default() {
-            folder
-        } else {
-            let missing = format!("there is no data of a broker in {}, and no backup", folder.display());
-            newest(&folder)?.ok_or_else(|| Failure::failed(missing))?
-        };
-        let shown = folder.display();
-        if folder.join(BACKUP).exists() {
-            manifest(&folder)?.check_files(&folder)?;
-        }
-        let found =
-            postroad_server::check_data(&folder).map_err(|error| Failure::failed(error.to_string()))?;
-        let (version, stores) = (env!("CARGO_PKG_VERSION"), found.queues + found.channels);
-        let fields = json!({ "version": version, "folder": shown.to_string(), "stores": stores, "messages": found.events });
-        self.form.tell(
-            &fields,
-            &format!(
-                "version {version} can go on with {shown}: {stores} queues and channels, {} messages",
-                found.events
-            ),
-        )
+/// The directory itself if it holds a journal, else the newest backup in it. The files of a backup are checked.
+pub(super) fn data_or_newest(folder: PathBuf) -> Outcome<PathBuf> {
+    let folder = if FileDisk::holds_journal(&folder).unwrap_or_default() {
+        folder
+    } else {
+        let missing = format!("there is no data of a broker in {}, and no backup", folder.display());
+        newest(&folder)?.ok_or_else(|| Failure::failed(missing))?
+    };
+    if folder.join(BACKUP).exists() {
+        manifest(&folder)?.check_files(&folder)?;
     }
+    Ok(folder)
 }
 
 /// Copies a file back, with the size that the broker expects.

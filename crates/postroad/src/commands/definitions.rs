@@ -161,6 +161,7 @@ const LINK: Kind<DefinitionView<LinkSettings>> = Kind {
         "state",
         "reason",
         "warning",
+        "blocked",
         "since",
         "neighbour",
         "waiting",

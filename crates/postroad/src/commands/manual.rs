@@ -4,6 +4,7 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use clap::{Args, Command, ValueEnum};
 use postroad_config::Code;
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::{
     AliasSettings, AuthoritySettings, BridgeSettings, BrokerAliasSettings, LinkSettings, RemoteSettings,
     StreamSettings, SubscriptionSettings, TopicSettings,
@@ -46,6 +47,8 @@ enum Part {
     Codes,
     /// The metrics for Prometheus
     Metrics,
+    /// The behaviours that each value of 'compatibility' selects
+    Compatibility,
 }
 
 impl ManualCommand {
@@ -98,6 +101,7 @@ fn page(part: Part, program: &Command) -> String {
         Part::Rest => rest(&mut text),
         Part::Metrics => metrics(&mut text),
         Part::Codes => codes(&mut text),
+        Part::Compatibility => compatibility(&mut text),
     }
     text
 }
@@ -116,6 +120,28 @@ fn commands(command: &Command, text: &mut String) {
     add(text, format_args!("\n## {name}\n```text\n{}\n```\n", help.to_string().trim_end()));
     let below = command.get_subcommands().filter(|below| !below.is_hide_set() && below.get_name() != "help");
     below.for_each(|below| commands(below, text));
+}
+
+fn compatibility(text: &mut String) {
+    text.push_str(
+        "# Compatibility\n\n`[broker] compatibility` selects the behaviours that changed between releases.\n",
+    );
+    text.push_str(
+        "[Upgrade](../tasks/upgrade.md#compatibility) explains the default, and how to raise the value.\n",
+    );
+    for (lower, value) in Compatibility::ALL.into_iter().zip(&Compatibility::ALL[1..]) {
+        add(text, format_args!("\n## From {lower} to {value}\n"));
+        let changes = Behaviour::ALL.iter().map(|behaviour| behaviour.change());
+        let changes: Vec<_> = changes.filter(|change| change.since == *value).collect();
+        if changes.is_empty() {
+            text.push_str("No behaviour differs.\n");
+            continue;
+        }
+        add(text, format_args!("| name | up to {lower} | from {value} |\n| --- | --- | --- |\n"));
+        for change in changes {
+            add(text, format_args!("| {} | {} | {} |\n", change.name, change.before, change.after));
+        }
+    }
 }
 
 fn settings(text: &mut String) {

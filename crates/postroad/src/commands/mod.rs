@@ -40,5 +40,6 @@ pub(crate) mod target;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 pub(crate) mod undelete;
+mod upgrade;
 pub(crate) mod users;
 pub(crate) mod values;

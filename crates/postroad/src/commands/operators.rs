@@ -1,7 +1,7 @@
 //! Operators' commands: each noun of the REST interface, and what helps before a broker runs.
 
 use super::authorities::AuthorityCommand;
-use super::backup::{BackupCommand, RestoreCommand, UpgradeCommand};
+use super::backup::{BackupCommand, RestoreCommand};
 use super::bridges::BridgeCommand;
 use super::certificates::CertificateCommand;
 use super::check::CheckCommand;
@@ -26,6 +26,7 @@ use super::stores::{ChannelCommand, QueueCommand};
 use super::topics::{StreamCommand, SubscriptionCommand, TopicCommand};
 use super::transactions::TransactionCommand;
 use super::undelete::UndeleteCommand;
+use super::upgrade::UpgradeCommand;
 use super::users::UserCommand;
 use clap::Subcommand;
 

@@ -39,6 +39,6 @@ impl StatusCommand {
             print::table(super::members::MEMBER, &members, "")?;
             print::line("")?;
         }
-        print::resource(&status, &["name", "version", "uptime_seconds", "connections"])
+        print::resource(&status, &["name", "version", "compatibility", "uptime_seconds", "connections"])
     }
 }

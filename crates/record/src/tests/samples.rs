@@ -111,6 +111,7 @@ names! {
     RetainedRemoved,
     ForeignTaken,
     ForeignSubscribed,
+    UpgradedFrom0_2,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -242,6 +243,7 @@ pub(super) fn samples() -> Vec<Record> {
     records.push(Record::ForeignSubscribed { neighbour: "A".into(), subscription, exists: true });
     let change = SessionChange::Stamped { opened: 5, cleaned: 4 };
     records.push(Record::Session { session: SessionKey(3), change });
+    records.push(Record::UpgradedFrom0_2);
     records
 }
 

@@ -198,6 +198,9 @@ impl Node<'_> {
         let relay = Relay::new(&self.config, known, transport.clone(), certificates.clone());
         tracing::info!(member = identity.me, "a member of a cluster");
         let sockets = self.sockets()?;
+        let configured = transport.common().settings.broker.compatibility;
+        let compatibility = configured.unwrap_or_else(|| follower.engine().default_compatibility());
+        crate::startup::broker::set_keepalive(&sockets, &self.config, compatibility)?;
         let following = FollowerLoop {
             writer: &writer,
             reader: &reader,

@@ -64,7 +64,7 @@ impl From<DurableError> for EngineLoopError {
             DurableError::Journal(error) => error.into(),
             DurableError::Deposed => Self::Deposed,
             DurableError::Level(error) => Self::Level(error),
-            DurableError::Frame(_) | DurableError::Entry(_) => Self::Frame(error),
+            DurableError::Frame(_) | DurableError::Entry(_) | DurableError::Step(..) => Self::Frame(error),
         }
     }
 }

@@ -82,6 +82,7 @@ use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::routing::{get, post};
 use errors::ApiError;
 use postroad_config::SecurityMode;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::Defaults;
 use std::sync::Arc;
 use std::time::Instant;
@@ -109,6 +110,8 @@ pub struct ServerInfo {
     /// Without logins: whether requests may name any host, not only an IP address or `localhost`. For listeners that
     /// others reach by names which the broker can't know.
     pub any_host: bool,
+    /// The value of `[broker] compatibility` in effect.
+    pub(crate) compatibility: Compatibility,
     /// The table of statistics.
     pub(crate) statistics: Statistics,
     /// Its disk and memory.
@@ -138,6 +141,7 @@ impl ServerInfo {
             logins,
             defaults: Arc::default(),
             any_host: false,
+            compatibility: Compatibility::default(),
             statistics: Statistics::default(),
             machine: crate::stats::Machine::default(),
             network: Arc::default(),

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use postroad_amqp_codec::message::{Body, Header, Message, MessageId, Properties};
 use postroad_amqp_codec::{Encode, Map, Value as AmqpValue};
 use postroad_api::ask;
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::fields::Members;
 use postroad_model::ineffective::{self, Advice};
 use postroad_model::message::Incoming;
@@ -56,7 +57,7 @@ pub(super) async fn send(
         return Err(ApiError::bad_value("message", "to", "a message needs an address: write 'to'"));
     }
     let address = sent.to.clone();
-    let message = Bytes::from(encoded(sent, properties)?);
+    let message = Bytes::from(encoded(sent, properties, app.info.compatibility)?);
     let read = Incoming::parse_owned(&message)?;
     let unheeded: Vec<_> = ineffective::of_message(&read.message, read.priority).collect();
     let user = caller.map(|Extension(caller)| caller.user);
@@ -78,9 +79,11 @@ fn warn_of((header, advice): Advice) -> String {
     format!("the property '{header}' has no effect: {advice}")
 }
 
-fn encoded(sent: Sent, said: Members) -> ApiResult<Vec<u8>> {
-    let group_id = GROUPS.iter().find_map(|name| said.get(*name)?.as_str()).map(str::to_owned);
-    let sequence = said.get(GROUP_SEQUENCE).and_then(|it| it.as_i64().or_else(|| it.as_str()?.parse().ok()));
+fn encoded(sent: Sent, said: Members, compatibility: Compatibility) -> ApiResult<Vec<u8>> {
+    let mapped =
+        |name: &str| if compatibility.has(Behaviour::VendorProperties) { said.get(name) } else { None };
+    let group_id = GROUPS.iter().find_map(|name| mapped(name)?.as_str()).map(str::to_owned);
+    let sequence = mapped(GROUP_SEQUENCE).and_then(|it| it.as_i64().or_else(|| it.as_str()?.parse().ok()));
     let group_sequence = sequence.and_then(|it| i32::try_from(it).ok()).map(i32::cast_unsigned);
     let mut properties = Map::default();
     for (name, value) in said {

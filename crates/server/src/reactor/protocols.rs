@@ -219,7 +219,16 @@ fn stomp_config(config: &Config) -> stomp::AdapterConfig {
     let mqtt::AdapterConfig { anonymous, open_timeout_ms, seed, .. } = mqtt_config(config);
     let (max_frame, unfinished) = (openwire_config(config).max_message, unfinished_budget(config));
     let wall_clock = || crate::clock::wall().cast_signed();
-    stomp::AdapterConfig { anonymous, open_timeout_ms, max_frame, unfinished, seed, wall_clock }
+    let compatibility = config.broker.compatibility.unwrap_or_default();
+    stomp::AdapterConfig {
+        anonymous,
+        open_timeout_ms,
+        max_frame,
+        unfinished,
+        seed,
+        wall_clock,
+        compatibility,
+    }
 }
 
 /// The queue that ActiveMQ's name for the dead-letter queue means.
@@ -248,6 +257,7 @@ fn adapter_config(config: &Config) -> AdapterConfig {
         )),
         dead_letters: dead_letter_view(config),
         anyone_may_link: open,
+        compatibility: config.broker.compatibility.unwrap_or_default(),
         ..AdapterConfig::default()
     }
 }

@@ -28,6 +28,7 @@ use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, Reading, Setup};
 use postroad_engine::RemoteRequest;
 use postroad_journal::{Event, Options, Recovered};
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -159,6 +160,8 @@ impl Broker {
         let made = exchange_users(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
+        let compatibility = engine.engine().compatibility();
+        set_keepalive(&bound, config, compatibility)?;
         let (to_engine, inbox) = EngineHandle::new();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
@@ -171,12 +174,23 @@ impl Broker {
         let (threads, pacer) =
             Threads::new(&config.limits, (logins.clone(), to_engine.clone()), clock, stopped);
         let further = threads.further();
-        let reactor = Reactor::new(config, certificates.clone(), transport, threads);
+        let reactor = Reactor::new(
+            &with_compatibility(config, compatibility),
+            certificates.clone(),
+            transport,
+            threads,
+        );
         let backups = Backups::of(Some(reader.clone()));
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let reach = Reach::of(config, &addresses);
-        let info =
-            ServerInfo { gate: gate.clone(), founder, backups, reach, ..server_info(config, logins.clone()) };
+        let info = ServerInfo {
+            gate: gate.clone(),
+            founder,
+            backups,
+            reach,
+            compatibility,
+            ..server_info(config, logins.clone())
+        };
         let loader = Loader::start(reader, to_engine.clone(), gate.clone()).map_err(ServeError::Thread)?;
         let (dialler, dials) = mpsc::unbounded_channel();
         let (remote, asked) = mpsc::unbounded_channel();
@@ -188,7 +202,7 @@ impl Broker {
         let operators = Operators { admin: admin.clone(), info, asked };
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
-        tracing::info!(broker = %config.broker.name, frames = recovered.frames, took_ms = clock.mono(), "started");
+        tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
         let reloads = Some(reloads);
         Ok(Self {
             addresses,
@@ -350,11 +364,31 @@ pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
         }
         bound => Some(bound),
     });
-    let watched = |bound: Bound| match watch_peers(&bound.socket, config.limits.idle_timeout) {
-        Ok(()) => Ok(bound),
-        Err(source) => Err(ServeError::Bind { address: bound.address.to_string(), source }),
-    };
-    bound.map(|bound| bound.and_then(watched)).collect()
+    bound.collect()
+}
+
+/// Sets TCP keepalive for the connections that the listeners accept from now on.
+pub(crate) fn set_keepalive(
+    listeners: &[Bound],
+    config: &Config,
+    compatibility: Compatibility,
+) -> Result<(), ServeError> {
+    for Bound { socket, address, .. } in listeners {
+        let result = if compatibility.has(Behaviour::TcpKeepalive) {
+            watch_peers(socket, config.limits.idle_timeout)
+        } else {
+            socket2::SockRef::from(socket).set_keepalive(false)
+        };
+        result.map_err(|source| ServeError::Bind { address: address.to_string(), source })?;
+    }
+    Ok(())
+}
+
+/// The configuration with the compatibility in effect, which may come from the data directory.
+fn with_compatibility(config: &Config, compatibility: Compatibility) -> Config {
+    let mut config = config.clone();
+    config.broker.compatibility = Some(compatibility);
+    config
 }
 
 pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {

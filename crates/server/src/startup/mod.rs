@@ -6,3 +6,4 @@ pub(crate) mod files;
 pub(crate) mod offline;
 pub(crate) mod starting;
 pub(crate) mod storage;
+pub(crate) mod upgrade;

@@ -7,6 +7,7 @@ use crate::startup::storage::{Storage, StorageError, refused};
 use postroad_api::{StatusView, ask};
 use postroad_config::Config;
 use postroad_durable::StopMark;
+use postroad_engine::Engine;
 use postroad_journal::FileDisk;
 use std::path::Path;
 use std::sync::Arc;
@@ -57,9 +58,13 @@ pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
 /// # Errors
 /// [`StorageError`] if this version could not start with it.
 pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
+    Ok(crate::check_upgrade(folder, None)?.status)
+}
+
+/// Replays the journal in `folder`, and changes nothing.
+pub(super) fn look(folder: &Path) -> Result<Engine, StorageError> {
     let disk =
         FileDisk::new(folder).map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;
     let setup = setup(&Config::development("check"), Clock::new());
-    let engine = postroad_durable::look(Arc::new(disk), &setup).map_err(|error| refused(folder, error))?;
-    Ok(engine.status())
+    postroad_durable::look(Arc::new(disk), &setup).map_err(|error| refused(folder, error))
 }

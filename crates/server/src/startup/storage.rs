@@ -198,7 +198,7 @@ pub(crate) fn refused(folder: &Path, error: OpenError) -> StorageError {
             StorageError::Damaged { folder, source }
         }
         OpenError::Journal(source) => StorageError::Journal { folder, source },
-        OpenError::Format { .. } | OpenError::Level(_) | OpenError::Entry(_) => {
+        OpenError::Format { .. } | OpenError::Level(_) | OpenError::Entry(_) | OpenError::Step(..) => {
             StorageError::Format { folder, reason: error.to_string() }
         }
         OpenError::Frame { lsn, reason } => StorageError::Record { folder, lsn, reason },

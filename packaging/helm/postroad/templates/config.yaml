@@ -8,6 +8,9 @@ data:
     [broker]
     name = {{ .Values.brokerName | default .Release.Name | quote }}
     data_dir = "/data/broker"
+    {{- with .Values.compatibility }}
+    compatibility = {{ . | quote }}
+    {{- end }}
     {{- .Values.brokerConfig | nindent 4 }}
 
     [[user]]

@@ -5,6 +5,7 @@ use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{DestinationKind, topics_of_queue};
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::name::check_queue_name;
@@ -24,6 +25,9 @@ struct Told {
 
 /// The settings that a queue tells its neighbours. Those of a subscription's queue are the same everywhere.
 pub(super) fn told_by(state: &State, queue: &Store) -> Option<String> {
+    if !state.compatibility.has(Behaviour::InheritedSettings) {
+        return None;
+    }
     let held = queue.queue().filter(|_| topics_of_queue(&queue.name).is_none())?;
     let (settings, usual) = (&held.settings.redelivery, &state.settings.defaults.queue.redelivery);
     let as_of = match queue.made_by {
@@ -57,6 +61,9 @@ fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<Told> {
 
 /// A neighbour begins to send to a queue on demand.
 pub(super) fn follow(storage: &mut Storage, conn: ConnId, store: StoreKey, traits: &QueueTraits) {
+    if !storage.state.compatibility.has(Behaviour::InheritedSettings) {
+        return;
+    }
     let (state, queue) = (&storage.state, &storage.state.stores[store]);
     let (Some(text), Some(held)) = (&traits.redelivery, queue.queue()) else { return };
     let neighbour = state.links.of_conn(conn).and_then(|link| link.neighbour_name());

@@ -6,6 +6,7 @@
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
+use crate::link::owner::circle;
 use crate::link::owner::home::Sweep;
 use crate::link::owner::statement::{self, Answer, Claim, PREFIX, Rank, Statement};
 use crate::link::roster;
@@ -218,12 +219,17 @@ fn look_at(broker: &Broker, key: StoreKey) -> Here {
 
 /// Brings this broker's statement about a queue up to date, and with it the queue's dispatch.
 pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
-    let key = queue_named(&broker.storage.state, name);
-    let here = key.map(|key| look_at(broker, key)).unwrap_or_default();
+    let mut key = queue_named(&broker.storage.state, name);
+    let mut here = key.map(|key| look_at(broker, key)).unwrap_or_default();
+    if circle::is_local(broker.storage.state.compatibility, name) {
+        // A passive member states nothing about its consumers, and its dispatch ignores the agreement.
+        here = Here { first: here.first, ..Here::default() };
+        key = None;
+    }
     let state = &mut broker.storage.state;
     let (own, now, follows_rules) = (BrokerId(state.broker_id), state.now.mono, roster::has_rosters(state));
     let Some(network) = state.links.network.as_mut().filter(|_| follows_rules) else { return };
-    let circle = statement::circle(network, own, name);
+    let circle = circle::members(network, own, state.compatibility, name);
     let mut contest = state.links.contests.all.remove(name).unwrap_or_default();
     match statement::is_told(network, name) {
         true => state.links.contests.told.insert(Arc::clone(name)),

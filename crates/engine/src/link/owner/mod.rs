@@ -5,6 +5,7 @@
 //! rules can delay a message, but can neither lose nor double it.
 
 pub(crate) mod agree;
+pub(crate) mod circle;
 pub(crate) mod home;
 mod statement;
 
@@ -41,7 +42,9 @@ fn owners_of(store: &Store) -> Option<&Owners> {
 /// The brokers that share a queue with this one, this one included.
 pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
     let (own, network) = (BrokerId(state.broker_id), state.links.network.as_mut());
-    network.map(|network| statement::circle(network, own, &queue.into())).unwrap_or_default()
+    network
+        .map(|network| circle::members(network, own, state.compatibility, &queue.into()))
+        .unwrap_or_default()
 }
 
 /// The owner of a message of a queue. One that is not in memory counts as having no group.

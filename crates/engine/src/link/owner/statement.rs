@@ -1,13 +1,11 @@
 //! A broker's statement about the keys of a queue. It is an entry of the network's table, which repeats it until all brokers have it.
 
-use crate::link::roster::KEEPS;
 use crate::queue::owners::Keys;
 use postroad_model::id::BrokerId;
 use postroad_network::{Key, Network, Value, Wanted};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// The entry is that of a broker with this prefix before the queue's name, and has the statement as its one selector. Brokers of earlier
 /// versions pass such an entry on, and would drop one of a new kind.
@@ -74,13 +72,6 @@ impl Statement {
 
 fn key_for(queue: &str) -> Key {
     Key::Awaited(format!("{PREFIX}{queue}").into())
-}
-
-/// The brokers that share a queue with this one and follow these rules, this one included.
-pub(super) fn circle(network: &mut Network, own: BrokerId, queue: &Arc<str>) -> BTreeSet<BrokerId> {
-    let new: BTreeSet<BrokerId> =
-        network.wanting(&Key::Awaited(KEEPS.into())).iter().map(|it| it.broker).collect();
-    network.circle(&Key::Queue(Arc::clone(queue)), |broker| broker == own || new.contains(&broker))
 }
 
 /// Whether any other broker has a statement about a queue.

@@ -22,7 +22,6 @@ use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
 use postroad_network::{Key, Network, NoWay, Value, Wanted};
 use postroad_record::{MadeBy, Record, StoredEvent};
-use postroad_selector::Selector;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -124,10 +123,15 @@ impl Plan<'_> {
         let joins: BTreeMap<&Arc<str>, &Join> =
             joins.filter_map(|join| Some((join.interested.as_ref()?, join))).collect();
         let lacking = self.wanted.iter().filter(|(to, _)| self.sends(to) && !joins.contains_key(to));
-        let begun =
-            lacking.map(|(to, wanted)| Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(wanted)));
+        let begun = lacking.map(|(to, wanted)| {
+            Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(self.state, wanted))
+        });
         let kept = joins.iter().map(|(to, join)| match self.standing(to, join) {
-            Ok(standing) => Deed::Keep(join.key, standing, self.wanted.get(*to).map(filter_of)),
+            Ok(standing) => Deed::Keep(
+                join.key,
+                standing,
+                self.wanted.get(*to).map(|wanted| filter_of(self.state, wanted)),
+            ),
             Err(reason) => Deed::End(join.key, reason),
         });
         kept.chain(begun).collect()
@@ -183,10 +187,11 @@ const fn standing_of(wanted: &Wanted) -> Standing {
     Standing::Wanted { durable: wanted.durable }
 }
 
-/// A filter for what matches one of the selectors at the neighbour (INT-13).
-fn filter_of(wanted: &Wanted) -> Option<String> {
+/// A filter for what matches one of the selectors at the neighbour (INT-13). If it can't be stored, all events cross, and the
+/// neighbour applies its selectors itself.
+fn filter_of(state: &State, wanted: &Wanted) -> Option<String> {
     let each: Vec<String> = wanted.selectors().iter().map(|selector| format!("({selector})")).collect();
-    let all = Selector::parse_optional(&each.join(" OR ")).ok()??;
+    let all = state.storable_selector(Some(&each.join(" OR "))).ok()??;
     Some(all.source().to_owned())
 }
 

@@ -11,6 +11,7 @@ use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, publish, retained, settings};
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::message::Message;
@@ -96,7 +97,8 @@ pub(super) fn carry_out(broker: &mut Broker, asked: &Asked<'_>) -> Outcome {
 }
 
 fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-    let Ok(message) = header::publication_of(asked, &mut broker.warned) else {
+    let Ok(message) = header::publication_of(asked, broker.storage.state.compatibility, &mut broker.warned)
+    else {
         let text = "the message can't be read".to_owned();
         return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
     };
@@ -164,6 +166,9 @@ fn register(
     let log = broker.storage.topic_log();
     if broker.storage.state.find_object(log, &Owner::Native, &name).is_none() {
         broker.storage.state.check_first_use()?;
+    }
+    if !broker.storage.state.compatibility.has(Behaviour::QueuedPubSubOptions) {
+        settings.persistence = None;
     }
     if broker.storage.state.level < OPTIONS_LEVEL
         && (settings.marks_retained || settings.persistence.is_some())

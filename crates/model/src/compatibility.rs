@@ -1,0 +1,165 @@
+//! `[broker] compatibility`: the behaviours that changed between releases, and the release that introduced each.
+//!
+//! Add a row only for a change that a working application would notice. Security fixes and corrected wrong results apply at every
+//! value. The table generates docs/reference/compatibility.md and the output of `postroad upgrade check`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The release whose behaviour a broker has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub enum Compatibility {
+    /// Release 0.2. The default for a data directory that comes from 0.1 or 0.2.
+    #[serde(rename = "0.2")]
+    V0_2,
+    /// Release 0.3. The default for every other data directory.
+    #[default]
+    #[serde(rename = "0.3")]
+    V0_3,
+    /// Release 0.4.
+    #[serde(rename = "0.4")]
+    V0_4,
+}
+
+impl Compatibility {
+    /// The value that new configuration files get.
+    pub const NEWEST: Self = Self::V0_4;
+    /// All values, oldest first.
+    pub const ALL: [Self; 3] = [Self::V0_2, Self::V0_3, Self::V0_4];
+
+    /// The value as the configuration file spells it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::V0_2 => "0.2",
+            Self::V0_3 => "0.3",
+            Self::V0_4 => "0.4",
+        }
+    }
+
+    /// Whether the newer form of a behaviour applies.
+    #[inline]
+    #[must_use]
+    pub const fn has(self, behaviour: Behaviour) -> bool {
+        self as u8 >= behaviour.change().since as u8
+    }
+}
+
+impl fmt::Display for Compatibility {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The parts of a broker that a change can affect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Links that have `include`.
+    LinksWithInclude,
+    /// Queues whose messages may cross a link.
+    SharedQueues,
+    /// Auto-created queues whose messages may cross a link.
+    SharedAutoCreatedQueues,
+    /// Queues that take IBM MQ's publish/subscribe commands.
+    CommandQueues,
+    /// Listeners that serve one of these protocols, named as in `[[listener]]`.
+    Listeners(&'static [&'static str]),
+    /// Every listener.
+    AllListeners,
+    /// Scripts that run `postroad`.
+    CommandLine,
+}
+
+/// One row of the table.
+#[derive(Clone, Copy, Debug)]
+pub struct Change {
+    /// A stable name for the manual and for JSON.
+    pub name: &'static str,
+    /// The lowest value at which `after` applies.
+    pub since: Compatibility,
+    /// The parts that `postroad upgrade check` lists.
+    pub scope: Scope,
+    /// The behaviour below `since`, in Markdown.
+    pub before: &'static str,
+    /// The behaviour from `since` on, in Markdown.
+    pub after: &'static str,
+}
+
+macro_rules! behaviours {
+    ($($variant:ident($name:literal, $since:ident, $scope:expr) { before: $before:literal, after: $after:literal, })*) => {
+        /// A behaviour that depends on [`Compatibility`]. Each variant names the newer form.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Behaviour {
+            $(#[doc = $after] $variant,)*
+        }
+
+        impl Behaviour {
+            /// All behaviours, in the order of the table.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            /// Its row of the table.
+            #[inline]
+            #[must_use]
+            pub const fn change(self) -> &'static Change {
+                match self {
+                    $(Self::$variant => &Change {
+                        name: $name,
+                        since: Compatibility::$since,
+                        scope: $scope,
+                        before: $before,
+                        after: $after,
+                    },)*
+                }
+            }
+        }
+    };
+}
+
+behaviours! {
+    InboundInclude("inbound-include", V0_3, Scope::LinksWithInclude) {
+        before: "A link's `include` names only what this end sends.",
+        after: "A link's `include` also limits what this end accepts, so it must name the destinations of both directions.",
+    }
+    NetworkOwners("network-owners", V0_3, Scope::SharedQueues) {
+        before: "Each broker picks its own consumer for an exclusive queue or a message group.",
+        after: "An exclusive queue or a message group has one consumer among all linked brokers.",
+    }
+    InheritedSettings("inherited-settings", V0_3, Scope::SharedAutoCreatedQueues) {
+        before: "An auto-created queue has its own broker's defaults.",
+        after: "An auto-created queue inherits `exclusive` and the redelivery settings from a peer's queue of the same name.",
+    }
+    VendorProperties("vendor-properties", V0_3, Scope::AllListeners) {
+        before: "`_AMQ_DUPL_ID`, `_AMQ_SCHED_DELIVERY` and `ActiveMQ.Retain` are ordinary properties. So are `AMQ_SCHEDULED_TIME` \
+            outside STOMP, and the group properties over REST. `True` in a retain property does not retain.",
+        after: "`_AMQ_DUPL_ID` drops duplicates, `_AMQ_SCHED_DELIVERY` and `AMQ_SCHEDULED_TIME` delay, and `ActiveMQ.Retain` retains. \
+            Over REST, `JMSXGroupID` or `_AMQ_GROUP_ID` sets the group. Retain properties ignore case.",
+    }
+    StompBareTopics("stomp-bare-topics", V0_3, Scope::Listeners(&["stomp"])) {
+        before: "A STOMP `SEND` to a name without a prefix goes to the queue.",
+        after: "A STOMP `SEND` to a name without a prefix goes to the topic, if only a topic has that name.",
+    }
+    StompHeaders("stomp-headers", V0_3, Scope::Listeners(&["stomp"])) {
+        before: "Selectors see STOMP headers as strings. `_AMQ_GROUP_ID`, `JMSXGroupSeq`, `timestamp` and `content-encoding` are \
+            ordinary properties. `activemq.retroactive` is ignored, and `amq-msg-type:TEXT` means bytes.",
+        after: "Selectors read numbers and booleans in STOMP headers. `_AMQ_GROUP_ID`, `JMSXGroupSeq`, `timestamp` and \
+            `content-encoding` set message fields. `activemq.retroactive:false` skips retained messages, and `amq-msg-type` ignores case.",
+    }
+    AmqpLinkOptions("amqp-link-options", V0_3, Scope::Listeners(&["amqp"])) {
+        before: "`rabbitmq:priority` is ignored. A dynamic queue is deleted when its link detaches.",
+        after: "`rabbitmq:priority` sets a consumer's priority. A dynamic queue stays until its link is closed or its connection ends.",
+    }
+    QueuedPubSubOptions("queued-pubsub-options", V0_3, Scope::CommandQueues) {
+        before: "IBM MQ's subscriber options `Pers` and `NonPers` are ignored. The folders `jms` and `mcd` set no message fields.",
+        after: "`Pers` and `NonPers` apply, so a restart drops the backlog of a `NonPers` subscriber. The folders `jms` and `mcd` set \
+            correlation id, reply-to, group, timestamp and type.",
+    }
+    TcpKeepalive("tcp-keepalive", V0_3, Scope::AllListeners) {
+        before: "Accepted connections have no TCP keepalive.",
+        after: "TCP keepalive closes a connection whose host is unreachable for `idle_timeout`. Raise that for devices that sleep while connected.",
+    }
+    PurgePrompt("purge-prompt", V0_3, Scope::CommandLine) {
+        before: "`queue purge` and `channel purge` never ask for confirmation.",
+        after: "`queue purge` and `channel purge` ask for confirmation on a terminal, unless `--yes` is given.",
+    }
+}

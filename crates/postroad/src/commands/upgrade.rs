@@ -1,0 +1,127 @@
+//! `postroad upgrade check`: whether this version opens a broker's data, and what a higher `compatibility` would change.
+
+use super::backup;
+use super::failure::{Failure, Outcome};
+use super::print;
+use clap::{Args, Subcommand};
+use postroad_config::{Config, Options};
+use postroad_model::compatibility::{Compatibility, Scope};
+use postroad_server::{PendingChange, UpgradeReport, check_upgrade};
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+
+/// The most names of one kind that the text lists for a change.
+const LISTED: usize = 20;
+
+/// Upgrades: check the data of an earlier version, and preview changes of behaviour
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  postroad upgrade check /backup/hamburg
+  postroad upgrade check /var/lib/postroad --config /etc/postroad/postroad.toml")]
+pub(crate) struct UpgradeCommand {
+    #[command(flatten)]
+    form: print::Form,
+    #[command(subcommand)]
+    verb: UpgradeVerb,
+}
+
+#[derive(Debug, Subcommand)]
+enum UpgradeVerb {
+    /// Read the data of a stopped broker, or a backup, as a start would, and change nothing
+    ///
+    /// It also lists the links, queues and listeners that a higher 'compatibility' would affect.
+    Check {
+        /// A data directory, a backup, or a directory of backups: then the newest one is read
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        /// The broker's configuration file, for its listeners and its 'compatibility'
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
+}
+
+impl UpgradeCommand {
+    /// Runs the command.
+    pub(crate) fn run(self) -> Outcome {
+        let UpgradeVerb::Check { folder, config } = self.verb;
+        let config = config.as_deref().map(load).transpose()?;
+        let folder = backup::data_or_newest(folder)?;
+        let report =
+            check_upgrade(&folder, config.as_ref()).map_err(|error| Failure::failed(error.to_string()))?;
+        let version = env!("CARGO_PKG_VERSION");
+        let folder = folder.display().to_string();
+        let stores = report.status.queues + report.status.channels;
+        let messages = report.status.events;
+        let mut lines = vec![format!(
+            "version {version} can go on with {folder}: {stores} queues and channels, {messages} messages"
+        )];
+        describe(&report, config.is_some(), &mut lines);
+        let changes: Vec<Value> = report.pending.iter().map(as_json).collect();
+        let fields = json!({
+            "version": version, "folder": folder, "stores": stores, "messages": messages,
+            "compatibility": report.compatibility, "changes": changes,
+        });
+        self.form.tell(&fields, &lines.join("\n"))
+    }
+}
+
+fn load(file: &Path) -> Outcome<Config> {
+    // Nothing listens here, and the broker may be started with --allow-open-remote.
+    let options = Options { allow_open_remote: true, ..Options::default() };
+    let (config, report) = postroad_config::load(file, &options);
+    for finding in &report.diagnostics {
+        print::note(&format!("{finding}\n"));
+    }
+    config.ok_or_else(|| Failure::failed(format!("{} has errors", file.display())))
+}
+
+fn as_json(PendingChange { change, links, queues, listeners }: &PendingChange) -> Value {
+    json!({
+        "name": change.name, "since": change.since, "before": change.before, "after": change.after,
+        "links": links, "queues": queues, "listeners": listeners,
+    })
+}
+
+fn describe(report: &UpgradeReport, has_config: bool, lines: &mut Vec<String>) {
+    let proviso = if has_config { "" } else { ", unless its configuration file names another value" };
+    lines.push(format!("the broker runs at compatibility {}{proviso}", report.compatibility));
+    for value in Compatibility::ALL.into_iter().filter(|value| *value > report.compatibility) {
+        let mut changes = Vec::new();
+        for pending in report.pending.iter().filter(|pending| pending.change.since == value) {
+            let parts = affected(pending, has_config);
+            if !parts.is_empty() {
+                changes.push(format!("  {}: {}", pending.change.name, pending.change.after));
+                changes.extend(parts.iter().map(|part| format!("    {part}")));
+            }
+        }
+        let effect = if changes.is_empty() { "adds no change for this broker" } else { "would change:" };
+        lines.push(format!("\ncompatibility = \"{value}\" {effect}"));
+        lines.append(&mut changes);
+    }
+}
+
+/// One line for each kind of part that a change affects.
+fn affected(pending: &PendingChange, has_config: bool) -> Vec<String> {
+    match pending.change.scope {
+        Scope::CommandLine => return vec!["scripts that run the command".to_owned()],
+        Scope::AllListeners => return vec!["listeners: all".to_owned()],
+        Scope::Listeners(protocols) if !has_config => {
+            return vec![format!(
+                "listeners: those that serve {} (--config names them)",
+                protocols.join(", ")
+            )];
+        }
+        _ => {}
+    }
+    let kinds = [("links", &pending.links), ("queues", &pending.queues), ("listeners", &pending.listeners)];
+    let mut lines = Vec::new();
+    for (kind, names) in kinds.into_iter().filter(|(_, names)| !names.is_empty()) {
+        let mut listed: Vec<String> = names.iter().take(LISTED).map(|name| print::harmless(name)).collect();
+        if names.len() > LISTED {
+            listed.push(format!("and {} more (--json lists all)", names.len() - LISTED));
+        }
+        lines.push(format!("{kind}: {}", listed.join(", ")));
+    }
+    lines
+}
