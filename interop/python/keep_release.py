@@ -10,12 +10,17 @@ import tempfile
 import types
 
 from conftest import brokers_in
-from harness import Cluster, eventually, offers, sites
+from harness import Cluster, eventually, offers, sites, sites_0_3
 
 
 def pack(folder, name, archive):
     with tarfile.open(archive, "x:gz") as packed:
         packed.add(folder, name)
+
+
+def write_list(path, lines):
+    with open(path, "x") as file:
+        file.writelines(f"{line}\n" for line in sorted(set(lines)))
 
 
 def keep_offers(make_broker, kept):
@@ -27,20 +32,28 @@ def keep_offers(make_broker, kept):
     found = {*offers.of_program(a.folder), *offers.of_broker(a)}
     found.update(offers.of_cluster(Cluster(lambda words: make_broker(arguments=words))))
     untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith(("member ", "cluster "))}
-    with open(kept / "offers.txt", "x") as file:
-        file.writelines(f"{offer}\n" for offer in sorted(found - untyped))
+    write_list(kept / "offers.txt", found - untyped)
+    write_list(kept / "rust.txt", offers.of_rust())
+
+
+def keep_pair(module, make_broker, kept):
+    """Keep the first site of a module as a crash leaves it and as a backup, and the second one after an orderly stop."""
+    first, second = (broker.start() for broker in module.make_sites(make_broker))
+    module.define(first, second)
+    assert second.stop() == 0
+    module.fill(first)
+    assert first.cli("backup", str(first.folder / "backups")).returncode == 0
+    first.kill()
+    pack(first.data, "data", kept / f"{first.name.lower()}-killed.tar.gz")
+    pack(first.folder / "backups", "backups", kept / f"{first.name.lower()}-backup.tar.gz")
+    pack(second.data, "data", kept / f"{second.name.lower()}-stopped.tar.gz")
+    return first
 
 
 def keep_sites(make_broker, kept):
-    a, b = (broker.start() for broker in sites.make_sites(make_broker))
-    sites.define(a, b)
-    assert b.stop() == 0
-    sites.fill(a)
-    assert a.cli("backup", str(a.folder / "backups")).returncode == 0
-    a.kill()
-    pack(a.data, "data", kept / "a-killed.tar.gz")
-    pack(a.folder / "backups", "backups", kept / "a-backup.tar.gz")
-    pack(b.data, "data", kept / "b-stopped.tar.gz")
+    keep_pair(sites, make_broker, kept)
+    c = keep_pair(sites_0_3, make_broker, kept).start()
+    write_list(kept / "c-offers.txt", offers.of_site_c(c))
 
 
 def keep_cluster(make_broker, kept):

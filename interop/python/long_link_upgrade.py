@@ -1,20 +1,18 @@
-"""A line of three brokers is upgraded one by one while clients send and receive. `ci --long` runs this with the last release in
+"""A line of three brokers is upgraded one by one while clients send and receive. `ci --long` runs this with each release in
 `POSTROAD_BEFORE`.
 
 Producers send each number once, and note whether it was confirmed. Consumers come back when their broker is there again. Nothing that was
 confirmed may be missing, and a number may come twice only with a delivery count or after its consumer has lost its connection."""
 
-import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from harness import eventually
-from harness.broker import BINARY
+from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.client import Client, Refused
 
-BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
 BATCH = 20
 # Messages that each stream carries between two steps, and that its producer may be ahead.
 STEP, AHEAD = 200, 1000
@@ -77,11 +75,13 @@ def streams_between(here, there):
     there.drop_clients()
     eventually(lambda: any(entry["name"] == f"news/{name}" for entry in here.api.must("GET", "network", "demand")["items"]))
     here.join("events", f"joined@{name}")
+    # Release 0.2 stores every message with the same duplicate id.
+    inert = {"properties": {"_AMQ_DUPL_ID": "same"}} if BEFORE_VERSION == "0.2" else {}
     return [
         news,
         Stream(here, there, f"addressed@{name}", "addressed"),
         Stream(here, there, "events", "joined"),
-        Stream(here, there, f"work-{name}", f"work-{name}"),
+        Stream(here, there, f"work-{name}", f"work-{name}", inert),
         Stream(here, there, f"grouped-{name}", f"grouped-{name}", {"group_id": "g"}),
     ]
 
@@ -106,8 +106,11 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
         broker.program = BEFORE
         broker.start()
     a, b, c = brokers.values()
-    a.link(b)
-    c.link(b)
+    for here, there in [(a, c), (c, a)]:
+        # In 0.2, `include` names only what this end sends.
+        ends = [there] if BEFORE_VERSION == "0.2" else [here, there]
+        patterns = [("queue", "work-{}"), ("queue", "grouped-{}"), ("topic", "news/{}")]
+        here.link(b, include=[{"kind": kind, "match": match.format(end.name)} for kind, match in patterns for end in ends])
     streams = streams_between(a, c) + streams_between(c, a)
     with ThreadPoolExecutor(2 * len(streams)) as pool:
         producers = [pool.submit(stream.produce) for stream in streams]
@@ -117,9 +120,9 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
             for upgraded in map(brokers.get, order):
                 assert upgraded.stop() == 0
                 upgraded.program = BINARY
-                upgraded.start()
+                assert upgraded.start().api.must("GET", "status")["compatibility"] == BEFORE_VERSION
                 await_progress(streams)
-                if upgraded is a and b.program != BINARY:
+                if upgraded is a and b.program != BINARY and BEFORE_VERSION == "0.2":
                     eventually(lambda: "subscriptions and retained publications of the network" in lacks(a, "B"))
             for stream in streams:
                 stream.enough.set()

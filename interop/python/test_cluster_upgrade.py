@@ -4,14 +4,14 @@
 """
 
 import itertools
-import os
 import threading
 
 from harness import Cluster, Refused, eventually, proves
-from harness.broker import BINARY
+from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.cluster import FAILOVER_S
 
-BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
+# Release 0.2 stores every message with the same duplicate id, and the upgrade must not change that.
+PROPERTIES = {"_AMQ_DUPL_ID": "same"} if BEFORE_VERSION == "0.2" else {}
 
 
 class Producer(threading.Thread):
@@ -26,7 +26,7 @@ class Producer(threading.Thread):
             try:
                 sender = member.connect().sender("q")
                 while not self.ends.is_set():
-                    sender.send(f"{self.confirmed:<40000}", id=f"m{self.confirmed}", durable=True)
+                    sender.send(f"{self.confirmed:<40000}", id=f"m{self.confirmed}", durable=True, properties=PROPERTIES)
                     self.confirmed += 1
                 return
             except (OSError, Refused):
@@ -71,6 +71,7 @@ def test_members_are_upgraded_one_by_one_under_load(make_broker, machines):
     refusal = one.api.call("POST", "members", body={"info": info, "found_at": one.api.root})
     assert f"records of level {level}, and this version of Postroad reads up to level 0" in refusal.message
     c.kill_leader()
+    assert c.leader().api.must("GET", "status")["compatibility"] == BEFORE_VERSION
     depth = c.leader().depth("q", "queues")
     assert depth - producer.confirmed in (0, 1)
     assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))

@@ -1,14 +1,11 @@
 """Linked brokers are upgraded one by one. `POSTROAD_BEFORE` names the program of an earlier release, with which they begin."""
 
 import contextlib
-import os
 
 import pytest
 
 from harness import Refused, eventually
-from harness.broker import BINARY
-
-BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
+from harness.broker import BEFORE, BINARY
 
 
 def is_wanted(broker, name):

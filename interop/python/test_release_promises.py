@@ -4,10 +4,11 @@ import pathlib
 
 import pytest
 
-from harness import Cluster, eventually, offers, sites
+from harness import Cluster, eventually, offers, sites, sites_0_3
 from harness.mqtt import Device
 
 KEPT = sorted(file.parent for file in (pathlib.Path(__file__).parent / "releases").glob("*/offers.txt"))
+VERSIONS = {"115e5c04": "0.2", "6809fde4": "0.3"}
 each_release = pytest.mark.parametrize("kept", KEPT, ids=lambda kept: kept.name)
 
 
@@ -30,18 +31,27 @@ def test_everything_that_a_release_offered_is_offered(kept, make_broker):
 
 
 @each_release
+def test_the_public_rust_items_of_a_release_exist(kept):
+    assert set((kept / "rust.txt").read_text().splitlines()).difference(offers.of_rust()) == set()
+
+
+def start_from(kept, source, broker):
+    sites.unpack(kept / f"{broker.name.lower()}-{'killed' if source == 'folder' else 'backup'}.tar.gz", broker.folder)
+    checked = broker.cli("upgrade", "check", str(broker.data if source == "folder" else broker.folder / "backups"))
+    assert checked.returncode == 0, checked.stderr
+    if source == "backup":
+        restored = broker.cli("restore", str(broker.folder / "backups"), "--instead", "--data-dir", str(broker.data))
+        assert restored.returncode == 0, restored.stderr
+    # The first start of the new program ends in a crash, too.
+    broker.start().restart()
+
+
+@each_release
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_two_sites_go_on_with_everything_that_they_held(kept, source, make_broker):
     a, b = sites.make_sites(make_broker)
     sites.unpack(kept / "b-stopped.tar.gz", b.folder)
-    sites.unpack(kept / ("a-killed.tar.gz" if source == "folder" else "a-backup.tar.gz"), a.folder)
-    checked = a.cli("upgrade", "check", str(a.data if source == "folder" else a.folder / "backups"))
-    assert checked.returncode == 0, checked.stderr
-    if source == "backup":
-        restored = a.cli("restore", str(a.folder / "backups"), "--instead", "--data-dir", str(a.data))
-        assert restored.returncode == 0, restored.stderr
-    # The first start of the new program ends in a crash, too.
-    a.start().restart()
+    start_from(kept, source, a)
 
     for (collection, name), body in sites.DEFINITIONS.items():
         shown = a.show(collection, name)
@@ -86,5 +96,47 @@ def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
         member.launch()
     cluster = Cluster(None, [member.await_ready() for member in members])
     cluster.leader().connect().sender("jobs").send("30")
+    cluster.leader().restart()
+    cluster.await_whole()
+    assert cluster.leader().api.must("GET", "status")["compatibility"] == VERSIONS[kept.name]
+    for member in members:
+        member.configure(broker='compatibility = "0.4"')
+    assert cluster.leader().cli("config", "reload").returncode == 0
     cluster.kill_leader()
+    assert cluster.leader().api.must("GET", "status")["compatibility"] == "0.4"
     assert [int(body) for body in cluster.leader().connect().receiver("jobs").accept(31)] == list(range(31))
+
+
+@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.3"], ids=lambda kept: kept.name)
+@pytest.mark.parametrize("source", ["folder", "backup"])
+def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(kept, source, make_broker):
+    c, d = sites_0_3.make_sites(make_broker)
+    sites.unpack(kept / "d-stopped.tar.gz", d.folder)
+    start_from(kept, source, c)
+    assert set((kept / "c-offers.txt").read_text().splitlines()).difference(offers.of_site_c(c)) == set()
+
+    client = c.connect()
+    debits, credits = client.receiver("debits"), client.receiver("credits")
+    assert debits.drain() + credits.drain() == []
+    branches = sorted(branch["id"] for branch in c.api.must("GET", "transactions")["items"])
+    for branch, decision in zip(branches, ["commit", "rollback"], strict=True):
+        c.api.must("POST", "transactions", branch, decision)
+    assert (credits.accept(1), debits.accept(1)) == (["transfer 1"], ["transfer 2"])
+
+    for part in [1, 2]:
+        client.sender("once").send("again", properties={"_AMQ_DUPL_ID": str(part)})
+    held = c.show("queues", "held")
+    assert (c.depth("once", "queues"), c.show("queues", "ticks")["scheduled"]) == (2, 2)
+    assert (held["paused"], held["advertise"], held["depth"]) == (True, True, 2)
+
+    topics = ["readings", "VirtualTopic.orders", "news", "tasks"]
+    for topic in topics:
+        client.sender(topic, capability="topic").send(f"{topic} 3", durable=True)
+    there = d.start().connect()
+    c.api.must("PATCH", "bridges", "far", body={"address": [d.url]})
+    c.api.must("POST", "bridges", "far", "start")
+    worker = sites_0_3.worker(c)
+    assert worker.connect()
+    receivers = [there.receiver("bridged"), client.receiver(sites_0_3.VIRTUAL_QUEUE, capability="queue"), sites_0_3.subscriber(d)]
+    assert [*(receiver.accept(3) for receiver in receivers), worker.take(3)] == [[f"{topic} {part}" for part in [1, 2, 3]] for topic in topics]
+    assert sorted(client.receiver(f"news/{part}", capability="topic").receive().body for part in [1, 2]) == ["state 1", "state 2"]

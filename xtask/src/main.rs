@@ -70,7 +70,7 @@ usage: cargo xtask COMMAND
   instructions [--bless]
                     instructions of the hot paths against tools/hot-paths/instructions.toml (needs valgrind)
   ci [--long]       setup, verify, lint, deny, interop and short soaks, beside each other. With `--long`
-                    also instructions, the tests of the last release, the attacks, and the soaks and the simulator at full length
+                    also instructions, the tests of earlier releases, the attacks, and the soaks and the simulator at full length
   ci --only STAGE   one stage of these, by the name that `ci` prints
 ";
 

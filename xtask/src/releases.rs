@@ -1,4 +1,4 @@
-//! The last release against today's program: its own tests with real clients, and links and clusters of the two.
+//! Each supported release against today's program: its own tests with real clients, and links and clusters of the two.
 //!
 //! The release's sources come from this repository's history, and are built under `target/releases`.
 
@@ -10,13 +10,30 @@ use crate::report::{Report, Runner};
 use crate::run;
 use crate::workspace::{Workspace, read_list};
 
-/// The commit of the last release. `interop/python/releases` has a folder of this name.
-const LAST: &str = "115e5c04";
+/// A release beside which this build must work.
+struct Release {
+    version: &'static str,
+    /// `interop/python/releases` has a directory of this name.
+    commit: &'static str,
+    /// Files that replace those of the release.
+    scaffolding: &'static [&'static str],
+}
+
+const RELEASES: [Release; 2] = [
+    Release { version: "0.2", commit: "115e5c04", scaffolding: &SCAFFOLDING },
+    Release { version: "0.3", commit: "6809fde4", scaffolding: &[] },
+];
 
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
-const BESIDE: [&str; 3] = ["test_cluster_upgrade.py", "test_link_upgrade.py", "long_link_upgrade.py"];
+const BESIDE: [&str; 5] = [
+    "test_cluster_upgrade.py",
+    "test_link_upgrade.py",
+    "long_link_upgrade.py",
+    "test_compatibility.py",
+    "test_compatibility_upgrade.py",
+];
 
-/// Files that assert nothing, and that the release's tests get in today's form: they let the tests run beside each other, and
+/// Files that assert nothing, and that the tests of 0.2 get in today's form: they let the tests run beside each other, and
 /// with Debian's Go and Node.
 const SCAFFOLDING: [&str; 5] = [
     "interop/python/harness/broker.py",
@@ -26,9 +43,13 @@ const SCAFFOLDING: [&str; 5] = [
     "interop/console/package-lock.json",
 ];
 
-/// Builds the release, and runs both kinds of tests.
+/// Builds each release, and runs both kinds of tests.
 pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    let sources = sources(workspace)?;
+    RELEASES.iter().try_for_each(|release| test(workspace, release, report))
+}
+
+fn test(workspace: &Workspace, release: &Release, report: &mut Report) -> Result<(), String> {
+    let sources = sources(workspace, release.commit)?;
     let mut build = Command::new("cargo");
     build.args(["build", "--locked", "--quiet", "--bin", "postroad"]).current_dir(&sources);
     run::must(build.env_remove("CARGO_TARGET_DIR").env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
@@ -36,12 +57,13 @@ pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
     let today = Suites::prepare(workspace, false)?;
     let mut beside = today.pytest_in_parallel()?;
     beside.args(BESIDE).env("POSTROAD_BEFORE", sources.join("target/debug/postroad"));
-    report.suite("beside the last release", Runner::Pytest, &mut beside)?;
+    beside.env("POSTROAD_BEFORE_VERSION", release.version);
+    report.suite(&format!("beside release {}", release.version), Runner::Pytest, &mut beside)?;
 
-    for file in SCAFFOLDING {
+    for file in release.scaffolding {
         std::fs::copy(workspace.root().join(file), sources.join(file)).map_err(|e| format!("{file}: {e}"))?;
     }
-    let list = workspace.root().join("interop/python/releases").join(LAST).join("corrected.txt");
+    let list = workspace.root().join("interop/python/releases").join(release.commit).join("corrected.txt");
     let mut of_python = Vec::new();
     for line in read_list(&list)? {
         if line.starts_with("console/") {
@@ -55,17 +77,17 @@ pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
 }
 
 /// The folder with the release's sources; made when it is missing.
-fn sources(workspace: &Workspace) -> Result<PathBuf, String> {
-    let folder = workspace.output().join("releases").join(LAST);
+fn sources(workspace: &Workspace, commit: &str) -> Result<PathBuf, String> {
+    let folder = workspace.output().join("releases").join(commit);
     if folder.exists() {
         return Ok(folder);
     }
     let (archive, partial) = (folder.with_extension("tar"), folder.with_extension("partial"));
     std::fs::create_dir_all(&partial).map_err(|e| format!("{}: {e}", partial.display()))?;
     let mut git = Command::new("git");
-    git.args(["archive", LAST, "--output"]).arg(&archive).current_dir(workspace.root());
+    git.args(["archive", commit, "--output"]).arg(&archive).current_dir(workspace.root());
     if !run::status(&mut git)? {
-        return Err(format!("this clone lacks the commit {LAST}: run `git fetch --unshallow`"));
+        return Err(format!("this clone lacks the commit {commit}: run `git fetch --unshallow`"));
     }
     run::must(Command::new("tar").arg("--extract").arg("--file").arg(&archive).current_dir(&partial))?;
     std::fs::rename(&partial, &folder).map_err(|e| format!("{}: {e}", folder.display()))?;

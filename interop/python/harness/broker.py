@@ -17,6 +17,9 @@ from harness.waiting import eventually
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = os.environ.get("POSTROAD_BIN") or str(ROOT / "target" / "debug" / "postroad")
+# The binary of an earlier release, for the upgrade tests. Without one they use this build, which defaults to the behaviour of 0.3.
+BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
+BEFORE_VERSION = os.environ.get("POSTROAD_BEFORE_VERSION", "0.3")
 START_PATIENCE_S = 30.0
 # Small files: a test writes little, and hundreds of brokers come and go.
 SEGMENT_SIZE = "8MiB"

@@ -17,8 +17,8 @@ REQUESTS = [
     "interest/explain?channel=orders&to=B", "at/B/status",
     *(f"{collection}/{name}" for collection, name in sites.DEFINITIONS),
 ]
-# These answers do not end, or tell of the moment.
-PASSED_OVER = {"interest/watch", "activity"}
+# These answers do not end, tell of the moment, or only describe the others.
+PASSED_OVER = {"interest/watch", "activity", "openapi.json"}
 
 
 def manual(part):
@@ -110,3 +110,22 @@ def of_program(folder):
     yield from of_manual()
     yield from of_file(folder)
     yield from (f"annotation {name}" for name in re.findall(r"`(x-opt-[a-z-]+)`", (ROOT / "docs" / "annotations.md").read_text()))
+
+
+def of_site_c(broker):
+    """The JSON members of bridges and prepared transactions, of a broker that `sites_0_3` has filled."""
+    for request in ["bridges/far", "transactions", "queues/ticks/scheduled"]:
+        yield from members(broker.api.raw("GET", f"/api/v1/{request}").body, f"member GET {request} ")
+
+
+def of_rust(root=ROOT):
+    """The names of the public items, methods and fields of two crates. The lint `unreachable_pub` makes each `pub` item reachable."""
+    for crate in ["client", "server"]:
+        for file in (root / "crates" / crate / "src").rglob("*.rs"):
+            owner, is_private = "", False
+            for line in file.read_text().splitlines():
+                if block := re.match(r"(impl(?:<.*?>)?|(?:pub\S* )?struct) (\w+)", line):
+                    owner, is_private = f"{block[2]}::", not block[1].startswith(("impl", "pub "))
+                item = re.match(r"( *)pub (?:(?:const|async|fn|struct|enum|trait|type|static) )*(\w+)\b(?! \w)", line)
+                if item and not (item[1] and is_private):
+                    yield f"rust {crate} {owner if item[1] else ''}{item[2]}"

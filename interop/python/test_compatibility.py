@@ -1,0 +1,240 @@
+"""`[broker] compatibility`: each row of docs/reference/compatibility.md, as an application sees it.
+
+A probe returns what it observed. With an earlier release in `POSTROAD_BEFORE`, the probes also run on that binary, and on this build
+after an upgrade from it. So the expected values are those of the real release.
+"""
+
+import os
+import pathlib
+import pty
+import re
+import subprocess
+
+import proton
+import pytest
+
+from harness import eventually, symbol
+from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
+from harness.sites import YEAR_2100
+from harness.stomp import Program
+from test_queued_publications import Program as QueuedProgram
+
+PROBES = {}
+
+
+def probe(row, before, after):
+    def register(function):
+        PROBES[function.__name__] = (row, function, before, after)
+        return function
+
+    return register
+
+
+def queues(*names):
+    return [{"kind": "queue", "match": name} for name in names]
+
+
+def await_route(broker, queue):
+    eventually(lambda: [route["state"] for route in broker.api.must("GET", "network", "routes", queue)["items"]], ["open"])
+
+
+def first_to_receive(**receivers):
+    """The name of the receiver that gets the next message. Each has credit."""
+    def having():
+        for receiver in receivers.values():
+            receiver.client.pump()
+        return [name for name, receiver in receivers.items() if receiver.link.queued]
+
+    eventually(lambda: len(having()), 1)
+    (name,) = having()
+    receivers[name].receive().accept()
+    return name
+
+
+@probe("inbound-include", before=True, after=False)
+def a_queue_that_only_the_sender_includes_crosses(make):
+    a, b = make(name="A"), make(name="B")
+    for broker in (a, b):
+        broker.queues("orders", "shared")
+    b.api.must("PUT", "links", "A", body={"to": "A", "initiate": "never", "include": queues("invoices", "shared")})
+    a.link(b, include=queues("orders", "shared"))
+    orders = b.connect().receiver("orders")
+    b.connect().receiver("shared")
+    await_route(a, "shared")
+    a.connect().sender("orders").send("order")
+    is_wanted = any(entry["name"] == "orders" for entry in a.api.must("GET", "network", "demand")["items"])
+    return is_wanted and orders.accept(1) == ["order"]
+
+
+def consumer_of_the_second_site(make, settings, fields):
+    a, b = make(name="A"), make(name="B")
+    for broker in (a, b):
+        broker.queues("print", **settings)
+    a.link(b)
+    first = a.connect().receiver("print", credit=9)
+    await_route(b, "print")
+    b.connect().sender("print").send("one", **fields)
+    assert first.accept(1) == ["one"]
+    second = b.connect().receiver("print", credit=9)
+    await_route(a, "print")
+    b.connect().sender("print").send("two", **fields)
+    return first_to_receive(remote=first, local=second)
+
+
+@probe("network-owners", before="local", after="remote")
+def an_exclusive_queue_with_a_consumer_at_each_site(make):
+    return consumer_of_the_second_site(make, {"exclusive": True}, {})
+
+
+@probe("network-owners", before="local", after="remote")
+def a_group_with_a_consumer_at_each_site(make):
+    return consumer_of_the_second_site(make, {}, {"group_id": "g"})
+
+
+@probe("inherited-settings", before=False, after=True)
+def an_auto_created_queue_inherits_the_attempt_limit(make):
+    a, b = make(name="A"), make(name="B", auto_create=True)
+    a.queues("jobs", max_delivery_attempts=2)
+    a.link(b)
+    a.connect().sender("jobs").send("job")
+    assert b.connect().receiver("jobs").accept(1) == ["job"]
+    return b.show("queues", "jobs")["max_delivery_attempts"] == 2
+
+
+@probe("vendor-properties", before=(["first", "again", "_AMQ_SCHED_DELIVERY", "AMQ_SCHEDULED_TIME"], 2), after=(["first"], 4))
+def duplicate_ids_and_delivery_times(make):
+    broker = make()
+    broker.queues("jobs")
+    sender = broker.connect().sender("jobs")
+    sender.send_all(["first", "again"], properties={"_AMQ_DUPL_ID": "k"})
+    for name in ["_AMQ_SCHED_DELIVERY", "AMQ_SCHEDULED_TIME"]:
+        sender.send(name, properties={name: YEAR_2100})
+    sender.send("delayed", properties={"AMQ_SCHEDULED_DELAY": 3_600_000})
+    Program(broker).send("/queue/jobs", "stomp", AMQ_SCHEDULED_TIME=YEAR_2100)
+    return [message.body for message in broker.connect().receiver("jobs").drain()], broker.show("queues", "jobs")["scheduled"]
+
+
+@probe("vendor-properties", before=["plain"], after=["activemq", "capital", "plain"])
+def retained_publications(make):
+    client = make().connect()
+    asks = {"plain": {"JMS_IBM_Retain": 1}, "capital": {"retain_publication": "True"}, "activemq": {"ActiveMQ.Retain": True}}
+    for name, properties in asks.items():
+        client.sender(f"state/{name}", capability="topic").send(name, properties=properties)
+    receiver = client.receiver("state/#", capability="topic")
+    client.sender("state/end", capability="topic").send("end")
+    return sorted(iter(lambda: receiver.receive().body, "end"))
+
+
+@probe("vendor-properties", before=None, after="g")
+def a_group_property_over_rest(make):
+    broker = make()
+    broker.queues("jobs")
+    broker.api.must("POST", "messages", body={"to": "jobs", "body": "job", "properties": {"JMSXGroupID": "g"}})
+    return broker.connect().receiver("jobs").receive().wire.group_id
+
+
+@probe("stomp-bare-topics", before=["job"], after=[])
+def a_bare_stomp_name_beside_a_subscriber(make):
+    broker = make(auto_create=True)
+    broker.connect().receiver("topic://orders")
+    Program(broker).send("orders", "job", persistent="true")
+    return [message.body for message in broker.connect().receiver("queue://orders").drain()]
+
+
+@probe("stomp-headers", before=(0, b"job", None, False, "retained"), after=(1, "job", "g", True, "live"))
+def stomp_headers(make):
+    broker = make()
+    broker.queues("jobs")
+    program, client = Program(broker), broker.connect()
+    program.send("/queue/jobs", "job", size="7", _AMQ_GROUP_ID="g", timestamp=YEAR_2100, **{"amq-msg-type": "TEXT"})
+    selected = client.receiver("jobs", browse=True, selector="size > 5").drain()
+    message = client.receiver("jobs").receive()
+    program.send("/topic/state", "retained", retain="true")
+    program.subscribe("/topic/state", **{"activemq.retroactive": "false"})
+    program.send("/topic/state", "live")
+    return len(selected), message.body, message.wire.group_id, message.wire.creation_time == YEAR_2100 / 1000, program.receive().body
+
+
+@probe("amqp-link-options", before=(2, 404), after=(4, 200))
+def consumer_priority_and_a_detached_dynamic_queue(make):
+    broker = make()
+    broker.queues("jobs")
+    client = broker.connect()
+    client.receiver("jobs", credit=9)
+    preferred = client.receiver("jobs", credit=9, properties={symbol("rabbitmq:priority"): proton.int32(5)})
+    sender = client.sender("jobs")
+    for number in range(4):
+        sender.send(number)
+    dynamic = client.receiver(None, dynamic=True)
+    name = dynamic.address.partition("@")[0]
+    dynamic.detach()
+    return len(preferred.drain()), broker.api.call("GET", "queues", name).status
+
+
+@probe("queued-pubsub-options", before=(True, None), after=(False, "quote"))
+def a_non_persistent_queued_subscriber(make):
+    program = QueuedProgram(make(), "prices")
+    listener = program.listen()
+    program.subscribe(b"MQPSRegOpts NonPers")
+    program.publish(b"<mcd><Type>quote</Type></mcd>")
+    return program.queue.receive().wire.durable, listener.receive().wire.subject
+
+
+@probe("tcp-keepalive", before=False, after=True)
+def an_accepted_connection_has_a_keepalive_timer(make):
+    broker = make()
+    broker.connect().round_trip()
+    established, no_timer, keepalive_timer = "01", "00", "02"
+    seen = []
+
+    def is_idle():
+        rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()]
+        seen[:] = [row[5][:2] for row in rows if row[1].endswith(f":{broker.amqp_port:04X}") and row[3] == established]
+        return seen in ([no_timer], [keepalive_timer])
+
+    eventually(is_idle)
+    return seen == [keepalive_timer]
+
+
+@probe("purge-prompt", before=0, after=1)
+def a_purge_on_a_terminal_that_answers_no(make):
+    broker = make()
+    broker.queues("jobs")
+    broker.connect().sender("jobs").send("job")
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
+        keys.write(b"n\n")
+        purge = [broker.program, "queue", "purge", "jobs", "--all", "--url", broker.api.root]
+        subprocess.run(purge, stdin=screen, stdout=screen, stderr=screen, timeout=60, check=False)
+    return broker.depth("jobs", "queues")
+
+
+def documented_rows():
+    """The name of each row, with the value from which its new behaviour applies."""
+    sections = re.findall(r"^## From \S+ to (\S+)\n([^#]*)", (ROOT / "docs/reference/compatibility.md").read_text(), re.MULTILINE)
+    return {row: since for since, table in sections for row in re.findall(r"^\| (\w+-[\w-]+) \|", table, re.MULTILINE)}
+
+
+def test_each_documented_behaviour_has_a_probe():
+    assert set(documented_rows()) == {row for row, *_ in PROBES.values()}
+
+
+@pytest.mark.parametrize("name", PROBES)
+@pytest.mark.parametrize("variant", ["released", "upgraded"] if "POSTROAD_BEFORE" in os.environ else ["0.2", "0.3", "0.4"])
+def test_a_behaviour_is_that_of_its_release(name, variant, make_broker):
+    is_configured = variant[0].isdigit()
+
+    def make(**options):
+        if is_configured:
+            return make_broker(broker=f'compatibility = "{variant}"', **options)
+        broker = make_broker(start=False, **options)
+        broker.program = BEFORE
+        broker.start()
+        if variant == "upgraded":
+            broker.program = BINARY
+            broker.restart("stop")
+        return broker
+
+    row, observe, before, after = PROBES[name]
+    version = variant if is_configured else BEFORE_VERSION
+    assert observe(make) == (after if version >= documented_rows()[row] else before)
