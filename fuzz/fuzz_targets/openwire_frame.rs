@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use postroad_openwire::{Frames, decode, decode_list, decode_map, encode_list, encode_map};
+use postroad_openwire::{Frames, decode, decode_list, decode_map, decode_version, encode_list, encode_map};
 
 const LIMIT: usize = 1 << 14;
 
@@ -21,6 +21,12 @@ fuzz_target!(|data: &[u8]| {
     }
     // Values are compared as bytes, since a NaN is not equal to itself.
     let data = Bytes::copy_from_slice(data);
+    if let Ok(Some(frame)) = decode_version(&mut data[..].into(), LIMIT, 9) {
+        let mut frames = Frames::default();
+        frames.set_version(9);
+        frames.push(&frame);
+        assert!(matches!(decode_version(&mut frames.take().flatten().collect(), usize::MAX, 9), Ok(Some(_))));
+    }
     if let Ok(written) = decode_map(&data).map(|entries| encode_map(&entries)) {
         assert_eq!(decode_map(&written).map(|entries| encode_map(&entries)), Ok(written));
     }

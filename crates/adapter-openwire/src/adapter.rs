@@ -37,7 +37,7 @@ pub struct AdapterConfig {
     pub dead_letter_queue: String,
     /// Clients may come without a user.
     pub anonymous: bool,
-    /// Within how many milliseconds a client must have sent its login; `None`: no limit.
+    /// Within how many milliseconds a client must have sent its first frame; `None`: no limit.
     pub open_timeout_ms: Option<u64>,
     /// The largest message taken, in bytes, also after it is inflated.
     pub max_message: usize,
@@ -97,7 +97,7 @@ pub struct Adapter {
     /// The handshake, if the peer is a broker, and the link once it runs.
     pub(crate) meeting: Option<Box<Meeting>>,
     pub(crate) link: Option<Box<Link>>,
-    /// Bytes of a neighbour's frame that are passed over, because it is too large.
+    /// Bytes to skip: the rest of a neighbour's frame that is too large, or of an outdated client's frame.
     skipping: usize,
 }
 
@@ -175,7 +175,9 @@ impl Adapter {
                 Ok(Progress::Done)
             }
             (Structure::ShutdownInfo(_), _) => self.on_shutdown(commands),
-            (Structure::BrokerInfo(info), _) => self.on_connector(info),
+            (Structure::BrokerInfo(info), _) => {
+                self.check_link_version().and_then(|()| self.on_connector(info))
+            }
             (Structure::ConnectionInfo(info), Stage::Greeted) => self.on_connection(info, commands),
             (Structure::RemoveInfo(_), Stage::Greeted) if self.peer.user.is_some() => Ok(Progress::Done),
             (other, Stage::Greeted) => {
@@ -334,8 +336,17 @@ impl ProtocolAdapter for Adapter {
             let skipped = self.skipping.min(bytes.len());
             bytes.advance(skipped);
             self.skipping -= skipped;
+            if self.stage == Stage::Outdated {
+                let Some(length) = self.refuse_outdated(bytes, commands) else { break };
+                self.skipping = length;
+                continue;
+            }
             let message = if self.peer.user.is_some() { self.config.max_message } else { 0 };
-            match postroad_openwire::decode(bytes, message.saturating_add(BESIDE_MESSAGE)) {
+            match postroad_openwire::decode_version(
+                bytes,
+                message.saturating_add(BESIDE_MESSAGE),
+                self.peer.version,
+            ) {
                 Ok(Some(frame)) => {
                     self.waiting.push_back(frame);
                     self.proceed(commands);
@@ -446,7 +457,7 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn note_life(&mut self, now_ms: u64) {
-        if self.peer.user.is_some() {
+        if self.peer.user.is_some() || (self.stage == Stage::Greeted && !self.is_call()) {
             self.beats.heard = now_ms;
         }
     }

@@ -17,6 +17,8 @@ const MAX_SILENCE_MS: u64 = 30_000;
 const MIN_SILENCE_MS: u64 = 300;
 /// Clients send no signs of life in the first milliseconds of a connection, so many at most.
 const FIRST_SILENCE_MS: u64 = 10_000;
+/// The oldest protocol version of a linked ActiveMQ broker.
+const MIN_LINK_VERSION: i32 = 10;
 /// Bytes of a client id.
 const MAX_CLIENT_ID: usize = 1_024;
 
@@ -25,6 +27,8 @@ const MAX_CLIENT_ID: usize = 1_024;
 pub(crate) enum Stage {
     /// The client has sent nothing.
     Fresh,
+    /// The client's version is too old. Its login will be refused with that reason.
+    Outdated,
     /// The version is agreed. A client may sign on: the first one, or another one after it.
     Greeted,
     /// Its login is looked at.
@@ -42,6 +46,8 @@ pub(crate) enum Stage {
 pub(crate) struct Peer {
     /// Its network address, for people.
     pub(crate) address: String,
+    /// The negotiated protocol version.
+    pub(crate) version: i32,
     /// The package of the exceptions that it understands.
     pub(crate) jms: &'static str,
     /// The user that its certificate names.
@@ -71,7 +77,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) fn at(address: String) -> Self {
-        Self { address, jms: "javax.jms", ..Self::default() }
+        Self { address, version: *VERSIONS.end(), jms: "javax.jms", ..Self::default() }
     }
 }
 
@@ -136,17 +142,53 @@ impl Adapter {
         } else if matches!(option("ProviderName"), Some(Primitive::String(name)) if name == "Postroad") {
             return Err(Fault::fatal(crate::link::IS_POSTROAD));
         }
-        if info.version < *VERSIONS.start() {
-            let (version, first, last) = (info.version, VERSIONS.start(), VERSIONS.end());
-            return Err(Fault::fatal(format_args!(
-                "the client speaks OpenWire {version}, and this broker {first} to {last}: use a newer client"
-            )));
-        }
-        if !self.is_call() {
+        self.peer.version = info.version.min(*VERSIONS.end());
+        self.out.set_version(self.peer.version);
+        if self.is_call() {
+            self.check_link_version()?;
+        } else if info.version < *VERSIONS.start() {
+            self.stage = Stage::Outdated;
+            return Ok(Progress::Done);
+        } else {
             self.introduce(self.config.broker.clone());
+            // A pooled connection logs in at its first use, which may be hours away. The server bounds their number.
+            self.expect_keepalives();
         }
         self.stage = Stage::Greeted;
         Ok(Progress::Done)
+    }
+
+    pub(crate) fn check_link_version(&self) -> Result<(), Fault> {
+        let version = self.peer.version;
+        if version >= MIN_LINK_VERSION {
+            return Ok(());
+        }
+        Err(Fault::fatal(format_args!(
+            "the other broker speaks OpenWire {version}, and a link needs {MIN_LINK_VERSION}: upgrade it to ActiveMQ 5.9 or later"
+        )))
+    }
+
+    /// Refuses the login of an outdated client. An error before that would reach its application as a bare `EOFException`.
+    ///
+    /// Only the frame header is read, which all versions share. Returns the length of the frame, if its header is complete.
+    pub(crate) fn refuse_outdated(&mut self, bytes: &[u8], commands: &mut Vec<Command>) -> Option<usize> {
+        const CONNECTION_INFO: u8 = 3;
+        let (length, rest) = bytes.split_first_chunk()?;
+        let (&kind, rest) = rest.split_first()?;
+        let command = i32::from_be_bytes(*rest.first_chunk()?);
+        if kind == CONNECTION_INFO {
+            self.fail(Reply(Some(command)), &self.outdated(), commands);
+        }
+        Some((u32::from_be_bytes(*length) as usize).saturating_add(length.len()))
+    }
+
+    fn outdated(&self) -> Fault {
+        Fault::fatal(format_args!(
+            "the client speaks OpenWire {}, and this broker {} to {}: use a newer client",
+            self.peer.version,
+            VERSIONS.start(),
+            VERSIONS.end()
+        ))
     }
 
     pub(crate) fn offer_format(&mut self) {
@@ -212,6 +254,11 @@ impl Adapter {
 
     pub(crate) fn note_login(&mut self, user: String) {
         self.peer.user = Some(user);
+        self.expect_keepalives();
+    }
+
+    /// Replaces the login timeout with the negotiated inactivity timeout.
+    fn expect_keepalives(&mut self) {
         self.beats.heard = self.now_ms;
         self.beats.patience = self.beats.agreed.map(|agreed| agreed + FIRST_SILENCE_MS);
     }
@@ -293,9 +340,8 @@ impl Adapter {
                 Stage::LoggingIn | Stage::SigningOn => None,
                 _ if self.link.is_some() => Some("ActiveMQ was silent for longer than was agreed"),
                 _ if self.is_call() => Some("the server there did not answer in time"),
-                _ if self.peer.user.is_none() => {
-                    Some("the client did not log in within login_timeout: start its connection sooner")
-                }
+                Stage::Fresh => Some("the client did not send WireFormatInfo within login_timeout"),
+                Stage::Outdated => return self.fail(Reply(None), &self.outdated(), commands),
                 _ => Some("the client was silent for longer than was agreed"),
             };
             if let Some(text) = text {

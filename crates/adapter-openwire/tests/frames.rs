@@ -289,7 +289,8 @@ fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
         assert_eq!(world.contents("q"), [1]);
     }
     for (frames, reason) in [
-        (vec![format(9)], "speaks OpenWire 9"),
+        (vec![format(8), KeepAliveInfo::default().into(), login()], "speaks OpenWire 8"),
+        (vec![format(9), BrokerInfo::default().into()], "a link needs 10"),
         (vec![login()], "the first frame"),
         (vec![format(12), send(message("q", 1))], "before the login"),
     ] {
@@ -405,6 +406,20 @@ fn the_broker_shows_that_it_lives_and_gives_up_a_silent_client() {
     assert_eq!(times, (1..=13).map(|seconds| seconds * 1_000).collect::<Vec<_>>());
     let answers = world.say(&[]);
     assert!(answers[..12] == ["KeepAliveInfo"; 12] && answers[12].contains("silent"), "{answers:?}");
+}
+
+#[test]
+fn a_connection_without_a_login_stays_while_it_sends_keepalives() {
+    let mut world = World::new();
+    world.replace();
+    world.say(&[format(12)]);
+    for now in (2_000..100_000).step_by(1_000) {
+        world.adapter.input(now, &mut written(&[KeepAliveInfo::default().into()]), &mut Vec::new());
+        world.adapter.deadline(now, &mut Vec::new());
+    }
+    assert!(world.say(&[]).iter().all(|answer| answer == "KeepAliveInfo"));
+    world.adapter.deadline(200_000, &mut Vec::new());
+    assert!(world.say(&[])[0].contains("silent") && world.adapter.is_closed());
 }
 
 fn topic(name: &str) -> Option<Destination> {

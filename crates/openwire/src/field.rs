@@ -1,6 +1,6 @@
 //! The kinds of fields that structures consist of. Numbers are big-endian; all else begins with a byte that is 0 for null.
 
-use crate::{DecodeError, MAX_DEPTH, text};
+use crate::{DecodeError, MAX_DEPTH, VERSIONS, text};
 use bytes::Bytes;
 
 /// Bytes that are being read.
@@ -10,11 +10,13 @@ pub(crate) struct Reader<'a> {
     depth: u8,
     /// Values that may still be made. Each takes more memory than it has bytes.
     values: usize,
+    /// The protocol version, which decides the fields of a structure.
+    pub(crate) version: i32,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(whole: &'a Bytes, values: usize) -> Self {
-        Self { whole, rest: whole, depth: 0, values }
+        Self { whole, rest: whole, depth: 0, values, version: *VERSIONS.end() }
     }
 
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
@@ -72,6 +74,11 @@ impl<'a> Reader<'a> {
 pub(crate) trait Sink {
     fn put(&mut self, bytes: &[u8]);
 
+    /// The protocol version, which decides the fields of a structure.
+    fn version(&self) -> i32 {
+        *VERSIONS.end()
+    }
+
     /// Bytes that need not be copied.
     fn share(&mut self, bytes: &Bytes) {
         self.put(bytes);
@@ -89,10 +96,19 @@ pub(crate) trait Sink {
     }
 }
 
-/// Counts.
-impl Sink for usize {
+/// Measures a structure without writing it.
+pub(crate) struct Counter {
+    pub(crate) bytes: usize,
+    pub(crate) version: i32,
+}
+
+impl Sink for Counter {
     fn put(&mut self, bytes: &[u8]) {
-        *self += bytes.len();
+        self.bytes += bytes.len();
+    }
+
+    fn version(&self) -> i32 {
+        self.version
     }
 }
 

@@ -1,7 +1,7 @@
 //! Frames: a structure behind its length.
 
-use crate::field::{Field, Reader, Sink};
-use crate::{DecodeError, Structure};
+use crate::field::{Counter, Field, Reader, Sink};
+use crate::{DecodeError, Structure, VERSIONS};
 use bytes::{Buf, Bytes, BytesMut};
 
 /// Structures in one frame. A message has about ten.
@@ -16,6 +16,18 @@ const SHARE_FROM: usize = 2_048;
 /// # Errors
 /// When the bytes are no frame. A length beyond the limit is refused at once.
 pub fn decode(bytes: &mut BytesMut, limit: usize) -> Result<Option<Structure>, DecodeError> {
+    decode_version(bytes, limit, *VERSIONS.end())
+}
+
+/// As [`decode`], for a peer that has negotiated one of [`VERSIONS`].
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_version(
+    bytes: &mut BytesMut,
+    limit: usize,
+    version: i32,
+) -> Result<Option<Structure>, DecodeError> {
     let Some((length, behind)) = bytes.split_first_chunk() else { return Ok(None) };
     let size = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
     if size > limit {
@@ -29,6 +41,7 @@ pub fn decode(bytes: &mut BytesMut, limit: usize) -> Result<Option<Structure>, D
     let is_list = frame.first() == Some(&SUBSCRIPTIONS);
     let mut reader =
         Reader::new(&frame, if is_list { MAX_STRUCTURES.max(size / 16) } else { MAX_STRUCTURES });
+    reader.version = version;
     let structure = reader.read()?;
     reader.finish()?;
     Ok(Some(structure))
@@ -39,13 +52,25 @@ pub fn decode(bytes: &mut BytesMut, limit: usize) -> Result<Option<Structure>, D
 pub struct Frames {
     chunks: Vec<Bytes>,
     tail: BytesMut,
+    /// `None` means the newest.
+    version: Option<i32>,
 }
 
 impl Frames {
+    /// Writes all later frames in this protocol version.
+    pub const fn set_version(&mut self, version: i32) {
+        self.version = Some(version);
+    }
+
+    fn measure(&self, structure: &Structure) -> usize {
+        let mut counter = Counter { bytes: 0, version: self.version() };
+        structure.write(&mut counter);
+        counter.bytes
+    }
+
     /// Adds a frame, unless it has more than `limit` bytes behind its length; whether it was added.
     pub fn push_within(&mut self, structure: &Structure, limit: usize) -> bool {
-        let mut size = 0;
-        structure.write(&mut size);
+        let size = self.measure(structure);
         if size <= limit {
             self.put_length(size);
             structure.write(self);
@@ -55,8 +80,7 @@ impl Frames {
 
     /// Adds a frame; its bytes.
     pub fn push(&mut self, structure: &Structure) -> usize {
-        let mut size = 0;
-        structure.write(&mut size);
+        let size = self.measure(structure);
         self.put_length(size);
         structure.write(self);
         size + size_of::<u32>()
@@ -70,12 +94,17 @@ impl Frames {
 
     /// Takes all bytes, in their order.
     pub fn take(&mut self) -> impl Iterator<Item = Bytes> + use<> {
-        let Self { chunks, tail } = std::mem::take(self);
+        let chunks = std::mem::take(&mut self.chunks);
+        let tail = std::mem::take(&mut self.tail);
         chunks.into_iter().chain([tail.freeze()]).filter(|chunk| !chunk.is_empty())
     }
 }
 
 impl Sink for Frames {
+    fn version(&self) -> i32 {
+        self.version.unwrap_or(*VERSIONS.end())
+    }
+
     fn put(&mut self, bytes: &[u8]) {
         self.tail.extend_from_slice(bytes);
     }

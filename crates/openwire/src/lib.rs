@@ -1,4 +1,4 @@
-//! OpenWire, the protocol of ActiveMQ's clients, in versions 10 to 12: frames to values, and back.
+//! OpenWire, the protocol of ActiveMQ's clients, in versions 9 to 12: frames to values, and back.
 //!
 //! **What it is.** A pure codec for the loose encoding without a cache, which a client uses when the broker offers no other. A frame
 //! is a length, a type byte, and the fields of a [`Structure`] in a fixed order. [`decode`] takes a frame from the beginning of what was
@@ -17,12 +17,12 @@ mod structure;
 mod tests;
 pub mod text;
 
-pub use frame::{Frames, decode};
+pub use frame::{Frames, decode, decode_version};
 pub use primitive::{MAX_VALUES, Primitive, decode_list, decode_map, encode_list, encode_map};
 pub use structure::*;
 
 /// The versions whose commands have the layout of this crate.
-pub const VERSIONS: std::ops::RangeInclusive<i32> = 10..=12;
+pub const VERSIONS: std::ops::RangeInclusive<i32> = 9..=12;
 /// How deep structures, and maps and lists, may lie in each other.
 pub const MAX_DEPTH: u8 = 16;
 

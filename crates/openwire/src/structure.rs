@@ -8,9 +8,19 @@ use crate::field::{Field, Reader, Sink};
 use bytes::Bytes;
 use std::fmt;
 
-/// Defines a struct whose fields are read and written in their order.
+/// Evaluates `$present`, unless the field is newer than the protocol version.
+macro_rules! versioned {
+    ($version:expr, $present:expr) => {
+        $present
+    };
+    ($version:expr, $present:expr, $since:literal) => {
+        if $version >= $since { $present } else { Default::default() }
+    };
+}
+
+/// Defines a struct whose fields are read and written in their order. `=> N` marks a field that version N added.
 macro_rules! layout {
-    ($(#[$meta:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $kind:ty,)* }) => {
+    ($(#[$meta:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $kind:ty $(=> $since:literal)?,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct $name {
@@ -19,11 +29,11 @@ macro_rules! layout {
 
         impl $name {
             fn read_fields(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-                Ok(Self { $($field: reader.read()?,)* })
+                Ok(Self { $($field: versioned!(reader.version, reader.read()? $(, $since)?),)* })
             }
 
             fn write_fields(&self, out: &mut impl Sink) {
-                $(self.$field.write(out);)*
+                $(versioned!(out.version(), self.$field.write(out) $(, $since)?);)*
             }
         }
     };
@@ -162,7 +172,7 @@ parts! {
         cluster: Option<Vec<BrokerId>>,
         broker_in_time: i64,
         broker_out_time: i64,
-        first_of_group: bool,
+        first_of_group: bool => 10,
     }
 }
 
@@ -227,7 +237,7 @@ structures! {
         pending_limit: i32,
         dispatch_async: bool,
         selector: Option<String>,
-        client_id: Option<String>,
+        client_id: Option<String> => 10,
         subscription: Option<String>,
         no_local: bool,
         exclusive: bool,
@@ -415,7 +425,7 @@ structures! {
     /// The identity of a message is its producer and its number there.
     110 MessageId {
         /// The text that programs are shown instead.
-        text: Option<String>,
+        text: Option<String> => 10,
         producer: Option<ProducerId>,
         sequence: i64,
         /// A number that the broker chooses, and acknowledgements repeat.
