@@ -11,6 +11,7 @@ use crate::ingest;
 use crate::ingest::client::{Sender, Sent};
 use crate::scheduler::Task;
 use crate::store::Store;
+use crate::store::temporary::TEMPORARY;
 use crate::transaction::{Enlisted, MAX_TOGETHER, Put, Taken, Transaction, rolled_back};
 use postroad_engine_api::CompositeSend;
 use postroad_model::address::Options;
@@ -97,7 +98,7 @@ impl<'a> Coordinator<'a> {
         &mut self,
         key: ProducerKey,
         tag: u64,
-        copies: impl IntoIterator<Item = Incoming>,
+        copies: impl IntoIterator<Item = Incoming, IntoIter: ExactSizeIterator>,
         settled: bool,
         txn: TxnNo,
     ) {
@@ -110,8 +111,14 @@ impl<'a> Coordinator<'a> {
         if let Err(refusal) = &moved {
             self.spoil(conn, txn, refusal.clone());
         }
+        let mut copies = copies.into_iter();
+        let is_composite = copies.len() > 1;
         let put = |message| self.put(conn, txn, placed.clone(), options.clone(), message);
-        match moved.and_then(|()| copies.into_iter().try_for_each(put)) {
+        let result = moved.and_then(|()| copies.try_for_each(put));
+        if is_composite {
+            self.require_all_copies(conn, txn, &result);
+        }
+        match result {
             // The client hears of a refusal when it commits.
             Ok(()) | Err(_) if settled && self.knows(conn, txn) => {}
             Err(refusal) if settled => {
@@ -141,6 +148,7 @@ impl<'a> Coordinator<'a> {
             (self.engine.storage().work.step_done(), &self.engine.broker.clients.conns[&conn].client);
         let result = self.engine.transactions.begin((conn, link), client, now).and_then(|txn| {
             let put = copies.try_for_each(|copy| self.put(conn, txn, None, Options::default(), copy));
+            self.require_all_copies(conn, txn, &put);
             // A refused copy has spoilt the transaction, so the commit undoes it.
             let committed = self.engine.transactions.take(conn, txn).and_then(|whole| self.commit(whole));
             put.and(committed)
@@ -157,11 +165,20 @@ impl<'a> Coordinator<'a> {
         self.engine.broker.replenish(key, after);
     }
 
+    /// A composite send stops at its first refused copy, so even a late reply among them must prevent the commit.
+    fn require_all_copies(&mut self, conn: ConnId, txn: TxnNo, result: &Result<(), Refusal>) {
+        if let Err(refusal) = result
+            && is_late_reply(refusal)
+        {
+            self.spoil(conn, txn, refusal.clone());
+        }
+    }
+
     fn knows(&self, conn: ConnId, txn: TxnNo) -> bool {
         self.engine.transactions.open.get(&txn).is_some_and(|transaction| transaction.conn == conn)
     }
 
-    /// A message that is refused keeps its transaction from being committed (TX-3).
+    /// A message that is refused keeps its transaction from being committed, unless it is a late reply (TX-3).
     fn put(
         &mut self,
         conn: ConnId,
@@ -196,6 +213,7 @@ impl<'a> Coordinator<'a> {
                 }
                 Ok(())
             }
+            Err(refusal) if is_late_reply(&refusal) => Err(refusal),
             Err(refusal) => {
                 self.spoil(conn, txn, refusal.clone());
                 Err(refusal)
@@ -425,7 +443,8 @@ impl<'a> Coordinator<'a> {
     }
 
     /// Makes all of a transaction true, in one step; or none of it. Gives the step that stored the messages which it repeats.
-    fn commit(&mut self, transaction: Transaction) -> Result<Step, Refusal> {
+    fn commit(&mut self, mut transaction: Transaction) -> Result<Step, Refusal> {
+        self.drop_late_replies(&mut transaction);
         if let Err(reason) = self.check(&transaction) {
             self.undo(transaction, Return::Failed);
             return Err(rolled_back(&reason));
@@ -460,12 +479,23 @@ impl<'a> Coordinator<'a> {
         store.filter(|store| !store.deleted && store.was_identity(put.uid))
     }
 
+    /// Whether a message went to a temporary destination that has been deleted since.
+    fn has_lost_requester(&self, put: &Put) -> bool {
+        put.name.starts_with(TEMPORARY) && self.store_of(put).is_none()
+    }
+
+    /// Drops the messages that would have been deleted with their temporary destination, had the commit come sooner (TX-3).
+    pub(super) fn drop_late_replies(&mut self, transaction: &mut Transaction) {
+        let late = transaction.puts.extract_if(.., |put| self.has_lost_requester(put)).collect();
+        self.forget_puts(late);
+    }
+
     /// Whether all of a transaction can become true (TX-3). An event that is gone needs no outcome any more.
     fn check(&self, transaction: &Transaction) -> Result<(), Refusal> {
         if let Some(reason) = &transaction.failed {
             return Err(reason.clone());
         }
-        for put in &transaction.puts {
+        for put in transaction.puts.iter().filter(|put| !self.has_lost_requester(put)) {
             let store = self.store_of(put).ok_or_else(|| gone(&put.name))?;
             if put.admitted.is_durable(store) {
                 self.engine.state().check_disk(&store.name)?;
@@ -501,6 +531,12 @@ impl<'a> Coordinator<'a> {
         }
         earlier
     }
+}
+
+/// Whether a send was refused because its temporary queue or topic no longer exists.
+fn is_late_reply(refusal: &Refusal) -> bool {
+    refusal.code == Code::TempGone
+        || (refusal.code == Code::ChannelNotFound && refusal.object.starts_with(TEMPORARY))
 }
 
 fn gone(store: &str) -> Refusal {

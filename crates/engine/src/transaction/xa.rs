@@ -231,6 +231,7 @@ impl Coordinator<'_> {
             }
         }
         let mut held = Held { transaction: whole.ok_or_else(|| unknown(xid))?, askers };
+        self.drop_late_replies(&mut held.transaction);
         match held.transaction.failed.take() {
             None => Ok(held),
             Some(reason) => {
