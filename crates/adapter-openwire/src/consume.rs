@@ -255,6 +255,7 @@ impl Adapter {
             priority: info.priority.into(),
             exclusive: info.exclusive,
             holds_many: true,
+            prefetch: u32::try_from(info.prefetch).unwrap_or(0),
             virtual_topic: virtual_topic(destination)
                 .filter(|_| !is_queue_pattern(destination))
                 .map(str::to_owned),

@@ -221,6 +221,8 @@ pub struct ConsumerSpec {
     pub exclusive: bool,
     /// The client acknowledges seldom. It may hold as many deliveries as a transaction takes, whatever `max_window` says (OW-5).
     pub holds_many: bool,
+    /// The prefetch that the client has declared, or 0. `max_pending` counts beyond it (LIM-2).
+    pub prefetch: u32,
     /// The queue is to get the publications of this topic from now on, if nothing fills it yet (OW-14).
     pub virtual_topic: Option<String>,
     /// The client's name for the consumer, for advisories (OW-20).
@@ -267,6 +269,7 @@ impl ConsumerSpec {
             priority: 0,
             exclusive: false,
             holds_many: false,
+            prefetch: 0,
             virtual_topic: None,
             label: None,
         }

@@ -485,6 +485,7 @@ impl Broker {
         let mut consumer = Consumer::new(conn, link, store, source);
         consumer.filter = own_filter;
         consumer.presettled = spec.presettled;
+        consumer.prefetch = spec.prefetch;
         consumer.own_window = if spec.holds_many { MANY_HELD } else { 0 };
         let key = self.insert_consumer(consumer, spec.priority);
         if let Some(turn) = self.clients.consumers[key].turn.filter(|_| spec.exclusive) {

@@ -65,6 +65,8 @@ pub(crate) struct Consumer {
     pub limit: u64,
     /// Deliveries that it may hold, if `max_window` is less.
     pub own_window: u32,
+    /// The prefetch that its client has declared; 0 if only its credit is known.
+    pub prefetch: u32,
     /// Deliveries sent.
     pub sent: u64,
     /// True if it wants to hear when nothing more can be sent.
@@ -110,6 +112,7 @@ impl Consumer {
             listed_open: false,
             limit: 0,
             own_window: 0,
+            prefetch: 0,
             sent: 0,
             drain: false,
             presettled: false,
@@ -135,6 +138,15 @@ impl Consumer {
             return credit;
         }
         credit.min(u64::from(max_window.max(self.own_window)).saturating_sub(self.open.count))
+    }
+
+    /// Further deliveries that the client has asked for, whether or not its connection takes them now.
+    #[must_use]
+    pub(crate) fn free_prefetch(&self, max_window: u32) -> u64 {
+        // Adapters renew credit in batches, so it may lag behind the prefetch.
+        let credit = self.limit.saturating_sub(self.sent);
+        let wanted = credit.max(u64::from(self.prefetch).saturating_sub(self.open.count));
+        wanted.min(u64::from(max_window.max(self.own_window)).saturating_sub(self.open.count))
     }
 
     /// Deliveries without outcome.

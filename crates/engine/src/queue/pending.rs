@@ -2,7 +2,6 @@
 
 use crate::broker::Broker;
 use crate::channel::fanout::FIRST_ID;
-use crate::state::State;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_record::{Record, Removal};
 
@@ -12,9 +11,9 @@ pub(crate) const PRIVATE: &str = "$sub/";
 const DROPPED_PER_TASK: usize = 256;
 
 impl Broker {
-    /// Drops what waits above `max_pending` in a queue whose consumer takes no more; whether there is more to do.
+    /// Drops what waits beyond the prefetch and `max_pending` in a queue whose consumer takes no more; whether there is more to do.
     pub(super) fn drop_pending(&mut self, key: StoreKey) -> bool {
-        let Some((object, ids)) = above_limit(&self.storage.state, key) else { return false };
+        let Some((object, ids)) = above_limit(self, key) else { return false };
         let subscription = &self.storage.state.objects[&object];
         let (before, dropped) = (subscription.skipped, subscription.skipped + ids.len() as u64);
         if before.checked_ilog10() != dropped.checked_ilog10() {
@@ -38,18 +37,23 @@ impl Broker {
 
 /// The subscription of a queue that has too many ready publications, and the oldest of them. The retained ones with which it begins
 /// neither count nor go.
-fn above_limit(state: &State, key: StoreKey) -> Option<(ObjectKey, Vec<EventId>)> {
+fn above_limit(broker: &Broker, key: StoreKey) -> Option<(ObjectKey, Vec<EventId>)> {
+    let state = &broker.storage.state;
     let limit = Some(state.settings.max_pending).filter(|limit| *limit > 0)?;
     let store = state.store(key)?;
     let ready = Some(&store.queue()?.ready).filter(|ready| ready.len() > limit.into())?;
     let object = state.objects.get(&store.backlog_of?)?;
     let is_private = !object.settings.persistent && object.name.starts_with(PRIVATE);
     let oldest = ready.oldest().filter(|_| is_private)?;
+    // Dispatch also pauses while the socket is busy. What the consumer has asked for is not pending.
+    let consumer = store.queue()?.rings.all().next().and_then(|key| broker.clients.consumers.get(key));
+    let limit =
+        u64::from(limit) + consumer.map_or(0, |consumer| consumer.free_prefetch(state.settings.max_window));
     // The queue of a subscription has one priority.
     let live = || ready.from(0, oldest.max(FIRST_ID));
     let excess = match oldest < FIRST_ID {
-        true => live().skip(limit as usize).take(DROPPED_PER_TASK).count(),
-        false => usize::try_from(ready.len() - u64::from(limit)).ok()?,
+        true => live().skip(usize::try_from(limit).ok()?).take(DROPPED_PER_TASK).count(),
+        false => usize::try_from(ready.len().saturating_sub(limit)).ok()?,
     };
     (excess > 0).then(|| (object.key, live().take(excess.min(DROPPED_PER_TASK)).collect()))
 }
