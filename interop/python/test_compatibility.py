@@ -15,6 +15,8 @@ import pytest
 
 from harness import eventually, symbol
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
+from harness.openwire import echo_text
+from harness.ports import free_ports
 from harness.sites import YEAR_2100
 from harness.stomp import Program
 from test_queued_publications import Program as QueuedProgram
@@ -209,6 +211,25 @@ def a_purge_on_a_terminal_that_answers_no(make):
     return broker.depth("jobs", "queues")
 
 
+@probe("ttl-after-delay", before=0, after=50)
+def the_shift_of_a_delayed_messages_expiry_time(make):
+    broker = make()
+    broker.queues("later")
+    program = Program(broker)
+    expires = 4_000_000_000_000
+    program.send("/queue/later", "reminder", expires=str(expires), AMQ_SCHEDULED_DELAY="50")
+    program.subscribe("/queue/later")
+    return int(program.receive().headers["expires"]) - expires
+
+
+@probe("openwire-text-bytes", before=False, after=True)
+def standard_utf8_keeps_its_bytes(make):
+    (port,) = free_ports(1)
+    make(config=f'[[listener]]\nprotocol = "openwire"\naddress = "127.0.0.1:{port}"\n').queues("chat")
+    text = "\N{GRINNING FACE}".encode()
+    return text in echo_text(port, "chat", text)
+
+
 def documented_rows():
     """The name of each row, with the value from which its new behaviour applies."""
     sections = re.findall(r"^## From \S+ to (\S+)\n([^#]*)", (ROOT / "docs/reference/compatibility.md").read_text(), re.MULTILINE)
@@ -219,7 +240,12 @@ def test_each_documented_behaviour_has_a_probe():
     assert set(documented_rows()) == {row for row, *_ in PROBES.values()}
 
 
-@pytest.mark.parametrize("name", PROBES)
+def is_available(row):
+    """Release 0.2 has no OpenWire."""
+    return not (row.startswith("openwire-") and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
+
+
+@pytest.mark.parametrize("name", [name for name, (row, *_) in PROBES.items() if is_available(row)])
 @pytest.mark.parametrize("variant", ["released", "upgraded"] if "POSTROAD_BEFORE" in os.environ else ["0.2", "0.3", "0.4"])
 def test_a_behaviour_is_that_of_its_release(name, variant, make_broker):
     is_configured = variant[0].isdigit()

@@ -12,6 +12,7 @@ use crate::wildcard::is_passed_over;
 use bytes::{Buf, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo};
+use postroad_model::compatibility::Compatibility;
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{
@@ -43,6 +44,8 @@ pub struct AdapterConfig {
     pub max_message: usize,
     /// Memory for frames that have come in part.
     pub unfinished: Arc<Budget>,
+    /// The release whose behaviour clients get.
+    pub compatibility: Compatibility,
 }
 
 /// The number of a command whose client waits for a response; `None` if it does not.

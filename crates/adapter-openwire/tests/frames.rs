@@ -35,6 +35,7 @@ fn adapter(conn: u64) -> Adapter {
         broker: "A".into(),
         dead_letter_queue: "DLQ".into(),
         anonymous: true,
+        compatibility: postroad_model::compatibility::Compatibility::NEWEST,
         open_timeout_ms: Some(10_000),
         max_message: MAX_MESSAGE,
         unfinished: Budget::new(4 << 20),
@@ -479,6 +480,22 @@ fn a_send_to_a_composite_destination_has_the_error_of_its_refused_part() {
         assert_eq!(world.say(&[send(message(to, sequence))]), alone);
     }
     assert!(world.contents("q").is_empty());
+}
+
+#[test]
+fn properties_keep_their_encoding_whatever_that_of_the_body_is() {
+    let forms = [Primitive::String("\0😀".into()), Primitive::Garbled("\0😀".into())];
+    let maps = forms
+        .map(|text| encode_map(&[("a".into(), text.clone()), ("b".into(), Primitive::List(vec![text]))]));
+    for (properties, body) in [(0, 1), (1, 0)] {
+        let mut world = World::new();
+        let properties = Some(maps[properties].clone());
+        let sent = Message { properties, content: Some(maps[body].clone().into()), ..message("q", 1) };
+        world
+            .say(&[Structure::Message(MessageKind::Map, Box::new(sent.clone())), consumer(1, "q", 1).into()]);
+        assert_eq!(world.delivered[0].properties, sent.properties);
+        assert_eq!(world.delivered[0].content, sent.content);
+    }
 }
 
 proptest! {

@@ -269,6 +269,7 @@ impl Adapter {
             prefetch: dialect::prefetch(frame, options)?,
             durable: spec.durable.clone(),
         };
+        spec.prefetch = u32::try_from(subscription.prefetch).unwrap_or(u32::MAX);
         Ok((subscription, spec))
     }
 

@@ -1,18 +1,29 @@
 //! The properties of an event that selectors see: those of the message as it was published, read where it lies
 //! (FIL-3), and those of a dead letter's header (DLQ-3).
 
+use crate::store::temporary::TEMPORARY;
 use postroad_amqp_codec::message::{ValueRef, find_in_map};
 use postroad_model::message::{Message, UNTYPED};
 use postroad_record::{DeadLetter, HeaderValue, StoredEvent};
 use postroad_selector::{LIKE_WEIGHT, Properties, Value};
+use std::cell::OnceCell;
 
 /// An event and its message.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct View<'a> {
     /// The message.
     pub message: &'a Message,
     /// The broker's facts.
     pub event: &'a StoredEvent,
+    /// Built when a selector first asks for one of them.
+    derived: OnceCell<Box<Derived>>,
+}
+
+/// Values that are not stored in the form that selectors compare.
+#[derive(Debug)]
+struct Derived {
+    destination: Option<String>,
+    failure_cause: Option<String>,
 }
 
 impl Properties for View<'_> {
@@ -26,6 +37,10 @@ impl Properties for View<'_> {
             "JMSType" => value(self.message.subject()),
             "JMSTimestamp" => value(self.message.creation_time()),
             "JMSXGroupID" => value(self.message.group_id()),
+            "JMSDestination" => self.derived().destination.as_deref().map_or(Value::Null, Value::Text),
+            "dlqDeliveryFailureCause" if self.dead().is_some() => {
+                self.derived().failure_cause.as_deref().map_or(Value::Null, Value::Text)
+            }
             _ => self.dead_letter(identifier).unwrap_or_else(|| {
                 match self.message.application_property(identifier) {
                     None => self.field(identifier),
@@ -36,11 +51,61 @@ impl Properties for View<'_> {
     }
 
     fn converts_texts(&self) -> bool {
-        self.message.annotations().is_some_and(|all| find_in_map(all, UNTYPED).is_some())
+        self.annotation(UNTYPED).is_some()
     }
 }
 
-impl View<'_> {
+impl<'a> View<'a> {
+    pub(crate) const fn new(message: &'a Message, event: &'a StoredEvent) -> Self {
+        Self { message, event, derived: OnceCell::new() }
+    }
+
+    fn dead(&self) -> Option<&DeadLetter> {
+        self.event.extra.as_ref()?.dead.as_deref()
+    }
+
+    #[cold]
+    fn derived(&self) -> &Derived {
+        self.derived.get_or_init(|| {
+            Box::new(Derived {
+                destination: self.destination(),
+                failure_cause: self.dead().map(DeadLetter::failure_cause),
+            })
+        })
+    }
+
+    /// `JMSDestination` as ActiveMQ prints it: where the message was sent, or the queue in which it became a dead letter.
+    fn destination(&self) -> Option<String> {
+        let to = self.message.to();
+        let topic = self.event.extra.as_ref().and_then(|extra| extra.topic.as_deref());
+        if let Some(dead) = self.dead() {
+            // Names with `$` are the broker's own stores, which the sender never named.
+            if dead.named_object.is_none()
+                && !dead.dest.starts_with('$')
+                && topic.or(to) != Some(dead.dest.as_str())
+            {
+                return Some(format!("queue://{}", dead.dest));
+            }
+        } else if let Some(composite) = self.annotation("x-opt-openwire-composite") {
+            return composite.as_str().map(str::to_owned);
+        }
+        let name = topic.or(to)?;
+        if name.starts_with("queue://") || name.starts_with("topic://") {
+            return Some(name.to_owned());
+        }
+        let is_topic =
+            topic.is_some() || matches!(self.annotation("x-opt-jms-dest"), Some(ValueRef::Int(1 | 3)));
+        let kind = if is_topic { "topic" } else { "queue" };
+        Some(match name.strip_prefix(TEMPORARY) {
+            Some(name) => format!("temp-{kind}://{name}"),
+            None => format!("{kind}://{name}"),
+        })
+    }
+
+    fn annotation(&self, name: &str) -> Option<ValueRef<'_>> {
+        find_in_map(self.message.annotations()?, name)
+    }
+
     /// The cost of an evaluation with this weight, in bytes: as if a LIKE read every byte.
     pub(crate) fn cost(&self, weight: impl Into<u64>) -> u64 {
         weight.into().saturating_mul(self.bytes()) / u64::from(LIKE_WEIGHT)
@@ -69,6 +134,10 @@ impl View<'_> {
             "AMQGroupID" => self.property("JMSXGroupID"),
             "AMQDurable" => Value::Text(if self.event.durable { "DURABLE" } else { "NON_DURABLE" }),
             "AMQExpiration" => value(Some(ValueRef::Uint(self.event.expires))),
+            "originalExpiration" => value(self.dead().map(|dead| ValueRef::Uint(dead.expires))),
+            "originalDeliveryMode" if self.dead().is_some() && !self.event.durable => {
+                Value::Text("NON_PERSISTENT")
+            }
             _ => Value::Null,
         }
     }
@@ -78,7 +147,7 @@ impl View<'_> {
         if !identifier.starts_with(DeadLetter::PROPERTY_PREFIX) {
             return None;
         }
-        let dead = self.event.extra.as_ref()?.dead.as_ref()?;
+        let dead = self.dead()?;
         if identifier == "postroad_dl_reply_to" {
             return Some(self.message.reply_to().map_or(Value::Null, Value::Text));
         }

@@ -162,4 +162,12 @@ behaviours! {
         before: "`queue purge` and `channel purge` never ask for confirmation.",
         after: "`queue purge` and `channel purge` ask for confirmation on a terminal, unless `--yes` is given.",
     }
+    TtlAfterDelay("ttl-after-delay", V0_4, Scope::AllListeners) {
+        before: "The time to live of a delayed message counts from the send.",
+        after: "The time to live counts from the end of `AMQ_SCHEDULED_DELAY` or `x-opt-delivery-delay`, as in ActiveMQ.",
+    }
+    OpenWireTextBytes("openwire-text-bytes", V0_4, Scope::Listeners(&["openwire"])) {
+        before: "OpenWire consumers get all strings in Java's modified UTF-8. The C++ client then reads an emoji as invalid UTF-8.",
+        after: "Strings from OpenWire producers keep their bytes, as in ActiveMQ. ActiveMQ's Java client can't read an emoji of the C++ client.",
+    }
 }

@@ -200,6 +200,12 @@ impl Message {
         self.properties()?.correlation_id()
     }
 
+    /// `to`.
+    #[must_use]
+    pub fn to(&self) -> Option<&str> {
+        self.properties()?.to()
+    }
+
     /// `reply-to`.
     #[must_use]
     pub fn reply_to(&self) -> Option<&str> {
@@ -451,6 +457,28 @@ impl Incoming {
     /// `BAD_MESSAGE`.
     pub fn check_first_part(first: &[u8]) -> Result<(), Refusal> {
         Sections::scan_head(first).map(|_| ()).map_err(bad_message)
+    }
+
+    /// Makes the time to live count from the end of a delay (QU-9). Clients check the expiry time in the message, so that moves too,
+    /// and the timestamp with it.
+    ///
+    /// # Errors
+    /// `BAD_MESSAGE` if the properties section does not decode.
+    #[cold]
+    pub fn postpone_expiry(&mut self, delay_ms: u64, now: u64) -> Result<(), Refusal> {
+        let absolute = self.absolute_expiry.filter(|&at| at > 0);
+        if absolute.is_some() {
+            let postpone = |properties: &mut Properties| {
+                for time in properties.absolute_expiry_time.iter_mut().chain(&mut properties.creation_time) {
+                    time.0 = time.0.saturating_add_unsigned(delay_ms);
+                }
+            };
+            self.message = self.message.with_properties(0, postpone).map_err(bad_message)?;
+        }
+        let relative = self.ttl_ms.take().filter(|&ms| ms > 0).map(|ms| now.saturating_add(ms.into()));
+        self.absolute_expiry =
+            absolute.into_iter().chain(relative).min().map(|at| at.saturating_add(delay_ms));
+        Ok(())
     }
 
     /// `trusted` senders may set annotations that are the broker's.

@@ -12,11 +12,13 @@ pub(crate) struct Reader<'a> {
     values: usize,
     /// The protocol version, which decides the fields of a structure.
     pub(crate) version: i32,
+    /// A string value was in standard UTF-8, and Java would have written other bytes.
+    pub(crate) has_standard_utf8: bool,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(whole: &'a Bytes, values: usize) -> Self {
-        Self { whole, rest: whole, depth: 0, values, version: *VERSIONS.end() }
+        Self { whole, rest: whole, depth: 0, values, version: *VERSIONS.end(), has_standard_utf8: false }
     }
 
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {

@@ -18,7 +18,7 @@ mod tests;
 pub mod text;
 
 pub use frame::{Frames, decode, decode_version};
-pub use primitive::{MAX_VALUES, Primitive, decode_list, decode_map, encode_list, encode_map};
+pub use primitive::{Decoded, MAX_VALUES, Primitive, decode_list, decode_map, encode_list, encode_map};
 pub use structure::*;
 
 /// The versions whose commands have the layout of this crate.

@@ -24,17 +24,67 @@ pub enum Primitive {
     Double(f64),
     Float(f32),
     String(String),
-    /// A string that is no Unicode, as it was written.
+    /// A string whose bytes are written as they are, such as one that is no Unicode.
     Garbled(Bytes),
     Bytes(Bytes),
     Map(Vec<(String, Self)>),
     List(Vec<Self>),
 }
 
+impl Primitive {
+    /// Makes all strings in this value be written in standard UTF-8, as ActiveMQ-CPP writes them.
+    pub fn use_standard_utf8(&mut self) {
+        match self {
+            Self::String(text) => *self = Self::Garbled(std::mem::take(text).into()),
+            Self::Map(entries) => entries.iter_mut().for_each(|(_, value)| value.use_standard_utf8()),
+            Self::List(values) => values.iter_mut().for_each(Self::use_standard_utf8),
+            _ => {}
+        }
+    }
+}
+
+/// The values of a map or a stream, and the encoding of their strings.
+#[derive(Debug)]
+pub struct Decoded<T> {
+    /// In the order of the wire.
+    pub values: Vec<T>,
+    /// See [`text::is_standard_only`].
+    pub has_standard_utf8: bool,
+}
+
+impl Decoded<(String, Primitive)> {
+    /// Reads a map.
+    ///
+    /// # Errors
+    /// As [`decode_map`].
+    pub fn map(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes, MAX_VALUES);
+        let values = read_entries(&mut reader)?;
+        let has_standard_utf8 = reader.has_standard_utf8;
+        reader.finish().map(|()| Self { values, has_standard_utf8 })
+    }
+}
+
+impl Decoded<Primitive> {
+    /// Reads a stream.
+    ///
+    /// # Errors
+    /// As [`decode_map`].
+    pub fn list(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes, MAX_VALUES);
+        let values =
+            std::iter::from_fn(|| (!reader.is_at_end()).then(|| reader.read())).collect::<Result<_, _>>()?;
+        Ok(Self { values, has_standard_utf8: reader.has_standard_utf8 })
+    }
+}
+
 impl Field for Primitive {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let string = |bytes, reader: &Reader<'_>| match text::decode(bytes) {
-            Some(text) => Self::String(text.into_owned()),
+        let string = |bytes, reader: &mut Reader<'_>| match text::decode(bytes) {
+            Some(text) => {
+                reader.has_standard_utf8 |= text::is_standard_only(bytes);
+                Self::String(text.into_owned())
+            }
             None => Self::Garbled(reader.share(bytes)),
         };
         reader.nested(|reader| {
@@ -128,9 +178,7 @@ fn write_entries(entries: &[(String, Primitive)], out: &mut impl Sink) {
 /// # Errors
 /// When the bytes are no map, or one beyond [`MAX_VALUES`] or [`crate::MAX_DEPTH`].
 pub fn decode_map(bytes: &Bytes) -> Result<Vec<(String, Primitive)>, DecodeError> {
-    let mut reader = Reader::new(bytes, MAX_VALUES);
-    let entries = read_entries(&mut reader)?;
-    reader.finish().map(|()| entries)
+    Ok(Decoded::map(bytes)?.values)
 }
 
 /// Writes properties, or the body of a map message.
@@ -146,8 +194,7 @@ pub fn encode_map(entries: &[(String, Primitive)]) -> Bytes {
 /// # Errors
 /// As [`decode_map`].
 pub fn decode_list(bytes: &Bytes) -> Result<Vec<Primitive>, DecodeError> {
-    let mut reader = Reader::new(bytes, MAX_VALUES);
-    std::iter::from_fn(|| (!reader.is_at_end()).then(|| reader.read())).collect()
+    Ok(Decoded::list(bytes)?.values)
 }
 
 /// Writes the body of a stream message.

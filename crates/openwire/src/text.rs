@@ -29,10 +29,16 @@ pub fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     Some(Cow::Owned(text))
 }
 
+/// Whether these bytes have a NUL or a four-byte character of standard UTF-8. Java writes neither.
+#[must_use]
+pub fn is_standard_only(bytes: &[u8]) -> bool {
+    bytes.iter().fold(false, |differs, &byte| differs | (byte == 0) | (byte >= 0xf0))
+}
+
 /// Writes modified UTF-8. Most text is the same in both forms.
 #[must_use]
 pub fn encode(text: &str) -> Cow<'_, [u8]> {
-    if !text.bytes().fold(false, |differs, byte| differs | (byte == 0) | (byte >= 0xf0)) {
+    if !is_standard_only(text.as_bytes()) {
         return Cow::Borrowed(text.as_bytes());
     }
     let mut bytes = Vec::with_capacity(text.len() + 8);

@@ -2,6 +2,7 @@
 //! the world sees it.
 
 use postroad_model::id::{EventId, WallMs};
+use postroad_model::refusal::Code;
 use serde::{Deserialize, Serialize};
 
 /// Why an event lies on a dead-letter queue (DLQ-3).
@@ -60,6 +61,16 @@ pub enum HeaderValue<'a> {
 }
 
 impl DeadLetter {
+    /// ActiveMQ's property `dlqDeliveryFailureCause`. Applications recognise an expired message by ActiveMQ's wording.
+    #[must_use]
+    pub fn failure_cause(&self) -> String {
+        if self.reason == Code::Expired.as_str() {
+            format!("java.lang.Throwable: Message Expired. Expiration:{} ({})", self.expires, self.text)
+        } else {
+            self.text.clone()
+        }
+    }
+
     /// Prefix of the names of its properties.
     pub const PROPERTY_PREFIX: &'static str = "postroad_dl_";
 

@@ -1,8 +1,15 @@
 //! Which characters make an identifier, and which names a selector may use.
 
-/// The header fields that a selector may refer to (Jakarta Messaging 3.1, 3.8.1.1).
-pub(crate) const HEADER_FIELDS: [&str; 6] =
-    ["JMSDeliveryMode", "JMSPriority", "JMSMessageID", "JMSTimestamp", "JMSCorrelationID", "JMSType"];
+/// The header fields that a selector may refer to (Jakarta Messaging 3.1, 3.8.1.1), and ActiveMQ's `JMSDestination`.
+pub(crate) const HEADER_FIELDS: [&str; 7] = [
+    "JMSDeliveryMode",
+    "JMSPriority",
+    "JMSMessageID",
+    "JMSTimestamp",
+    "JMSCorrelationID",
+    "JMSType",
+    "JMSDestination",
+];
 
 /// Whether `name` is in the part of the `JMS` name space that selectors can see.
 pub(crate) fn is_allowed_name(name: &str) -> bool {
@@ -103,11 +110,20 @@ mod tests {
     }
 
     #[test]
-    fn of_the_jms_names_six_fields_and_two_prefixes_are_visible() {
-        for name in ["JMSType", "JMSPriority", "JMSXGroupID", "JMS_AMQP_TTL", "jmsFoo", "JM", "order"] {
+    fn of_the_jms_names_seven_fields_and_two_prefixes_are_visible() {
+        for name in [
+            "JMSType",
+            "JMSDestination",
+            "JMSPriority",
+            "JMSXGroupID",
+            "JMS_AMQP_TTL",
+            "jmsFoo",
+            "JM",
+            "order",
+        ] {
             assert!(is_allowed_name(name), "{name}");
         }
-        for name in ["JMS", "JMSDestination", "JMSExpiration", "JMSReplyTo", "JMSRedelivered", "JMSPriorit"] {
+        for name in ["JMS", "JMSExpiration", "JMSReplyTo", "JMSRedelivered", "JMSPriorit"] {
             assert!(!is_allowed_name(name), "{name}");
         }
     }

@@ -28,6 +28,10 @@ const OPENWIRE: &str = "x-opt-openwire";
 const COMPRESSED: u8 = 1;
 /// It is delivered more than once. Each delivery needs an id of its own, or a client drops it as a duplicate.
 const REPEATED: u8 = 2;
+/// The strings of the body came in standard UTF-8, not in Java's form.
+const UTF8_BODY: u8 = 4;
+/// The same for the properties.
+const UTF8_PROPERTIES: u8 = 8;
 /// The body has no form in AMQP. It is data, as it came, and this annotation has the type byte of its message.
 const RAW_KIND: &str = "x-opt-openwire-type";
 /// The annotation with the properties that AMQP does not allow, in OpenWire's form.

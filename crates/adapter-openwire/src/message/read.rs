@@ -3,7 +3,7 @@
 use super::values::{Translator, is_nested};
 use super::{
     COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
-    digest, id_text,
+    UTF8_BODY, UTF8_PROPERTIES, digest, id_text,
 };
 use crate::adapter::AdapterConfig;
 use crate::destination::virtual_topic;
@@ -14,6 +14,7 @@ use postroad_adapter::{Body, Draft, Note};
 use postroad_amqp_codec::Reader;
 use postroad_amqp_codec::message::{ValueRef, find_in_map, map_entries};
 use postroad_engine_api::Delivery;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::message::Message as Stored;
 use postroad_openwire::{
     Content, Destination, Message, MessageId, MessageKind, Primitive, ProducerId, decode_map, encode_list,
@@ -35,8 +36,11 @@ pub(crate) fn delivered(
     let properties = stored.owned_properties().unwrap_or_default();
     let flags =
         if let Some(Note::Number(flags)) = Draft::note(stored, OPENWIRE) { Some(flags) } else { None };
-    let (kind, mut content) =
-        content_of(stored, properties.content_type.as_ref().map_or("", |kind| kind.as_str()));
+    let is_utf8 = |part: u8| {
+        flags.is_some_and(|flags| flags & part != 0) && config.compatibility.has(Behaviour::OpenWireTextBytes)
+    };
+    let content_type = properties.content_type.as_ref().map_or("", |kind| kind.as_str());
+    let (kind, mut content) = content_of(stored, content_type, is_utf8(UTF8_BODY));
     let is_compressed = |content: &&mut Content| {
         flags.is_some_and(|flags| flags & COMPRESSED != 0) && content.bytes.len() <= MAX_DEFLATED
     };
@@ -66,7 +70,7 @@ pub(crate) fn delivered(
         timestamp: properties.creation_time.map_or(0, |time| time.0),
         jms_type: properties.subject,
         content,
-        properties: marshalled_properties(stored, dead.map(|dead| &dead.text)),
+        properties: marshalled_properties(delivery, is_utf8(UTF8_PROPERTIES)),
         compressed,
         redelivery_counter: i32::try_from(delivery.delivery_count).unwrap_or(i32::MAX),
         user: properties.user_id.and_then(|user| String::from_utf8(user.into()).ok()),
@@ -127,7 +131,8 @@ fn foreign_id(delivery: &Delivery, text: Option<String>) -> MessageId {
     MessageId { text, producer, sequence: delivery.event.cast_signed(), broker_sequence: 0 }
 }
 
-fn marshalled_properties(stored: &Stored, cause: Option<&String>) -> Option<Bytes> {
+fn marshalled_properties(delivery: &Delivery, is_utf8: bool) -> Option<Bytes> {
+    let stored = &delivery.message;
     let mut translator = Translator::new();
     let simple = map_entries(stored.application_properties()).into_iter().flatten().filter_map(|entry| {
         let entry = entry.ok()?;
@@ -138,8 +143,20 @@ fn marshalled_properties(stored: &Stored, cause: Option<&String>) -> Option<Byte
     if let Some(Note::Binary(others)) = Draft::note(stored, OTHER_PROPERTIES) {
         entries.extend(decode_map(&others).unwrap_or_default());
     }
-    entries
-        .extend(cause.map(|cause| ("dlqDeliveryFailureCause".to_owned(), Primitive::String(cause.clone()))));
+    if is_utf8 {
+        entries.iter_mut().for_each(|(_, value)| value.use_standard_utf8());
+    }
+    if let Some(dead) = &delivery.annotations.dead {
+        // Of two entries with one name the later counts. A message that fails again keeps its first original values.
+        entries.insert(0, ("originalExpiration".to_owned(), Primitive::Long(dead.expires.cast_signed())));
+        if !delivery.durable {
+            entries.insert(
+                0,
+                ("originalDeliveryMode".to_owned(), Primitive::String("NON_PERSISTENT".to_owned())),
+            );
+        }
+        entries.push(("dlqDeliveryFailureCause".to_owned(), Primitive::String(dead.failure_cause())));
+    }
     (!entries.is_empty()).then(|| encode_map(&entries))
 }
 
@@ -152,7 +169,7 @@ fn deflate(kind: MessageKind, content: &mut Content) {
 }
 
 /// The body decides the kind. Only for data and for no body does it matter what the sender has said.
-fn content_of(stored: &Stored, content_type: &str) -> (MessageKind, Option<Content>) {
+fn content_of(stored: &Stored, content_type: &str, is_utf8: bool) -> (MessageKind, Option<Content>) {
     let said = match annotation(stored, JMS_KIND) {
         Some(ValueRef::Int(number)) => {
             usize::try_from(number).ok().and_then(|number| KINDS.get(number).copied())
@@ -161,11 +178,22 @@ fn content_of(stored: &Stored, content_type: &str) -> (MessageKind, Option<Conte
     };
     let mut reader = Reader::new(stored.body());
     let first = reader.descriptor().ok().and_then(|_| ValueRef::read(&mut reader).ok());
+    let encoded = |mut value: Primitive| {
+        if is_utf8 {
+            value.use_standard_utf8();
+        }
+        value
+    };
     match first.filter(|_| reader.is_at_end()) {
         _ if stored.body().is_empty() => return (said.unwrap_or(MessageKind::Plain), None),
         Some(ValueRef::Null) => return (said.unwrap_or(MessageKind::Plain), None),
+        Some(ValueRef::Text(text)) if is_utf8 => {
+            let bytes = stored.bytes().slice_ref(text.as_bytes());
+            return (MessageKind::Text, Some(Content { length: Some(bytes.len()), bytes }));
+        }
         Some(ValueRef::Text(text)) => return text_content(text, stored.bytes()),
-        Some(ValueRef::Other(value)) => match Translator::new().read(&mut Reader::new(value), 0) {
+        Some(ValueRef::Other(value)) => match Translator::new().read(&mut Reader::new(value), 0).map(encoded)
+        {
             Some(Primitive::Map(entries)) => return (MessageKind::Map, Some(encode_map(&entries).into())),
             Some(Primitive::List(values)) if !values.iter().any(is_nested) => {
                 return (MessageKind::Stream, Some(encode_list(&values).into()));

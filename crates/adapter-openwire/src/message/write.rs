@@ -3,7 +3,7 @@
 use super::values::{is_nested, to_amqp};
 use super::{
     COMPOSITE, COMPRESSED, JAVA_OBJECT, JMS_KIND, KINDS, OPENWIRE, OTHER_PROPERTIES, RAW_KIND, REPEATED,
-    id_text,
+    UTF8_BODY, UTF8_PROPERTIES, id_text,
 };
 use crate::adapter::AdapterConfig;
 use crate::fault::{Fault, required};
@@ -19,9 +19,7 @@ use postroad_amqp_codec::{Encode, Symbol, Value};
 use postroad_model::annotations::{Delay, Repeat};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Code;
-use postroad_openwire::{
-    Destination, Message, MessageKind, Primitive, decode_list, decode_map, encode_map, text,
-};
+use postroad_openwire::{Decoded, Destination, Message, MessageKind, Primitive, encode_map, text};
 use std::collections::BTreeSet;
 
 /// A client's message in AMQP's form, but for its destination.
@@ -50,13 +48,14 @@ impl Stored {
             flags |= COMPRESSED;
         }
         let length = content.iter().chain(&message.properties).map(Bytes::len).sum();
-        let (mut application, others) = application_properties(message.properties.as_ref())?;
+        let (mut application, others) = application_properties(message.properties.as_ref(), &mut flags)?;
         let schedule = schedule::take(&mut application)?;
         let delay = schedule.as_ref().map(|schedule| Delay::For(schedule.wait));
         let repeat = schedule.filter(|it| it.count != Some(0) || !it.cron.is_empty()).map(Box::new);
         flags |= if repeat.is_some() { REPEATED } else { 0 };
+        let body = body_of(kind, content.as_ref(), &mut flags);
         let mut annotations = vec![(OPENWIRE, Value::Ubyte(flags))];
-        let (shown, body) = match body_of(kind, content.as_ref()) {
+        let (shown, body) = match body {
             Some(body) => (kind, body),
             None => {
                 annotations.push((RAW_KIND, Value::Ubyte(kind as u8)));
@@ -161,12 +160,25 @@ fn properties(kind: MessageKind, message: &Message, config: &AdapterConfig) -> R
     })
 }
 
+/// Returns the values, and sets `flag` if their strings came in standard UTF-8.
+fn note_encoding<T>(decoded: Decoded<T>, flag: u8, flags: &mut u8) -> Vec<T> {
+    if decoded.has_standard_utf8 {
+        *flags |= flag;
+    }
+    decoded.values
+}
+
 type Application = Vec<(String, Value)>;
 
 /// The properties that AMQP allows, and the others in OpenWire's form. Of two with one name the later counts, as in Java.
-fn application_properties(marshalled: Option<&Bytes>) -> Result<(Application, Option<Bytes>), Fault> {
-    let entries =
-        marshalled.filter(|bytes| !bytes.is_empty()).map(decode_map).transpose()?.unwrap_or_default();
+fn application_properties(
+    marshalled: Option<&Bytes>,
+    flags: &mut u8,
+) -> Result<(Application, Option<Bytes>), Fault> {
+    let Some(marshalled) = marshalled.filter(|bytes| !bytes.is_empty()) else {
+        return Ok((Vec::new(), None));
+    };
+    let entries = note_encoding(Decoded::map(marshalled)?, UTF8_PROPERTIES, flags);
     let (mut simple, mut others, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (name, value) in entries.iter().rev().filter(|(name, _)| seen.insert(name)) {
         match Some(value).filter(|value| !is_nested(value)).and_then(to_amqp) {
@@ -205,7 +217,7 @@ fn inflate(kind: MessageKind, content: &[u8], limit: usize) -> Result<Bytes, Fau
 }
 
 /// `None` if the content has no form in AMQP from which it would come back the same.
-fn body_of(kind: MessageKind, content: Option<&Bytes>) -> Option<Body> {
+fn body_of(kind: MessageKind, content: Option<&Bytes>, flags: &mut u8) -> Option<Body> {
     let Some(content) = content else {
         return Some(match kind {
             MessageKind::Bytes => Body::Data(vec![Bytes::new()]),
@@ -218,11 +230,20 @@ fn body_of(kind: MessageKind, content: Option<&Bytes>) -> Option<Body> {
         MessageKind::Text => {
             let (length, bytes) = content.split_first_chunk()?;
             let is_whole = usize::try_from(i32::from_be_bytes(*length)) == Ok(bytes.len());
+            if text::is_standard_only(bytes) {
+                *flags |= UTF8_BODY;
+            }
             text::decode(bytes).filter(|_| is_whole).map(|text| Body::Value(Value::String(text.into_owned())))
         }
-        MessageKind::Map => to_amqp(&Primitive::Map(decode_map(content).ok()?)).map(Body::Value),
+        MessageKind::Map => {
+            let entries = note_encoding(Decoded::map(content).ok()?, UTF8_BODY, flags);
+            to_amqp(&Primitive::Map(entries)).map(Body::Value)
+        }
         MessageKind::Stream => {
-            let values = decode_list(content).ok().filter(|values| !values.iter().any(is_nested))?;
+            let values = note_encoding(Decoded::list(content).ok()?, UTF8_BODY, flags);
+            if values.iter().any(is_nested) {
+                return None;
+            }
             Some(Body::Sequence(vec![values.iter().map(to_amqp).collect::<Option<_>>()?]))
         }
         MessageKind::Plain | MessageKind::Blob => None,

@@ -139,8 +139,9 @@ impl Broker {
             let (State { bodies, turn, .. }, filtered) = (&self.storage.state, &channel.readers.filtered);
             wanting.clear();
             slow.clear();
-            let view = bodies.get(entry.event.body).map(|message| View { message, event: &entry.event });
-            let cost = view.map_or(0, |view| view.cost(filtered.weight(&view, view.weight_for(CHEAP))));
+            let view = bodies.get(entry.event.body).map(|message| View::new(message, &entry.event));
+            let cost =
+                view.as_ref().map_or(0, |view| view.cost(filtered.weight(view, view.weight_for(CHEAP))));
             if may_wait && turn.puts_off(|| cost) {
                 return true;
             }

@@ -698,7 +698,7 @@ impl State {
         let Some(filter) = reader.filter_of(event.id) else { return true };
         // Where the message is not in memory only those come here who can't wait for it: it counts as wanted.
         let Some(message) = self.bodies.get(event.body) else { return true };
-        self.turn.passes(filter, &crate::view::View { message, event })
+        self.turn.passes(filter, &crate::view::View::new(message, event))
     }
 }
 

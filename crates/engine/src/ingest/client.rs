@@ -15,7 +15,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
 use postroad_model::address::Options;
-use postroad_model::annotations::Repeat;
+use postroad_model::annotations::{Delay, Repeat};
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::ineffective;
@@ -370,6 +370,12 @@ impl State {
         if report.needs_reply_to() && message.message.reply_to().is_none() {
             let text = "the message asks for reports and names no address for them: set its reply-to";
             return Err(Refusal::new(Code::MissingReplyTo, store.name.to_string(), text));
+        }
+        if let Some(Delay::For(ms)) = message.delay
+            && message.repeat.is_none()
+            && self.compatibility.has(Behaviour::TtlAfterDelay)
+        {
+            message.postpone_expiry(ms, self.now.wall)?;
         }
         let mut facts = self.facts(store, options, message);
         if let Some(topic) = &topic {

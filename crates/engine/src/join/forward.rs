@@ -360,7 +360,7 @@ impl State {
         let Some(filter) = self.filter_for(key, number) else { return true };
         // A message that can't be read any more goes on, for somebody to see.
         let Some(message) = self.bodies.get(event.body) else { return true };
-        self.turn.passes(filter, &View { message, event })
+        self.turn.passes(filter, &View::new(message, event))
     }
 
     /// Whether the message of an event must be looked at to tell if it crosses a join, or what it replaces where it

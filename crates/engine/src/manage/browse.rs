@@ -163,7 +163,7 @@ fn look_for(broker: &Broker, filter: &Option<Selector>, entry: &Entry) -> Look {
     match (message, filter) {
         (None, _) if broker.is_page_over(entry.event.body) => Look::Stop,
         (Some(message), Some(filter))
-            if !broker.storage.state.turn.passes(filter, &View { message, event: &entry.event }) =>
+            if !broker.storage.state.turn.passes(filter, &View::new(message, &entry.event)) =>
         {
             Look::Pass
         }

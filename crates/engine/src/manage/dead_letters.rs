@@ -74,7 +74,7 @@ fn selected(
         let message = broker.look_at(entry.event.body);
         let matches = |filter| {
             message.is_some_and(|message| {
-                broker.storage.state.turn.passes(filter, &View { message, event: &entry.event })
+                broker.storage.state.turn.passes(filter, &View::new(message, &entry.event))
             })
         };
         let enough = broker.storage.state.turn.have_looked_enough();

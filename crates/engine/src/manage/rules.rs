@@ -176,6 +176,6 @@ fn matches(state: &State, rule: &Rule, event: &StoredEvent) -> bool {
         return false;
     }
     let message = state.bodies.get(event.body);
-    let matches = |when: &Selector| message.is_some_and(|message| when.matches(&View { message, event }));
+    let matches = |when: &Selector| message.is_some_and(|message| when.matches(&View::new(message, event)));
     rule.when.as_ref().is_none_or(matches)
 }

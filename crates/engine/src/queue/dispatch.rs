@@ -537,5 +537,5 @@ fn wants((store, bodies, turn): (&Store, &Bodies, &TurnBudget), state: &Consumer
     let Some(filter) = &state.filter else { return true };
     let entry = &store.log[id];
     let Some(message) = bodies.get(entry.event.body) else { return false };
-    turn.passes(filter, &View { message, event: &entry.event })
+    turn.passes(filter, &View::new(message, &entry.event))
 }

@@ -88,7 +88,7 @@ impl TurnBudget {
     ) -> bool {
         let cost = |filter: &Selector| {
             let event = &log.get(id)?.event;
-            Some(View { message: bodies.get(event.body)?, event }.cost(filter.weight()))
+            Some(View::new(bodies.get(event.body)?, event).cost(filter.weight()))
         };
         filter.is_some_and(|filter| self.puts_off(|| cost(filter).unwrap_or(0)))
     }

@@ -161,7 +161,7 @@ impl State {
         }
         // The message is in memory when it is stored, unless it can't be read any more.
         let Some(message) = self.bodies.get(event.body) else { return Vec::new() };
-        store.publish_key_values(&View { message, event })
+        store.publish_key_values(&View::new(message, event))
     }
 
     /// `kept` says that joins still need them.

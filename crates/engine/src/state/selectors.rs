@@ -10,6 +10,8 @@ use postroad_selector::{Selector, SyntaxError};
 
 /// The record level from which all cluster members read `convert_string_expressions:`.
 const CONVERSION_LEVEL: u8 = 2;
+/// The same for `JMSDestination`.
+const DESTINATION_LEVEL: u8 = 3;
 
 /// A selector in the journal that this version can't parse.
 #[derive(Debug, thiserror::Error)]
@@ -22,15 +24,20 @@ pub struct UnreadableSelector {
 impl State {
     /// Parses a selector that is about to be stored. It refuses syntax that a cluster member can't read.
     pub(crate) fn storable_selector(&self, text: Option<&str>) -> Result<Option<Selector>, Refusal> {
-        match parse_selector(text)? {
-            Some(selector) if self.level < CONVERSION_LEVEL && selector.converts_strings() => {
-                let text = format!(
-                    "a stored selector with convert_string_expressions: needs level {CONVERSION_LEVEL}: upgrade all members of the cluster first"
-                );
-                Err(Refusal::new(Code::NotSupported, shorten(selector.source()), text))
-            }
-            selector => Ok(selector),
-        }
+        let Some(selector) = parse_selector(text)? else { return Ok(None) };
+        let (syntax, level) = if self.level < CONVERSION_LEVEL && selector.converts_strings() {
+            ("convert_string_expressions:", CONVERSION_LEVEL)
+        } else if self.level < DESTINATION_LEVEL
+            && selector.identifiers().any(|name| &*name == "JMSDestination")
+        {
+            ("JMSDestination", DESTINATION_LEVEL)
+        } else {
+            return Ok(Some(selector));
+        };
+        let text = format!(
+            "a stored selector with {syntax} needs level {level}: upgrade all members of the cluster first"
+        );
+        Err(Refusal::new(Code::NotSupported, shorten(selector.source()), text))
     }
 }
 

@@ -342,7 +342,7 @@ impl State {
             let wanted = Wanted { body: event.body, place: place?, length };
             Message::from_stored(read(&wanted)?, annotations).ok()
         });
-        message.is_some_and(|message| self.turn.passes(filter, &View { message: &message, event }))
+        message.is_some_and(|message| self.turn.passes(filter, &View::new(&message, event)))
     }
 }
 

@@ -364,7 +364,7 @@ impl State {
             return Vec::new();
         }
         let event = &self.event(store.next_id, BodyId(0), candidate.facts, candidate.extra.cloned());
-        store.publish_key_values(&View { message, event })
+        store.publish_key_values(&View::new(message, event))
     }
 
     /// The oldest event has to make room, and nothing can take it: rather than losing it the new one is refused.

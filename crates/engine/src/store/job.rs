@@ -400,7 +400,7 @@ impl State {
     fn passes(&self, filter: Option<&Selector>, event: &StoredEvent) -> Match {
         let Some(filter) = filter else { return Match::Yes };
         match (self.bodies.get(event.body), self.bodies.sight(event.body)) {
-            (Some(message), _) if self.turn.passes(filter, &View { message, event }) => Match::Yes,
+            (Some(message), _) if self.turn.passes(filter, &View::new(message, event)) => Match::Yes,
             (None, Sight::Away) => Match::Unread,
             _ => Match::No,
         }

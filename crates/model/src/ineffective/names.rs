@@ -60,7 +60,7 @@ pub fn of_identifier(name: &str) -> Option<Advice> {
     const OWN: &str = "selectors don't see it: let the sender write a property";
     const ABSENT: &str = "only a sender sets it; JMSTimestamp has the time of the send";
     const DEAD: &str = "selectors see the header of a dead letter as the properties postroad_dl_...";
-    const IDENTIFIERS: [Advice; 13] = [
+    const IDENTIFIERS: [Advice; 12] = [
         ("AMQSize", OWN),
         ("JMSXAppID", ABSENT),
         ("JMS_IBM_PutApplType", ABSENT),
@@ -73,7 +73,6 @@ pub fn of_identifier(name: &str) -> Option<Advice> {
         ("JMSXDeliveryCount", "selectors don't see it: give the queue max_delivery_attempts"),
         ("_AMQ_ORIG_ADDRESS", DEAD),
         ("_AMQ_ORIG_QUEUE", DEAD),
-        ("dlqDeliveryFailureCause", DEAD),
     ];
     // Artemis has an annotation under `m.` and its name.
     IDENTIFIERS

@@ -223,7 +223,7 @@ fn errors_give_the_column_and_the_way_out() {
         ("a LIKE 'x' ESCAPE '!!'", 19, "exactly one character"),
         ("a LIKE 'x!' ESCAPE '!'", 8, "escape character !"),
         ("a = NOT b", 5, "parentheses"),
-        ("JMSDestination = 'q'", 1, "JMSPriority"),
+        ("JMSReplyTo = 'q'", 1, "JMSPriority"),
         ("a = 9223372036854775808", 5, "minus"),
         ("a = 99999999999999999999", 5, "too large"),
         ("a = 'é' AND é = b = c", 19, "cannot follow"),

@@ -181,6 +181,7 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
     openwire::AdapterConfig {
         broker: broker.name.clone(),
         dead_letter_queue: dead_letter_queue(config).to_owned(),
+        compatibility: config.broker.compatibility.unwrap_or_default(),
         anonymous,
         open_timeout_ms,
         max_message,

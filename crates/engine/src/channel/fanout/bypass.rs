@@ -81,7 +81,7 @@ fn serve(
     };
     let Some(entry) = state.stores[reader.store].log.get(id) else { return false };
     let cost = reader.filter_of(id).map_or(0, |filter| {
-        let view = state.bodies.get(entry.event.body).map(|message| View { message, event: &entry.event });
+        let view = state.bodies.get(entry.event.body).map(|message| View::new(message, &entry.event));
         view.map_or(u64::MAX, |view| view.cost(filter.weight()))
     });
     if cost > ONE_SELECTOR.min(*looks_left) || storage.work.is_step_long() || state.index_memory.is_full() {

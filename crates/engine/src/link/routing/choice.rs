@@ -266,7 +266,7 @@ fn priority_of(
     }
     let message = state.bodies.get(event.body);
     let matches = |demand: &&RemoteConsumers| {
-        let view = || message.map(|message| View { message, event });
+        let view = || message.map(|message| View::new(message, event));
         demand.selectors.is_empty()
             || view().is_some_and(|view| {
                 demand.selectors.iter().any(|selector| state.turn.passes(selector, &view))

@@ -214,7 +214,7 @@ pub(crate) fn brokers_that_want(state: &State, key: StoreKey, event: &StoredEven
 
 /// Whether the selectors of another broker's consumers let a message pass.
 pub(crate) fn selects(state: &State, event: &StoredEvent, there: &RemoteConsumers) -> bool {
-    let view = || state.bodies.get(event.body).map(|message| View { message, event });
+    let view = || state.bodies.get(event.body).map(|message| View::new(message, event));
     there.selectors.is_empty()
         || view().is_some_and(|view| there.selectors.iter().any(|it| state.turn.passes(it, &view)))
 }
